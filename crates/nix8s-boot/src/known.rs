@@ -135,15 +135,15 @@ impl Fleet {
         match (self.machines.get(&mac).map(|known| &known.life), discovers) {
             (Some(Life::New), _) if is_marked => because(
                 Boots::Disk,
-                "its disk has a system of nix8s: `nix8s apply --serve --erase` approves erasing it",
+                "its disk has a nix8s installation: `nix8s apply --serve --erase` approves erasing the disk",
             ),
             (Some(Life::New), _) => because(Boots::Installer, "it was never installed"),
-            (Some(Life::Approved), _) => because(Boots::Installer, "installing it again is approved"),
+            (Some(Life::Approved), _) => because(Boots::Installer, "its reinstallation is approved"),
             (Some(Life::Installed), _) => because(Boots::Disk, "it is installed"),
             (Some(Life::Installing(_)), _) => because(Boots::Disk, "it was being installed"),
             (Some(Life::LeftAlone(why)), _) => (Boots::Disk, why.clone()),
             (None, _) if is_marked => {
-                because(Boots::Disk, "it is not configured, and its disk has a system of nix8s")
+                because(Boots::Disk, "it is not configured, and its disk has a nix8s installation")
             }
             (None, Discovers::Yes) => because(Boots::Discovery, "it is not configured"),
             (None, Discovers::No(why)) => (Boots::Nothing, format!("it is not configured, and {why}")),

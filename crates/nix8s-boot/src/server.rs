@@ -155,7 +155,10 @@ impl Server {
         let (tell, told) = oneshot::channel();
         // If the queue is full, the sender is dropped with the change.
         let _ = self.waiting.try_send((change, tell));
-        async { told.await.unwrap_or_else(|_| Err("too many reports wait for the disk".to_owned())) }
+        async {
+            told.await
+                .unwrap_or_else(|_| Err("too many reports are waiting to be written to disk".to_owned()))
+        }
     }
 
     /// Counts and reports news. If the reader is too slow, news is dropped, so that no machine waits.

@@ -322,7 +322,7 @@ impl State {
         let logins = self.fleet.logins.keys(self.machine(mac).map(|known| &known.cluster));
         let (start, got, why) = match (image, logins) {
             (Ok(_), None) => {
-                let why = "it waits for the deploy key, which `nix8s secrets generate` makes";
+                let why = "the deploy key is missing: run `nix8s secrets generate`";
                 (Start::Wait(why), "nothing yet", why.to_owned())
             }
             (Ok(image), Some(logins)) => {
@@ -334,7 +334,7 @@ impl State {
                     format!("{} {}", image.arguments, report::format_kernel_arguments(&to, &logins));
                 if arguments.len() > image::ARGUMENTS_MAX {
                     let why =
-                        format!("the kernel would cut off its arguments: shorten {}/cmdline", image.name);
+                        format!("the kernel command line would be truncated: shorten {}/cmdline", image.name);
                     let news = News::new(booting.loader, "nothing", &why).of(mac, machine);
                     return (Start::Next(format!("{name}: nothing from here, because {why}")), news);
                 }
@@ -364,7 +364,8 @@ impl State {
         };
         if booting.is_secure && !image.header.is_some_and(|header| header.is_signed) {
             return Err(format!(
-                "Secure Boot is on, and the kernel of `{}` is not signed: switch it off, or sign the kernel (docs/guides/network-boot.md)",
+                "Secure Boot is on, and the kernel of `{}` is not signed: switch Secure Boot off, or sign \
+                 the kernel (docs/guides/network-boot.md)",
                 image.name
             ));
         }

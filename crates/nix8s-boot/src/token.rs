@@ -69,7 +69,8 @@ pub enum Refused {
     Used,
     /// It was used for a report with another host key.
     #[error(
-        "two machines have used its token, so neither is trusted: find out who else is on the network, and boot it again"
+        "two machines have used its token, so neither is trusted: find out who else is on the network, \
+         and reboot the machine"
     )]
     Contested,
 }

@@ -132,7 +132,7 @@ pub fn prepare_run(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -
     let Some(newest) = found.into_iter().next() else {
         return errors.into_iter().next().map_or(Ok(()), |error| {
             let message = format!(
-                "could not check whether {} has backups that a new cluster would hide: {}",
+                "could not check for backups of {} before creating an empty cluster: {}",
                 cluster.name, error.message
             );
             Err(CliError { message, ..error }
@@ -244,7 +244,10 @@ pub fn share_request<T>(
     let is_reachable = exchange_record(cx, &cluster)?;
     let result = request()?;
     if !(is_reachable && exchange_record(cx, &cluster)?) {
-        cx.out.say("The request has reached no control plane. Other computers learn about it after the next `apply` on this computer.");
+        cx.out.say(
+            "The request is saved on this computer, but no control plane has a copy yet. Other computers \
+             see the request after the next `apply` on this computer.",
+        );
     }
     Ok(result)
 }

@@ -75,6 +75,6 @@ impl Global {
 }
 
 fn pace(text: &str) -> Result<f64, String> {
-    let pace: f64 = text.parse().map_err(|_| "it is not a number".to_owned())?;
-    if pace.is_finite() && pace > 0.0 { Ok(pace) } else { Err("it must be a number above 0".to_owned()) }
+    let pace: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
+    if pace.is_finite() && pace > 0.0 { Ok(pace) } else { Err("expected a number above 0".to_owned()) }
 }

@@ -160,7 +160,7 @@ pub fn answer_request(
             let lease = leases.decline(packet.mac, ip, settings.lease, now);
             Answer {
                 lease,
-                ..Answer::problem(Problem::AddressInUse, format!("it says that another machine uses {ip}"))
+                ..Answer::problem(Problem::AddressInUse, format!("the client found {ip} already in use"))
             }
         }
         (

@@ -117,16 +117,16 @@ pub struct Packet {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// It ends before the options.
-    #[error("it is too short")]
+    #[error("the packet is too short")]
     Short,
     /// It is BOOTP, or another protocol.
-    #[error("it has no options of DHCP")]
+    #[error("the packet has no DHCP options")]
     NoDhcp,
     /// It is not for Ethernet.
-    #[error("it is not of an Ethernet card")]
+    #[error("the hardware type is not Ethernet")]
     NotEthernet,
     /// An option is longer than the message.
-    #[error("an option is cut off")]
+    #[error("an option is truncated")]
     CutOff,
 }
 

@@ -63,7 +63,9 @@ where
         };
         let count = open.entry(ip).or_default();
         if *count >= OF_CLIENT_MAX {
-            server.tell(limit("closed", format!("this address has {OF_CLIENT_MAX} already")).at(ip));
+            server.tell(
+                limit("closed", format!("this address already has {OF_CLIENT_MAX} connections")).at(ip),
+            );
             continue;
         }
         *count += 1;
@@ -74,7 +76,8 @@ where
         });
         if tasks.len() == most {
             server.tell(
-                limit("the last place", format!("{most} are open, and further connections wait")).at(ip),
+                limit("the last place", format!("{most} connections are open, and further connections wait"))
+                    .at(ip),
             );
         }
     }

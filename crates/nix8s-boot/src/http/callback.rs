@@ -52,7 +52,7 @@ pub async fn handle_discovery_report(
         {
             server.tell(news(
                 "its own disk",
-                "its installer has found a system of nix8s there, and restarts".to_owned(),
+                "the installer has found a nix8s installation on the disk, and reboots".to_owned(),
             ));
             StatusCode::RESET_CONTENT.into_response()
         }
@@ -76,11 +76,11 @@ async fn accept(
 ) -> Result<Arc<AcceptedReport>, Refusal> {
     let body = tokio::time::timeout(PATIENCE, axum::body::to_bytes(body, REPORT_MAX)).await;
     let Ok(Ok(body)) = body else {
-        return Err(malformed(format!("it is incomplete, or longer than {} KiB", REPORT_MAX >> 10)));
+        return Err(malformed(format!("the report is incomplete, or longer than {} KiB", REPORT_MAX >> 10)));
     };
     // The message of the parser would repeat what the client sent.
     let report: Report = serde_json::from_slice(&body).map_err(|error| {
-        malformed(format!("it is invalid at line {}, column {}", error.line(), error.column()))
+        malformed(format!("the report is invalid at line {}, column {}", error.line(), error.column()))
     })?;
     let digest = digest::of(&[ip.to_string().as_bytes(), &body].concat());
     let (claim, at) = (Claim { host_key: report.host_key.as_str().to_owned(), digest }, Timestamp::now());
@@ -92,7 +92,7 @@ async fn accept(
         Refusal(
             StatusCode::INSUFFICIENT_STORAGE,
             Problem::NotStored,
-            format!("it could not be stored: {why}"),
+            format!("the report could not be stored: {why}"),
         )
     };
     let refused = |status, why: Refused| Refusal(status, Problem::Token, why.to_string());

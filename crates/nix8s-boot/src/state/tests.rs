@@ -199,7 +199,7 @@ fn a_machine_waits_until_nix8s_could_log_in_and_lets_only_its_own_cluster_in() {
         state.fleet.logins.of = [("lab".parse().unwrap(), own), ("other".parse().unwrap(), other)].into();
         let (script, _) = script_of(&mut state, &booting(last, None));
         let keys: String = script.split(' ').filter_map(|word| word.strip_prefix("nix8s.key=")).collect();
-        (!script.contains("waits for the deploy key")).then_some(keys)
+        (!script.contains("the deploy key is missing")).then_some(keys)
     };
     assert_eq!([ask(1, None, key("B")), ask(9, None, None)], [None, None]);
     assert_eq!([ask(1, key("A"), key("B")), ask(9, key("A"), key("B"))].map(Option::unwrap), ["A", "AB"]);

@@ -51,13 +51,13 @@ impl Transfers {
                     return Some(refuse(
                         name,
                         Code::Illegal,
-                        "it was asked for as text: use mode octet (binary)",
+                        "text mode is not supported: use mode octet (binary)",
                     ));
                 }
                 match self.all.get(&from) {
                     None if self.all.len() >= TRANSFERS_MAX => {
                         return Some(
-                            refuse(name, Code::Full, "too many transfers run already").is(Problem::Limit),
+                            refuse(name, Code::Full, "too many transfers are in progress").is(Problem::Limit),
                         );
                     }
                     // A late copy of the request must not take a transfer back to its beginning.
@@ -79,8 +79,8 @@ impl Transfers {
                 self.all.remove(&from);
                 None
             }
-            Some(Packet::Write) => Some(refuse("upload", Code::Access, "nothing is written here")),
-            None => Some(news("no answer".to_owned(), "its packet is damaged").is(Problem::Malformed)),
+            Some(Packet::Write) => Some(refuse("upload", Code::Access, "this server is read-only")),
+            None => Some(news("no answer".to_owned(), "the packet is malformed").is(Problem::Malformed)),
         }
     }
 

@@ -60,7 +60,7 @@ impl<'a> Packet<'a> {
             4 => Some(Self::Ack(u16::from_be_bytes(*rest.first_chunk::<2>()?))),
             5 => {
                 let text = rest.get(2..)?.split(|byte| *byte == 0).next()?;
-                Some(Self::Error(std::str::from_utf8(text).unwrap_or("it does not say why")))
+                Some(Self::Error(std::str::from_utf8(text).unwrap_or("the client gave no readable reason")))
             }
             _ => None,
         }

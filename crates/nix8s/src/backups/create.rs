@@ -111,9 +111,9 @@ pub fn create_backup(
         let what = if last.missed.is_empty() {
             "old backups were not removed"
         } else if last.places.is_empty() {
-            "the backup was not stored anywhere"
+            "the backup was not stored in any destination"
         } else {
-            "the backup was not stored everywhere"
+            "the backup was not stored in every destination"
         };
         let message = format!("{what}: {}", complaints.join("; "));
         return Err(CliError { message, source: None, ..first });

@@ -249,7 +249,7 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
     let file = File::open(path).map_err(|error| explain_unreadable(path, error))?;
     archive::open_decrypted(file, &keys).map_err(|error| {
         explain_unreadable(path, error)
-            .hint("It is no backup, is damaged, or was encrypted for others.")
+            .hint("The file is not a backup, is damaged, or was encrypted for other age recipients.")
             .hint(identity::suggest_copying_identity())
     })
 }
@@ -259,7 +259,7 @@ pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError>
     archive::read_backup(decrypt_file(cx, path)?).map_err(|error| {
         let hint = match error.kind() {
             io::ErrorKind::Unsupported => "Update nix8s to open this backup.",
-            _ => "It is damaged or incomplete. `nix8s backup list` shows others.",
+            _ => "The backup is damaged or incomplete. `nix8s backup list` shows the other backups.",
         };
         explain_unreadable(path, error).hint(hint)
     })

@@ -14,7 +14,7 @@ const CONFIGURATION: &str =
 const SHOW: &str = "`nix8s node show NODE` shows a machine, `nix8s config show` the configuration with its \
                     defaults.";
 const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine; `nix8s node undrain NODE` \
-                     ends that.";
+    resumes the machine.";
 const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one machine, run `nix8s node drain NODE`, then \
                          `nix8s ssh NODE -- poweroff`.";
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \

@@ -121,7 +121,7 @@ fn check_flags(global: &Global, command: &Command) -> Result<(), CliError> {
     if let Command::Rehearse(_) = command {
         // A rehearsal is always simulated, even if it starts from the real state.
         if global.pace.is_some() {
-            let message = "--pace has no effect on a rehearsal, whose time always jumps";
+            let message = "--pace has no effect on a rehearsal, which always runs at full speed";
             return Err(CliError::new(ErrorKind::Usage, message));
         }
     } else if let Some((flag, _)) = given.filter(|_| !global.simulate) {

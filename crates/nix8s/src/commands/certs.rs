@@ -141,7 +141,12 @@ fn renew(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let whats = found.iter().map(|found| What::Renew { machine: found.machine.clone() }).collect();
     requests::submit_requests(cx, first, "certs renew", whats)?;
     for found in &found {
-        requests::print_request(cx, found, "renew", "gets new certificates with the next apply, in its turn");
+        requests::print_request(
+            cx,
+            found,
+            "renew",
+            "will get new certificates in the rollout of the next apply",
+        );
     }
     Ok(Exit::Done)
 }

@@ -47,9 +47,10 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     }
     if found.is_empty() {
         cx.out.say(if cx.global.simulate {
-            "No unknown machine has reported: `nix8s simulate new-machine` switches one on."
+            "No new machine has been discovered. `nix8s simulate new-machine` boots a simulated machine."
         } else {
-            "No unknown machine has reported. Run `nix8s pxe serve`, and boot the machine over the network."
+            "No new machine has been discovered. Run `nix8s pxe serve`, and boot the machine over the \
+             network."
         });
         return Ok(Exit::Done);
     }
@@ -62,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
             Cell::new(format!(
                 "{}{}",
                 it.report.hardware,
-                if it.report.is_installed { ", with a system of nix8s" } else { "" }
+                if it.report.is_installed { ", already installed by nix8s" } else { "" }
             )),
         ]
     };

@@ -78,7 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
         Subject::Reconcilers if cluster.is_some() => {
             return Err(CliError::new(
                 ErrorKind::Usage,
-                "reconcilers are the same for every cluster: leave out its name",
+                "reconcilers are the same for every cluster: leave out the cluster's name",
             ));
         }
         Subject::Reconcilers => graph::reconcilers::build_reconciler_graph(),

@@ -126,12 +126,15 @@ fn deliver(
 fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
     let seen = check_saved_kubeconfig(cx, cluster)?;
     let text = match &seen {
-        KubeconfigSeen::Missing => "missing: `nix8s kubeconfig` fetches one".to_owned(),
+        KubeconfigSeen::Missing => "missing: `nix8s kubeconfig` fetches a kubeconfig".to_owned(),
         KubeconfigSeen::Stale => {
-            "stale: it does not match the cluster any more; `nix8s kubeconfig` fetches a new one".to_owned()
+            "stale: the kubeconfig no longer matches the cluster; `nix8s kubeconfig` fetches a new \
+             kubeconfig"
+                .to_owned()
         }
         KubeconfigSeen::Away(names) => format!(
-            "away: it uses the API server of {names}, which does not answer; `nix8s kubeconfig` fetches a kubeconfig for another control plane"
+            "away: the kubeconfig uses the API server of {names}, which does not answer; `nix8s \
+             kubeconfig` fetches a kubeconfig for another control plane"
         ),
         KubeconfigSeen::Works => "works".to_owned(),
     };

@@ -82,7 +82,7 @@ pub enum When {
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let PlanArgs { cluster, detailed_exitcode, offline, out, markdown, approval } = args;
     if *markdown && cx.out.format == Format::Json {
-        return Err(CliError::new(ErrorKind::Usage, "--markdown and `-o json` exclude each other"));
+        return Err(CliError::new(ErrorKind::Usage, "--markdown and `-o json` cannot be combined"));
     }
     out.as_deref().map(saved_plan::ensure_plan_may_be_written).transpose()?;
     let paint = if *markdown { Paint::PLAIN } else { cx.out.paint };

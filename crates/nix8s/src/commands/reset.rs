@@ -110,12 +110,12 @@ fn print_result(
         cx.out.data(&format!("  {line}\n"));
     }
     cx.out.say(&format!(
-        "To put it back, before anything else works on {name}: mv {}/* {}/",
+        "To undo the reset, run this before any other command on {name}: mv {}/* {}/",
         directory.display(),
         state.root().display()
     ));
     for (number, merged) in memory.merged.iter().enumerate() {
-        cx.out.say(&format!("and users-kubeconfig-{number} to {}", merged.path.display()));
+        cx.out.say(&format!("Then move users-kubeconfig-{number} to {}", merged.path.display()));
     }
     cx.out.say(&format!(
         "The cluster keeps running: the next `nix8s apply` adopts its machines, and erases none without \

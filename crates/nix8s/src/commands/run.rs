@@ -70,13 +70,16 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
 /// Refuses flags that do not work with a loop.
 fn refuse(cx: &Cx<'_>) -> Result<(), CliError> {
     if cx.global.simulate && cx.global.pace.is_none() {
-        return Err(CliError::new(ErrorKind::Usage, "simulated time would jump ahead endlessly")
-            .hint("Set its speed: `nix8s run --simulate --pace 1`."));
+        return Err(CliError::new(
+            ErrorKind::Usage,
+            "`run --simulate` needs --pace, or simulated time would jump ahead endlessly",
+        )
+        .hint("Set the speed of the simulation: `nix8s run --simulate --pace 1`."));
     }
     if cx.global.config.as_deref() == Some(Path::new("-")) {
         return Err(CliError::new(
             ErrorKind::Usage,
-            "`run` rereads the configuration when it changes, which stdin does not allow",
+            "`run` watches the configuration for changes, so it cannot read the configuration from stdin",
         )
         .hint("Name a file or a directory with --config."));
     }

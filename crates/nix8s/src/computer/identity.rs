@@ -45,8 +45,8 @@ pub fn ensure_identity_at(path: PathBuf) -> Result<Identity, CliError> {
                 let message =
                     format!("{} has no age identity from which a recipient can be derived", path.display());
                 let hint = format!(
-                    "It needs a line that starts with {SECRET}, as `age-keygen` writes it. \
-                                    Move the file away to get a new identity."
+                    "The file needs a line that starts with {SECRET}, as written by `age-keygen`. Move \
+                     the file away to get a new identity."
                 );
                 CliError::new(ErrorKind::Secrets, message).hint(hint)
             })?;

@@ -29,7 +29,7 @@ use crate::output::Format;
 /// Refuses `--simulate` for a command that passes its terminal to another program.
 pub fn refuse_simulated(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     if cx.global.simulate {
-        let message = format!("`{command}` is for real machines: a simulated one runs no programs");
+        let message = format!("`{command}` is for real machines: simulated machines run no programs");
         let error = CliError::new(ErrorKind::Usage, message);
         let is_about_one = ["exec", "ssh", "logs", "node hardware"].contains(&command);
         return Err(if is_about_one {
@@ -72,9 +72,8 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
     let project::ConfiguredMachine { cluster, machine } = found;
     let Some(host) = &machine.ssh.host else {
         let message = format!("the address of {} is not known: `ip` is auto", machine.name);
-        return Err(
-            CliError::new(ErrorKind::NotKnownYet, message).hint("Set `ssh.host` until it is discovered.")
-        );
+        return Err(CliError::new(ErrorKind::NotKnownYet, message)
+            .hint("Set `ssh.host` until the address is discovered."));
     };
     let machines = environment::connect_machines(cx, cluster)?;
     let outcome =

@@ -130,15 +130,15 @@ pub fn open_with_store(
     askpass::ask_sudo_password(cx.global)?;
     let waits = || {
         cx.out.say(
-            "Terraform is still running from an earlier nix8s: waiting until it has recorded what it \
-             created.",
+            "Terraform is still running from an earlier nix8s command. Waiting until Terraform has saved \
+             its state.",
         );
     };
     let left = leftover::end_leftover_programs(&**state, waits)
         .map_err(|error| state_dir::explain_io_error(state, error))?;
     if left > 0 {
         let what = names::pluralise(left, "program");
-        cx.out.say(&format!("Stopped {what}, left running by an earlier nix8s."));
+        cx.out.say(&format!("Stopped {what}, left running by an earlier nix8s command."));
     }
     let world = open_real_world(cx, cluster, state, store, approval)?;
     Ok(Environment { world, simulation: None })

@@ -34,8 +34,10 @@ pub fn refuse_claimed_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir)
         let Some((machine, taken)) = find_shared_machine(&new, other) else { continue };
         let (name, wanted) = (&other.name, &cluster.name);
         let address = machine.ssh.host.as_deref().unwrap_or_default();
-        let message =
-            format!("{address} is configured as {} of {wanted}, but is {taken} of {name}", machine.name);
+        let message = format!(
+            "{address} is configured as {} of {wanted}, but that machine is already {taken} of {name}",
+            machine.name
+        );
         let hint = format!(
             "Clusters cannot be renamed: configure {name} again, or remove it with `nix8s destroy {name}`. \
              To move a single machine, remove it from {name} and run `apply` first."

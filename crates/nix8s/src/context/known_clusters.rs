@@ -228,7 +228,8 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
         }
         None if !meant.is_empty() => {
             let message = format!("this computer has no state of {name} yet: only its configuration");
-            let hint = "`nix8s apply` installs it, or recognises it if another computer has installed it.";
+            let hint = "Run `nix8s apply`, which installs the machine or recognises an installation from \
+                another computer.";
             Err(CliError::new(ErrorKind::Usage, message).hint(hint))
         }
         None => Err(suggest::explain_unknown_name_among("machine", name, known, &members)),

@@ -146,8 +146,8 @@ fn refuse_other_project(
         owner.map_or_else(|| "another project".to_owned(), |directory| format!("the project in {directory}"));
     let message = format!("the state of {name} in {} belongs to {whose}", state.root().display());
     let hint = format!(
-        "None of its {} machines is configured here. Choose another directory with --state-dir or \
-         $NIX8S_STATE_DIR, or rename this cluster from {name}.",
+        "None of the {} machines in that state is configured here. Choose another directory with \
+         --state-dir or $NIX8S_STATE_DIR, or rename this cluster from {name}.",
         machines.len()
     );
     Err(CliError::new(ErrorKind::State, message).hint(hint))

@@ -38,8 +38,8 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
     if let (Some(flake), Detail::Verbose) = (&found.passed_over, cx.out.detail) {
         let flake = flake.display();
         cx.out.say(&format!(
-            "{flake} is ignored: the YAML next to it has priority. `--config {flake}` uses \
-                             it."
+            "{flake} is ignored: the YAML file in the same directory has priority. To use the flake, pass \
+             `--config {flake}`."
         ));
     }
     if !found.manifests.is_empty() && cx.out.detail != Detail::Quiet {
@@ -111,16 +111,17 @@ pub fn explain_source_error(error: SourceError) -> CliError {
     }
     let (kind, output, hints) = match &error {
         SourceError::NotFound { .. } | SourceError::EmptyDirectory { .. } => {
-            let hint = "Create one with `nix8s init`, or choose one with --config.";
+            let hint = "Create a configuration with `nix8s init`, or pass its path with --config.";
             (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
         }
         SourceError::NoInput => {
-            let hint = "Did the command that writes it fail? For an empty document, write `{}`.";
+            let hint =
+                "Did the command that writes the configuration fail? For an empty document, write `{}`.";
             (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
         }
         SourceError::Blank { .. } => {
-            let hint = "Was it emptied by accident? Remove the file if it is not needed. For an empty \
-                        document, write `{}`.";
+            let hint = "Was the file emptied by accident? Remove the file if it is not needed. For an empty \
+                 document, write `{}`.";
             (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
         }
         SourceError::Part { dir, .. } => {
@@ -134,8 +135,8 @@ pub fn explain_source_error(error: SourceError) -> CliError {
             let hints = [
                 "Keep keys in another directory; or make the project a Git repository, where Nix only sees \
                  tracked files: `git init`, then `git add` everything that is not secret.",
-                "If they were copied before, `nix-collect-garbage` removes the copies, but every user of \
-                 this computer could read them.",
+                "If the keys were already copied into the Nix store, every user of this computer could \
+                 read them. `nix-collect-garbage` removes the copies.",
             ];
             (ErrorKind::Configuration, Vec::new(), hints.map(str::to_owned).to_vec())
         }

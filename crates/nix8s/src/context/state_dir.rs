@@ -130,12 +130,14 @@ fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
             let wrong = CliError::new(ErrorKind::File, format!("could not work on {cluster}")).because(error);
             return hint.into_iter().fold(wrong, CliError::hint);
         }
-        OpenError::Lock(LockError::Held(Some(holder))) if holder.command == SERVICE => {
-            (ErrorKind::State, "Stop the service first: this command cannot work next to it.")
-        }
-        OpenError::Lock(LockError::Held(_)) => {
-            (ErrorKind::State, "Wait until it finishes, or stop it; its state is kept.")
-        }
+        OpenError::Lock(LockError::Held(Some(holder))) if holder.command == SERVICE => (
+            ErrorKind::State,
+            "Stop the service first: this command cannot run while the service is running.",
+        ),
+        OpenError::Lock(LockError::Held(_)) => (
+            ErrorKind::State,
+            "Wait until the other command finishes, or stop that command; its progress is kept.",
+        ),
         OpenError::OtherKind { .. } => {
             (ErrorKind::State, "Simulated and real machines are kept apart: choose another --state-dir.")
         }
@@ -163,12 +165,12 @@ pub fn suggest_storage_fix(error: &std::io::Error) -> Option<&'static str> {
     use std::io::ErrorKind::StorageFull;
     match error.kind() {
         StorageFull | QuotaExceeded => Some(
-            "Free some space; or move its parent directory to another disk, and set --state-dir to the new \
-             path.",
+            "Free some space. Or move the parent of the cluster's state directory to another disk, and \
+             set --state-dir to the new path.",
         ),
         ReadOnlyFilesystem | PermissionDenied => Some(
-            "Give this user read and write access; or copy its parent directory, and set --state-dir to the \
-             copy.",
+            "Give this user read and write access. Or copy the parent of the cluster's state directory, \
+             and set --state-dir to the copy.",
         ),
         _ => None,
     }

@@ -77,7 +77,7 @@ pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, C
     if cluster.systems_from.is_some() {
         return Err(CliError::new(
             ErrorKind::Usage,
-            "nix8s makes no colmena hive from your flake's own systems",
+            "nix8s cannot create a colmena hive for systems that your own flake defines",
         )
         .hint("Use `nix8s apply`."));
     }
@@ -105,7 +105,7 @@ fn explain_remote_flake(flake: &str) -> CliError {
         ErrorKind::Configuration,
         format!("the systems are in {flake}, which is not a local directory"),
     )
-    .hint("Clone it, and set `provisioning.nixos-rebuild.flakeRef` to the directory.")
+    .hint("Clone the flake, and set `provisioning.nixos-rebuild.flakeRef` to the directory.")
 }
 
 /// The flake reference for a cluster's systems.
@@ -270,9 +270,8 @@ pub fn find_lock_file(cx: &Cx<'_>) -> Option<PathBuf> {
 pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     if cx.global.config.as_deref() == Some(Path::new("-")) {
         let message = "cannot build systems from a configuration on stdin";
-        return Err(
-            CliError::new(ErrorKind::Usage, message).hint("Write it to a file, and use that with --config.")
-        );
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("Write the configuration to a file, and pass the file with --config."));
     }
     let directory = sources::find_project_directory(cx).and_then(std::path::absolute);
     directory.map_err(|error| explain_file_error("could not find the directory of the configuration", error))
@@ -358,9 +357,9 @@ fn pin_state_versions(
     let place = dir.with_file_name(layout::RELEASES);
     let unread = |error| {
         explain_file_error(format!("could not read {}", place.display()), error).hint(
-            "It records the NixOS release that each machine was installed with. Restore it from a copy; or \
-             set `stateVersion` of each machine to that release (see /etc/nixos or `nixos-option \
-             system.stateVersion` there), and remove the file.",
+            "The file records the NixOS release that each machine was installed with. Restore the file \
+             from a copy. Or set `stateVersion` of each machine to that release (see /etc/nixos or \
+             `nixos-option system.stateVersion` there), and remove the file.",
         )
     };
     let before = match fs::read(&place) {

@@ -94,7 +94,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
             let there = words::sentence_list(&list_templates(&sources));
             CliError::new(ErrorKind::Usage, format!("no rule assigns a template to {mac}"))
                 .hint(format!("Choose one with --template: {there}."))
-                .hint("`provisioning.pxe.discovery.rules` assigns them by hardware.")
+                .hint("`provisioning.pxe.discovery.rules` assigns templates by hardware.")
         })?,
     };
     let name = name.clone().unwrap_or_else(|| derive_member_name(*mac));
@@ -126,7 +126,11 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         ));
     }
     if found.report.is_installed {
-        next.push(format!("Its disk has a system of nix8s: to erase that, restart it while `nix8s apply --serve --erase {}` runs.", machine.name));
+        next.push(format!(
+            "The machine's disk already has a nix8s installation. To erase the disk, reboot the machine \
+             while `nix8s apply --serve --erase {}` runs.",
+            machine.name
+        ));
     }
     Ok(Draft { path, text, next, cluster: cluster.name.clone(), machine, found })
 }

@@ -101,7 +101,10 @@ impl Presence {
                 Stay::Forgotten => {
                     // If that cannot be stored, the report stays and expires again.
                     drop(self.server.change(Change::Forgotten(report.mac)));
-                    news("forgotten", "it did not answer for provisioning.pxe.discovery.ttl".to_owned());
+                    news(
+                        "forgotten",
+                        "the machine has not answered within provisioning.pxe.discovery.ttl".to_owned(),
+                    );
                     answered.remove(&report.mac);
                     gone.remove(&report.mac);
                 }

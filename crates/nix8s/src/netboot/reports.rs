@@ -107,7 +107,10 @@ pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
     if reports.was_damaged {
-        cx.out.say(&format!("{} has damaged lines: restart machines that are missing.", path.display()));
+        cx.out.say(&format!(
+            "{} has damaged lines. If a discovered machine is missing, reboot that machine.",
+            path.display()
+        ));
     }
     Ok(reports.all().into_iter().map(Arc::unwrap_or_clone).collect())
 }
@@ -130,7 +133,7 @@ pub fn list_discovered(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<AcceptedReport>
 pub fn match_template(fleet: &Fleet, found: &AcceptedReport) -> Result<Option<String>, CliError> {
     let template = discovery::find_template(&fleet.pxe.discovery.rules, &found.report.hardware);
     template.map(|template| template.map(str::to_owned)).map_err(|error| {
-        CliError::new(ErrorKind::Configuration, "a rule of provisioning.pxe.discovery.rules means nothing")
+        CliError::new(ErrorKind::Configuration, "a rule in provisioning.pxe.discovery.rules is invalid")
             .because(error)
     })
 }

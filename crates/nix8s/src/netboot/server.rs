@@ -84,7 +84,10 @@ pub fn lock_directory(directory: &Path) -> Result<LockedFile, CliError> {
             ErrorKind::Computer,
             format!("another boot server uses {}", directory.display()),
         )
-        .hint("Use `nix8s apply` without --serve next to it. To erase a system of nix8s, stop it instead.")),
+        .hint(
+            "While that boot server runs, use `nix8s apply` without --serve. To erase a nix8s \
+             installation, stop that boot server first.",
+        )),
     }
 }
 
@@ -97,7 +100,7 @@ pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, Cl
         Ok(kept) => return Ok(kept),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(_) => cx.out.say(&format!(
-            "{} is damaged and is replaced: restart machines that are booting.",
+            "{} is damaged and will be replaced. Reboot any machine that is booting now.",
             path.display()
         )),
     }

@@ -62,7 +62,8 @@ fn run_scan(machines: &Machines, command: &Command) -> Result<String, CliError> 
     }
     let message = format!("could not detect the hardware of {name}: exit code {}", output.status);
     let output = output.stderr.lines().map(str::to_owned).collect();
-    let hint = "It must run NixOS with nixos-generate-config, which system.disableInstallerTools removes.";
+    let hint = "The machine must run NixOS and have nixos-generate-config. \
+        system.disableInstallerTools removes that program.";
     Err(CliError::new(ErrorKind::MachineFailed, message).with_output(output).hint(hint))
 }
 
@@ -73,8 +74,10 @@ fn refuse_user_file(path: &Path) -> Result<(), CliError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Ok(_) => {
             let message = format!("{} already exists and was not written by nix8s", path.display());
-            Err(CliError::new(ErrorKind::Exists, message)
-                .hint("It is already part of the machine's system. To generate the module again, move the file away."))
+            Err(CliError::new(ErrorKind::Exists, message).hint(
+                "The file is already part of the machine's system. To generate the module again, move \
+                     the file away.",
+            ))
         }
         Err(error) => Err(explain_write_error(path, error)),
     }

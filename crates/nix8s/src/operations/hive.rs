@@ -46,7 +46,7 @@ const CONFIG: &str = "ssh_config";
 /// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
 fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
     let cannot = |error| {
-        CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
+        CliError::new(ErrorKind::File, "could not write the SSH configuration for colmena").because(error)
     };
     let try_login = async |machine: &Machine| {
         let outcome = machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT)).await;
@@ -110,14 +110,14 @@ pub fn run_colmena(
     if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
         let message =
             format!("colmena cannot reach {}, whose address is not in the configuration", machine.name);
-        return Err(CliError::new(ErrorKind::Usage, message).hint("`nix8s apply` can."));
+        return Err(CliError::new(ErrorKind::Usage, message).hint("Deploy with `nix8s apply` instead."));
     }
-    let missing = |error: ExecError| {
-        match error {
-        ExecError::Missing { .. } => CliError::new(ErrorKind::NoProgram, "colmena is not installed")
-            .hint("`nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#colmena`, or let `nix8s apply` do it."),
+    let missing = |error: ExecError| match error {
+        ExecError::Missing { .. } => CliError::new(ErrorKind::NoProgram, "colmena is not installed").hint(
+            "Run `nix --extra-experimental-features 'nix-command flakes' profile install \
+                 nixpkgs#colmena`, or deploy with `nix8s apply` instead.",
+        ),
         error => CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error),
-    }
     };
     let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
     if verb == "apply" {

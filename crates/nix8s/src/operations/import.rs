@@ -89,7 +89,7 @@ fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
             CliError::new(kind, "could not evaluate the configuration").because(error).with_output(output);
         let failed = hints.into_iter().fold(failed, CliError::hint);
         if kind == ErrorKind::NoProgram {
-            failed.hint("Or evaluate it on a computer with Nix, and import the JSON file.")
+            failed.hint("Or evaluate the configuration on a computer with Nix, and import the JSON file.")
         } else {
             failed
         }
@@ -108,7 +108,7 @@ fn read_nonempty(from: &mut dyn Read, name: &str) -> Result<Vec<u8>, CliError> {
         CliError::new(ErrorKind::Configuration, "could not read the configuration to import").because(error)
     })?;
     if bytes.trim_ascii().is_empty() {
-        let hint = "Did the program that wrote it fail?";
+        let hint = "Did the program that wrote the configuration fail?";
         return Err(CliError::new(ErrorKind::Configuration, format!("could not import {name}: it is empty"))
             .hint(hint));
     }

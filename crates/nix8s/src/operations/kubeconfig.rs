@@ -44,7 +44,7 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
                     Ok(()) => {
                         format!("The kubeconfig of {} was also updated in {}.", cluster.name, path.display())
                     }
-                    Err(error) => format!("warning: {error}. `nix8s kubeconfig` prints the new one."),
+                    Err(error) => format!("warning: {error}. `nix8s kubeconfig` prints the new kubeconfig."),
                 });
             }
             Ok(_) | Err(_) => {}
@@ -103,10 +103,8 @@ pub fn find_merge_target() -> Result<PathBuf, CliError> {
             return Ok(path.clone());
         }
         let message = format!("$KUBECONFIG names {} files", paths.len());
-        return Err(CliError::new(ErrorKind::Usage, message).hint(
-            "Set it to the file to merge into: \
-                                                           KUBECONFIG=FILE.",
-        ));
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("Set the variable to the one file to merge into: KUBECONFIG=FILE."));
     }
     from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).ok_or_else(|| {
         CliError::new(ErrorKind::File, "there is no file to merge into: neither $KUBECONFIG nor $HOME is set")
@@ -228,8 +226,8 @@ pub fn merge_kubeconfig(
         let name = &cluster.name;
         let message = format!("{} already has another cluster, context or user named {name}", path.display());
         let hint = format!(
-            "Rename it (`kubectl config rename-context`), remove it, or write a separate file: `nix8s \
-             kubeconfig {name} --out FILE`."
+            "Rename that entry (`kubectl config rename-context`), remove the entry, or write a separate \
+             file: `nix8s kubeconfig {name} --out FILE`."
         );
         return Err(CliError::new(ErrorKind::Exists, message).hint(hint));
     }

@@ -42,18 +42,16 @@ pub fn read_migration(cluster: &Cluster, dir: &Path) -> Result<Migration, CliErr
     })?;
     if files.contains_key(layout::LOG) {
         let message = format!("{} is already a state directory of nix8s", dir.display());
-        return Err(CliError::new(ErrorKind::State, message).hint(
-            "Use it with --state-dir, without importing \
-                                                                  it.",
-        ));
+        return Err(CliError::new(ErrorKind::State, message)
+            .hint("No import is needed: pass the directory with --state-dir."));
     }
     let from = dir.canonicalize().unwrap_or_else(|_| dir.to_owned()).display().to_string();
     let migration = migrate_files(cluster, &from, &files);
     if migration.what.is_none() {
         let message = format!("{} has no record of an installed machine of {}", dir.display(), cluster.name);
         return Err(CliError::new(ErrorKind::State, message).hint(
-            "It must contain nodes/NODE/config.json, nodes/NODE/state, k8s/members/NODE or \
-                   provision-NODE.done.",
+            "The directory must contain nodes/NODE/config.json, nodes/NODE/state, k8s/members/NODE or \
+             provision-NODE.done.",
         ));
     }
     Ok(migration)

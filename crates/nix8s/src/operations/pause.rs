@@ -88,8 +88,8 @@ fn explain_failed_drain(name: &MachineName, failure: NotPaused) -> CliError {
         NotPaused::Drain(failure) => (
             failure,
             format!(
-                "It accepts no new pods. `nix8s node drain {name}` continues, with --timeout for more time; \
-                 `nix8s node undrain {name}` cancels."
+                "The node stays cordoned. To continue, run `nix8s node drain {name}`, with --timeout for \
+                 more time. To cancel, run `nix8s node undrain {name}`."
             ),
         ),
     };
@@ -113,7 +113,7 @@ pub fn predict_api_outage(api: &ApiSeen, name: &MachineName) -> Option<String> {
     (others * 2 <= all).then(|| {
         format!(
             "While {name} is switched off, the API is unavailable: {others} of {all} control planes are \
-                 not a majority of etcd."
+             not enough for an etcd quorum."
         )
     })
 }

@@ -79,8 +79,8 @@ pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMa
 pub fn ensure_configured(found: &RecordedMachine) -> Result<&MachineName, CliError> {
     let machine = &found.machine;
     if found.overview.machines.get(machine).is_none_or(|is| is.role.is_none()) {
-        return Err(CliError::new(ErrorKind::Usage, format!("{machine} has left the configuration"))
-            .hint("Add it to the configuration again, and run `nix8s apply`."));
+        return Err(CliError::new(ErrorKind::Usage, format!("{machine} is no longer in the configuration"))
+            .hint("Add the machine to the configuration again, and run `nix8s apply`."));
     }
     ensure_not_removed(found)
 }

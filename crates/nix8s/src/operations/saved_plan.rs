@@ -48,7 +48,7 @@ pub fn ensure_plan_may_be_written(path: &Path) -> Result<(), CliError> {
     if path.as_os_str() == "-" || fs::metadata(path).is_ok_and(|there| !there.is_file()) {
         return Err(CliError::new(
             ErrorKind::Usage,
-            format!("--out needs a file, and {} is no file", path.display()),
+            format!("--out needs a file, and {} is not a file", path.display()),
         ));
     }
     match fs::read(path) {

@@ -74,7 +74,8 @@ fn ensure_user_is_ordinary(user: &User<'_>) -> Result<(), CliError> {
             ));
         }
         if name.starts_with("system:") {
-            let hint = "Choose a name of your own, and give it rights with a role binding, which you can delete again.";
+            let hint = "Choose another name, and grant permissions with a role binding. To revoke the \
+                 permissions, delete the binding.";
             return Err(CliError::new(ErrorKind::Usage, format!("{name} is reserved for Kubernetes itself"))
                 .hint(hint));
         }

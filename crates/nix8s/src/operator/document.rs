@@ -140,7 +140,7 @@ pub fn write_release_config(
 ) -> Result<PathBuf, CliError> {
     let refuse = |why: String| CliError::new(ErrorKind::Configuration, why);
     let (Wanted::Cluster(cluster, claim), Some(repository)) = (&order.wanted, &order.repository) else {
-        return Err(refuse("the repository or its credentials are gone".to_owned()));
+        return Err(refuse("the Git repository or its credentials no longer exist".to_owned()));
     };
     let Written { place, .. } = check_out(workspace, order, repository, counts)?;
     inject_files(workspace, order, (cluster, claim), &Checkout { repository, place: &place })?

@@ -123,7 +123,7 @@ impl<'a> Taken<'a> {
             Some(holder) if *holder == self.copy.holder => Ok(()),
             Some(holder) => {
                 let message = format!(
-                    "the state of {name} is with `nix8s operator exec` on another computer: {holder}"
+                    "the state of {name} is held by `nix8s operator exec` on another computer: {holder}"
                 );
                 Err(CliError::new(ErrorKind::State, message)
                     .hint(format!("Wait for that command, or run it again on that computer. If that computer is lost, remove the annotation \
@@ -131,7 +131,7 @@ impl<'a> Taken<'a> {
             }
             None if self.copy.find_unsaved_config().is_some() => {
                 let message =
-                    format!("the operator has gone on with {name} without the state in {directory}");
+                    format!("the operator has resumed {name} without the unsaved state in {directory}");
                 Err(CliError::new(ErrorKind::State, message)
                     .hint("Move that directory away. Keep it if a command has changed secrets in it."))
             }
@@ -168,7 +168,7 @@ impl<'a> Taken<'a> {
             }
             tokio::time::sleep(POLL).await;
         }
-        Err(explain_not_run().hint("Does the operator run?"))
+        Err(explain_not_run().hint("Check that the operator is running."))
     }
 
     /// Reads what the operator would work with, and its state unless the copy is newer.
@@ -213,9 +213,13 @@ impl<'a> Taken<'a> {
     fn run_command(&self, operator: &Operator, order: &Order) -> Result<Exit, CliError> {
         let (workspace, name) = (&self.copy.workspace, &self.args.cluster);
         if order.repository.is_none() && !order.is_leaving() && workspace.locate_last_config(name).exists() {
-            let message =
-                format!("the configuration of {name} is from a repository that its object does not name");
-            return Err(CliError::new(ErrorKind::Usage, message).hint("Name it with --default-git-repo."));
+            let message = format!(
+                "the configuration of {name} comes from a Git repository that the KubernetesCluster \
+                     does not name"
+            );
+            return Err(
+                CliError::new(ErrorKind::Usage, message).hint("Pass the repository with --default-git-repo.")
+            );
         }
         let written = document::write_config(workspace, self.cx.global, order, &operator.counts)?.map_err(
             |refusals| {
@@ -260,7 +264,7 @@ impl<'a> Taken<'a> {
         }
         self.copy.remove_state()?;
         self.annotate(EXEC, None).await?;
-        self.cx.out.say(&format!("The operator has the state of {} again.", self.args.cluster));
+        self.cx.out.say(&format!("Returned the state of {} to the operator.", self.args.cluster));
         self.copy.close()
     }
 }

@@ -39,9 +39,9 @@ impl LocalCopy {
         let (lock, holder) = lock_holder_file(&directory).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => CliError::new(
                 ErrorKind::State,
-                format!("another command on this computer works on {cluster}"),
+                format!("another command on this computer is working on {cluster}"),
             )
-            .hint("Wait until it has ended."),
+            .hint("Wait until that command has finished."),
             _ => explain_write_error(&directory, error),
         })?;
         let workspace = Workspace::new(base, cluster, uid);

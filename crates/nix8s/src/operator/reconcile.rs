@@ -389,7 +389,8 @@ impl Operator {
             object: Some(format!("NixosConfiguration {name}")),
             path: "metadata.name".to_owned(),
             message: format!(
-                "it does not belong to the cluster {owner}, whose machine needs that name: rename one of them"
+                "the cluster {owner} needs this name for one of its machines, but does not own this \
+                 object: rename the object or the machine"
             ),
         };
         names.filter(is_others).map(refusal).collect()

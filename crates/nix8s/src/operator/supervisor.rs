@@ -91,15 +91,15 @@ async fn lead_and_supervise(
         collect_garbage,
     } = settings;
     let random = getrandom::u64().map_err(|error| {
-        CliError::new(ErrorKind::Computer, "the system gives no random numbers").because(error)
+        CliError::new(ErrorKind::Computer, "could not generate random numbers").because(error)
     })?;
     let instance = format!("{}_{random:016x}", instance.as_deref().unwrap_or(NAME));
     let unreached = |error| {
         CliError::new(ErrorKind::ProgramFailed, "could not reach the API server of the operator's cluster")
             .because(error)
             .hint(
-                "It uses $KUBECONFIG, or the cluster it runs in. `nix8s operator manifests` prints what it \
-                   needs there.",
+                "The operator uses $KUBECONFIG, or the cluster in which it runs. `nix8s operator \
+                 manifests` prints the objects that the operator needs there.",
             )
     };
     let resources = Resources::connect(&instance).await.map_err(unreached)?;
@@ -217,10 +217,10 @@ async fn supervise_namespaces(
 
 /// Ends after the steps that run, or at once if it is asked again.
 async fn stop_keepers(operator: &Operator, health: &Health, stop: &Stop) {
-    health.beat(Some("it is stopping"), None);
+    health.beat(Some("the operator is stopping"), None);
     operator.keepers.values().for_each(Keeper::stop);
     while operator.keepers.values().any(|keeper| !keeper.is_over()) && stop.level() != Level::Now {
-        health.beat(Some("it is stopping"), None);
+        health.beat(Some("the operator is stopping"), None);
         tokio::time::sleep(TOGETHER).await;
     }
 }
@@ -231,7 +231,7 @@ async fn beat_while_writing(written: &Written, health: &Health) -> Infallible {
         let before = written.count();
         tokio::time::sleep(BEAT).await;
         if written.count() != before {
-            health.beat(Some("it is bringing many objects up to date"), None);
+            health.beat(Some("the operator is updating many objects"), None);
         }
     }
 }

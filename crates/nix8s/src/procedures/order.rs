@@ -200,7 +200,7 @@ impl<'o> Order<'o> {
                 .hint("Nothing was changed. This is a bug in nix8s: please report it."),
             ProcedureError::State(error) => state_dir::explain_io_error(state, error).hint(resume),
             ProcedureError::Interrupted => {
-                CliError::new(ErrorKind::Interrupted, message).hint(format!("Finish it with {command}."))
+                CliError::new(ErrorKind::Interrupted, message).hint(format!("To finish, run {command}."))
             }
             ProcedureError::Failed { machine, .. } => {
                 let error = CliError::new(ErrorKind::MachineFailed, message).hint(resume);
@@ -208,10 +208,13 @@ impl<'o> Order<'o> {
                     self.cluster.managed_control_planes().count() > record.lost.len() + 1
                 };
                 match record {
-                    Some(record) if record.rotates.is_some() => error.hint("If the fix needs another nix8s command, run that command line with `--cancel` first."),
-                    Some(record) if record.on == machine && has_other_choice(record) => {
-                        error.hint(format!("If the cluster cannot start on {machine}, choose another control plane with `--on`."))
-                    }
+                    Some(record) if record.rotates.is_some() => error.hint(
+                        "If the fix needs another nix8s command, first run the rotation or delivery \
+                         command again with `--cancel`.",
+                    ),
+                    Some(record) if record.on == machine && has_other_choice(record) => error.hint(format!(
+                        "If the cluster cannot start on {machine}, choose another control plane with `--on`."
+                    )),
                     Some(_) | None => error,
                 }
             }

@@ -33,7 +33,7 @@ pub fn name_change(request: &Request) -> &'static str {
     match request {
         Request::Restore { .. } => "restored",
         Request::Recover(_) => "recovered",
-        Request::RotateAuthorities(_) => "given new authorities",
+        Request::RotateAuthorities(_) => "given new certificate authorities",
         Request::DeliverSecrets => "given new secrets",
         Request::Cancel(_) => "unblocked",
     }
@@ -64,15 +64,18 @@ pub async fn describe_plan(
     let creates_cas =
         procedure.actions().any(|(_, action)| matches!(action, ProcedureAction::StageAuthorities(_)));
     if matches!(request, Request::RotateAuthorities(_)) && !creates_cas {
-        lines.insert(0, "This continues an earlier rotation, and creates no further authorities.".to_owned());
+        lines.insert(
+            0,
+            "This continues an earlier rotation, and creates no further certificate authorities.".to_owned(),
+        );
     }
     lines.extend(
         procedure.postponed.iter().map(|(machine, cause)| format!("{machine} is left out for now: {cause}")),
     );
     if !survey.lost.is_empty() {
         lines.push(format!(
-            "{} must stay off. If you ever switch them on again, do so one at a time, with `nix8s apply` \
-             after each: two old members together would form a second cluster.",
+            "{} must stay off. If you ever switch lost control planes on again, start one at a time and \
+             run `nix8s apply` after each. Two old etcd members together would form a second cluster.",
             List::of(&survey.lost)
         ));
     }
@@ -89,7 +92,8 @@ pub fn describe_result(cluster: &Cluster, request: &Request, done: &ProcedurePla
             "Every machine of {name} uses the new authorities. Restart your own pods that use the API."
         ),
         (Request::RotateAuthorities(Goal::New), _) => format!(
-            "Every machine of {name} uses the new authorities. The former ones are trusted until `nix8s certs rotate {name} --finish`."
+            "Every machine of {name} uses the new authorities. The old CAs stay trusted until you run \
+             `nix8s certs rotate {name} --finish`."
         ),
         (Request::RotateAuthorities(Goal::NewAlone), _) => {
             format!("{name} no longer trusts any former authorities.")
@@ -151,9 +155,14 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         ));
     }
     lines.push(format!("  {first}: restores the cluster from the backup"));
-    let others = List::of(survey.others(first).map(Present::name));
-    if !others.is_empty() {
-        lines.push(format!("  {others}: Kubernetes is removed, then they join again"));
+    let is_blank = |present: &&Present| !present.probe.distribution_state && !present.probe.datastore;
+    let members = List::of(survey.others(first).filter(|other| !is_blank(other)).map(Present::name));
+    if !members.is_empty() {
+        lines.push(format!("  {members}: Kubernetes is removed, then they join again"));
+    }
+    let blank = List::of(survey.others(first).filter(is_blank).map(Present::name));
+    if !blank.is_empty() {
+        lines.push(format!("  {blank}: will join the restored cluster"));
     }
     lines.push("  workers keep their pods; the API is unavailable for some minutes".to_owned());
     if survey.find_finished_restore(&world.cluster, manifest.at).is_some() {
@@ -164,25 +173,37 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
     }
     match list_creation_times(world, survey, &[KINDS]).await {
         Some(objects) if objects.iter().all(|(created, _)| *created <= manifest.at) => {
-            lines.push("No namespace, workload, service or volume claim was created since. Changes made since are lost.".to_owned());
+            lines.push(
+                "No namespace, workload, service or volume claim was created after the backup. All \
+                 changes made after the backup will be lost."
+                    .to_owned(),
+            );
         }
         Some(objects) => {
             let lost =
                 objects.into_iter().filter(|(created, _)| *created > manifest.at).map(|(_, object)| object);
             lines.extend(list_objects(
-                "These were created since and are lost, as are all changes:",
+                "All changes made after the backup will be lost, including these new objects:",
                 lost.collect(),
             ));
         }
         None => lines.push(
-            "Everything created or changed since is lost. It cannot be listed: the API does not answer."
+            "All changes made after the backup will be lost. nix8s cannot list the new objects, because \
+             the API server does not answer."
                 .to_owned(),
         ),
     }
-    lines.push(format!(
-        "The current etcd data is kept on each control plane, in {REPLACED} or next to the new data."
-    ));
+    lines.push(describe_current_data(survey));
     lines
+}
+
+fn describe_current_data(survey: &Survey) -> String {
+    let with_data = survey.control_planes.iter().filter(|present| present.probe.datastore);
+    let names = List::of(with_data.map(Present::name));
+    if names.is_empty() {
+        return "The control planes that take part in the restore have no etcd data to replace.".to_owned();
+    }
+    format!("The current etcd data is kept on {names}, in {REPLACED} or next to the new data.")
 }
 
 async fn describe_rotation(world: &World, history: &History, survey: &Survey, goal: Goal) -> Vec<String> {
@@ -205,7 +226,7 @@ async fn describe_rotation(world: &World, history: &History, survey: &Survey, go
         return vec![
             format!("{name} gets new certificate authorities, which reissue all certificates."),
             restarts,
-            format!("The former ones stay trusted until `nix8s certs rotate {name} --finish`."),
+            format!("The old CAs stay trusted until you run `nix8s certs rotate {name} --finish`."),
         ];
     }
     let mut lines = vec![

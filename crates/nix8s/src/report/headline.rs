@@ -51,7 +51,8 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     let counted = |verb: &str, kind: EffectKind| {
         (number(kind) > 0).then(|| format!("{verb} {}", pluralise(number(kind), "machine")))
     };
-    let mut words = Vec::new();
+    let (replacements, removals) = describe_removals(&machines);
+    let mut words = Vec::from_iter(replacements);
     words.extend(counted("installs", EffectKind::Install));
     words.extend(counted("adopts", EffectKind::Adopt));
     for step in steps {
@@ -79,7 +80,7 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
         if has_units { "restarts services on" } else { "restarts Kubernetes on" },
         EffectKind::Restart,
     ));
-    words.extend(counted("removes", EffectKind::Forget));
+    words.extend(removals);
     let scripts: BTreeSet<&str> = steps
         .iter()
         .filter_map(|step| match &step.effect {
@@ -99,6 +100,19 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
         words = small(&machines);
     }
     words
+}
+
+/// Describes the removals that an installation under the same name follows, and the other removals.
+fn describe_removals(
+    machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>,
+) -> (Option<String>, Option<String>) {
+    let Some(removed) = machines.get(&EffectKind::Forget) else { return (None, None) };
+    let replaced = machines.get(&EffectKind::Install).map_or(0, |new| new.intersection(removed).count());
+    let describe = |count: usize, purpose: &str| {
+        (count > 0).then(|| format!("removes {}{purpose}", pluralise(count, "machine")))
+    };
+    let purpose = if replaced == 1 { " to replace it" } else { " to replace them" };
+    (describe(replaced, purpose), describe(removed.len() - replaced, ""))
 }
 
 /// The smaller effects, which are mentioned if there are no bigger ones.

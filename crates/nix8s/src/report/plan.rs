@@ -63,12 +63,12 @@ pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint
         now.extend(&view.plan.steps);
     }
     if !now.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("now"));
+        write_heading(out, "now", view.plan.steps.len() - now.len(), paint);
         write_steps(out, view, &now, detail, paint);
     }
     let later: Vec<&Step> = view.forecast.iter().filter(is_shown).collect();
     if !later.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("after that (forecast)"));
+        write_heading(out, "after that (forecast)", view.forecast.len() - later.len(), paint);
         write_forecast(out, view, &later, detail, paint);
     }
     // The forecast already says what comes after which step.
@@ -83,6 +83,15 @@ pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint
     if !disks.is_empty() {
         let _ = writeln!(out, "\n  {}\n    {}", paint.bold("disks to be erased"), disks.join("\n    "));
     }
+}
+
+/// Mentions the hidden steps, because the headline counts them.
+fn write_heading(out: &mut String, title: &str, hidden_steps: usize, paint: Paint) {
+    let note = match hidden_steps {
+        0 => String::new(),
+        count => paint.dim(format_args!(", with {} that only -v lists", pluralise(count, "internal step"))),
+    };
+    let _ = writeln!(out, "\n  {}{note}", paint.bold(title));
 }
 
 /// Steps of one subject, in the plan's order. `None` is the cluster.

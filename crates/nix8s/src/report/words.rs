@@ -127,9 +127,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::LeaveEtcd { via, .. } => format!("leave etcd via {via}"),
         Effect::Clean { .. } => "remove Kubernetes and its state".to_owned(),
         Effect::DeleteNode { .. } => "delete the Node object".to_owned(),
-        Effect::Forget { tombstone: true, .. } => {
-            "record that it was removed (`node undelete` adds it again)".to_owned()
-        }
+        Effect::Forget { tombstone: true, .. } => "record that the machine has left the cluster".to_owned(),
         Effect::Forget { tombstone: false, .. } => "remove its records".to_owned(),
         Effect::SetMetadata { patch, .. } => metadata(patch),
         Effect::FetchKubeconfig { via } => format!("fetch an admin kubeconfig from {via}"),

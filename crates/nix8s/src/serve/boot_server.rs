@@ -159,7 +159,8 @@ impl BootServer {
             Arc::new(server.map_err(|error| server::explain_write_error(&error.path, error.source))?);
         for path in &server.damaged {
             cx.out.say(&format!(
-                "Damaged lines were removed from {}: restart machines that are missing.",
+                "Damaged lines were removed from {}. If a discovered machine is missing, reboot that \
+                 machine.",
                 path.display()
             ));
         }
@@ -201,8 +202,8 @@ impl BootServer {
             .server
             .with(|state| (!state.loaders.served().is_empty(), state.images.names().next().is_some()));
         let loaders = (!loaders).then_some(
-            "There are no boot loaders: install your system's package `ipxe` or run `nix8s pxe images`, and \
-             start this again.",
+            "There are no boot loaders: install your system's package `ipxe` or run `nix8s pxe images`, \
+             and restart the boot server.",
         );
         let image = self.offer.files.join(ANY);
         let image =
@@ -262,7 +263,7 @@ impl BootServer {
             let before = std::mem::replace(&mut dropped, self.server.counts().dropped);
             if dropped > before {
                 cx.out.say(&format!(
-                    "{} requests were answered and not printed: they came too fast.",
+                    "{} requests were answered but not logged, because they arrived too fast.",
                     dropped - before
                 ));
             }
@@ -357,10 +358,10 @@ impl BootServer {
             }
             Condition::Replaced => {
                 let message = format!(
-                    "the boot server has stopped: {name} was made again, or no longer has {}",
+                    "the boot server has stopped: the interface {name} was recreated, or no longer has {}",
                     self.interface.ip()
                 );
-                return Err(CliError::new(ErrorKind::Computer, message).hint("Start it again."));
+                return Err(CliError::new(ErrorKind::Computer, message).hint("Start the boot server again."));
             }
         }
         let mut unread =

@@ -83,7 +83,7 @@ fn on_a_full_disk_nothing_is_confirmed_and_nothing_is_lost() {
         ask() { client udhcpc --interface eth0 --now --quit --foreground --retries 1 --timeout 1 --script /bin/true 2>&1 | grep -c obtained || true; }
         ask
         status "$url" AAAAhost
-        until_in served 'a report gets refused: it could not be stored: No space left'
+        until_in served 'a report gets refused: the report could not be stored: No space left'
         rm state/filler
         ask
         status "$url" AAAAhost
@@ -150,8 +150,8 @@ fn the_server_waits_for_an_interface_that_is_down_and_ends_when_it_is_replaced()
         ip link set lan up
         boot 52-54-00-00-00-01
         ip link delete lan; ip link add lan type bridge; ip address add 10.77.0.1/24 dev lan
-        wait $server || grep -o 'lan was made again' served
+        wait $server || grep -o 'lan was recreated' served
     "#;
     let Some(output) = run(&place, &[], script) else { return };
-    assert_eq!(output, "lan was made again\n");
+    assert_eq!(output, "lan was recreated\n");
 }

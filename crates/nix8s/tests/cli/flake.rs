@@ -128,7 +128,7 @@ fn yaml_wins_over_a_flake_next_to_it() {
     --- stdout
     The configuration is valid: 1 cluster, 3 machines.
     --- stderr
-    flake.nix is ignored: the YAML next to it has priority. `--config flake.nix` uses it.
+    flake.nix is ignored: the YAML file in the same directory has priority. To use the flake, pass `--config flake.nix`.
     Not checked: NixOS systems, charts and manifests. Run `nix8s validate --full`.
     ");
 }

@@ -90,7 +90,7 @@ fn a_machine_that_could_not_be_cordoned_is_not_reported_as_cordoned() {
     let ran = Project::new(SMALL).run(&["node", "drain", "w1", "--simulate"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stderr.contains("No pod was evicted."), "{}", ran.all());
-    assert!(!ran.stderr.contains("accepts no new pods"), "{}", ran.all());
+    assert!(!ran.stderr.contains("stays cordoned"), "{}", ran.all());
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn a_rebuilt_machine_runs_its_system_once_more_and_only_once() {
     let project = applied();
     let ran = project.run(&["node", "rebuild", "w1", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(project.run(&["node", "show", "w1", "--simulate"]).stdout.contains("rolls out its system again"));
+    assert!(project.run(&["node", "show", "w1", "--simulate"]).stdout.contains("machine's system again"));
     let plan = project.run(&["plan", "--simulate"]);
     assert!(plan.stdout.contains("switch:prod-w1"), "{}", plan.all());
     assert!(!plan.stdout.contains("prod-w2"), "{}", plan.all());

@@ -186,7 +186,7 @@ fn a_loop_that_could_not_work_is_refused_before_it_begins() {
     assert!(ran.stderr.contains("--pace 1"), "{}", ran.all());
     let ran = project.run_reading(&["run", "--simulate", "--pace", "1", "--config", "-"], SMALL.as_bytes());
     assert_eq!(ran.code, 64, "{}", ran.all());
-    assert!(ran.stderr.contains("which stdin does not allow"), "{}", ran.all());
+    assert!(ran.stderr.contains("configuration from stdin"), "{}", ran.all());
     let ran = project.run(&["run", "--simulate", "--pace", "1", "--listen", "192.0.2.1:1"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stderr.contains("could not listen on 192.0.2.1:1"), "{}", ran.all());

@@ -210,7 +210,7 @@ fn a_user_who_cannot_read_a_file_cannot_change_it() {
     for args in [&["secrets", "generate"][..], &["secrets", "rotate", "--all"], &["secrets", "check"]] {
         let mut command = desk.command(args);
         let ran = Ran::from(command.env("SOPS_AGE_KEY_FILE", other.identity()).output().unwrap());
-        assert!(ran.code == 4 && ran.stderr.contains("is among its recipients"), "{}", ran.all());
+        assert!(ran.code == 4 && ran.stderr.contains("is a recipient of"), "{}", ran.all());
         let ran = Ran::from(desk.command(args).env("HOME", desk.project.path()).output().unwrap());
         assert!(ran.code == 4 && ran.stderr.contains("there is no age identity"), "{}", ran.all());
     }
@@ -234,7 +234,7 @@ fn a_new_recipient_reads_after_the_next_generate() {
     desk.project
         .write(".sops.yaml", rule(&format!("{}, {}", other.recipient(), desk.recipient())).as_bytes());
     let ran = desk.well(&["secrets", "generate"]);
-    assert!(ran.stdout.contains("encrypted again"), "{}", ran.all());
+    assert!(ran.stdout.contains("re-encrypted"), "{}", ran.all());
     let mut command = desk.command(&["secrets", "check"]);
     assert_eq!(Ran::from(command.env("SOPS_AGE_KEY_FILE", other.identity()).output().unwrap()).code, 0);
     assert!(desk.well(&["secrets", "generate"]).stdout.contains("Nothing is missing"));

@@ -76,7 +76,7 @@ fn recipients_are_those_of_sops_yaml() {
         Ran::from(command.env("SOPS_AGE_KEY_FILE", other.identity()).output().unwrap())
     };
     let ran = as_other();
-    assert!(ran.code == 4 && ran.stderr.contains("no identity here decrypts it"), "{}", ran.all());
+    assert!(ran.code == 4 && ran.stderr.contains("no available key decrypts the file"), "{}", ran.all());
     rule(&[desk.recipient(), other.recipient()]);
     well(&desk, &["updatekeys", "--yes", desk.file().to_str().unwrap()]);
     assert_eq!(as_other().code, 0);

@@ -69,7 +69,7 @@ fn restore(management: &Management<'_>) {
         ! NIX8S_STATE_DIR=other nix8s operator exec prod -- plan 2>&1"#,
     );
     assert!(
-        refused.contains("on this computer works on") && refused.contains("on another computer"),
+        refused.contains("on this computer is working on") && refused.contains("on another computer"),
         "{refused}"
     );
     assert_eq!(

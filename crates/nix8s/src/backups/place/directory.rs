@@ -52,7 +52,7 @@ impl Directory {
             && let Some(mount_point) = find_missing_mount(&real, &fstab, &mounts)
         {
             return refuse(
-                &format!("is on {mount_point}, which /etc/fstab lists and which is not mounted"),
+                &format!("is on {mount_point}, which is listed in /etc/fstab but not mounted"),
                 "",
             );
         }

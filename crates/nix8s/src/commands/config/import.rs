@@ -83,7 +83,7 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
         }
     };
     let text = format!(
-        "# Imported from {} ({}). `nix8s validate` shows what may be worth a second look.\n{}",
+        "# Imported from {} ({}). `nix8s validate` shows any warnings.\n{}",
         escape_controls(&source.name),
         from.design().as_str(),
         yaml::render_document(&imported.document)

@@ -166,13 +166,13 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     for found in &found {
         let text = match action {
             None | Some(Action::Switch) => {
-                "will have its system installed again by the next apply, when its \
-                                            turn comes"
+                "will have its system deployed again in the rollout of the next apply"
             }
-            Some(Action::Boot) => "will boot its system at the first restart after the next apply",
+            Some(Action::Boot) => {
+                "will get its system with the next apply, and activate the system at the following reboot"
+            }
             Some(Action::Test) => {
-                "will run its system from the next apply until it restarts, when its turn \
-                                   comes"
+                "will activate its system in the rollout of the next apply, but only until the next reboot"
             }
         };
         print_request(cx, found, "rebuild", text);

@@ -73,8 +73,8 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     ensure_configured(&found)?;
     write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, Leaving::Replaced))?;
     let text = format!(
-        "will be replaced by the next apply: the old machine is removed from the cluster, and the new one is \
-         installed and joins; `nix8s node undelete {}` cancels that",
+        "is marked for replacement. The next apply removes the old machine from the cluster, then installs \
+         and joins the new machine. To cancel, run `nix8s node undelete {}`",
         found.machine
     );
     print_request(cx, &found, "replaced", &text);
@@ -114,8 +114,10 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
     print_request(cx, &found, "marked-for-removal", &text);
     let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
-        cx.out
-            .say(&format!("{cluster} is not in this configuration: run `apply` in the project that has it."));
+        cx.out.say(&format!(
+            "{cluster} is not in this configuration: run `apply` in the project that defines the \
+                 cluster."
+        ));
     }
     Ok(Exit::Done)
 }

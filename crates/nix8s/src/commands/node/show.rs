@@ -64,9 +64,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let mut asked = Vec::new();
     asked.extend(history.rebuild.then(|| {
         let by = history.rebuild_by.map_or_else(String::new, |action| format!(", by {}", action.as_str()));
-        format!("the next apply rolls out its system again{by}")
+        format!("the next apply deploys the machine's system again{by}")
     }));
-    asked.extend(history.reinstall.map(|_| "the next apply erases it and installs it again".to_owned()));
+    asked.extend(history.reinstall.map(|_| "the next apply erases and reinstalls the machine".to_owned()));
     let is_about_others = |event: &Event| event::find_machine(&event.what) != Some(&found.machine);
     let events = NewestEvents::open(store)
         .map_err(unreadable)?
@@ -112,7 +112,7 @@ fn text(
         let _ = writeln!(out, "  {} {}", paint.dim(format_args!("{name:12}")), escape_controls(&value));
     };
     line("cluster", found.cluster.name.to_string());
-    let role = is.role.map_or("has left the configuration".to_owned(), |role| role.to_string());
+    let role = is.role.map_or("no longer in the configuration".to_owned(), |role| role.to_string());
     line("role", is.joined_as.map_or_else(|| role.clone(), |joined| format!("{joined}, to become {role}")));
     line("stage", format!("{}, since {}", is.stage, status::format_date(is.since)));
     if let Some(machine) = machine {

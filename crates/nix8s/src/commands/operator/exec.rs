@@ -55,7 +55,7 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     let Global { output, color, verbose, ask_sudo_password, .. } = *cx.global;
     if output != Format::Text || color != Colour::Auto || verbose || ask_sudo_password {
         return Err(CliError::new(ErrorKind::Usage, "flags before `--` do not reach the command")
-            .hint("Write --output, --color, --verbose and --ask-sudo-password after it."));
+            .hint("Put --output, --color, --verbose and --ask-sudo-password after `--`."));
     }
     let ExecArgs { cluster, namespace, default_git_repo, command } = args.clone();
     execute_command(cx, &Request { cluster, namespace, default_git_repo, command })

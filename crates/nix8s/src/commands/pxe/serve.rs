@@ -108,7 +108,11 @@ fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
         DhcpMode::Proxy => "adds boot options to another DHCP server",
         DhcpMode::Off => "leaves DHCP to another server, configured with `nix8s pxe settings`",
     };
-    cx.out.say(&format!("Listening on {} ({}): it {does}. Ctrl-C stops it.", interface.name, interface.ip()));
+    cx.out.say(&format!(
+        "Listening on {} ({}): the boot server {does}. Press Ctrl-C to stop.",
+        interface.name,
+        interface.ip()
+    ));
     keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));
     keeper.server().with(|state| {
         let served = state.loaders.served();

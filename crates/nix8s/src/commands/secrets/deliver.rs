@@ -63,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
             cx.out,
             confirmation::choose_approver(*yes),
             risk,
-            "`--yes` carries it out.",
+            "`--yes` delivers the secrets without asking.",
         )
     };
     if *cancel {

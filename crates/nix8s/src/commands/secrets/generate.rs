@@ -77,7 +77,10 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
                 format!("Made {}, in {}.\n", sentence_list(&names(&missing)), vault.shown)
             };
             if again {
-                text.push_str("It is encrypted again: its recipients or `secrets.provider` have changed.\n");
+                text.push_str(
+                    "The file was re-encrypted, because its recipients or `secrets.provider` have \
+                     changed.\n",
+                );
             }
             cx.out.data(&text);
         }

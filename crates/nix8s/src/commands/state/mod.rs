@@ -124,7 +124,10 @@ fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done:
     let unknown = cluster.machines.keys().filter(|name| !machines.contains_key(*name)).count();
     if unknown > 0 {
         let more = pluralise(unknown, "machine");
-        cx.out.say(&format!("It has no record of {more} in the configuration: nix8s treats them as new."));
+        cx.out.say(&format!(
+            "The imported state has no record of {more} in the configuration. nix8s treats such machines \
+             as new."
+        ));
     }
     if cx.out.detail == Detail::Quiet {
         return;
@@ -133,6 +136,6 @@ fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done:
     cx.out.say(&if done {
         format!("Imported. {dir} was not changed; `nix8s plan` shows the next steps.")
     } else {
-        "Nothing was imported yet: add --yes to do so.".to_owned()
+        "Nothing was imported yet. Add --yes to import this state.".to_owned()
     });
 }

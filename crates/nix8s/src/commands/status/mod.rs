@@ -16,6 +16,7 @@ use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::clusters::StatusOutput;
+use crate::output::Detail;
 use crate::output::Format;
 use crate::report::json::VERSION;
 use crate::report::status;
@@ -31,6 +32,8 @@ Examples:
 `status` shows the state that `apply` last recorded, and later events. It contacts the machines only with --probe, or if this computer has \
 never checked the cluster. With --probe, `status` exits with 1 if \
 a health check fails or cannot run.";
+
+const PROBE_HINT: &str = "This is the last recorded state. `nix8s status --probe` checks the machines now.";
 
 /// Show machines with their stages, failures, and reasons for waiting
 #[derive(Debug, clap::Args)]
@@ -65,6 +68,9 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
         Format::Text => {
             cx.out.report(&render_overviews(cx, &overviews));
             gone.iter().for_each(|gone| cx.out.report(&format!("\n{}", gone.format_line())));
+            if cx.out.detail != Detail::Quiet {
+                cx.out.say(&format!("{} {PROBE_HINT}", cx.out.paint_err.green("hint:")));
+            }
         }
     }
     Ok(Exit::Done)

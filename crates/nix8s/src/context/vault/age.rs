@@ -47,7 +47,7 @@ pub fn encrypt_bytes(plain: &[u8], recipients: &[String]) -> Result<Vec<u8>, Cli
         writer.write_all(plain)?;
         writer.finish().map(drop)
     });
-    sealed.map_err(|error| CliError::new(ErrorKind::File, "could not encrypt it").because(error))?;
+    sealed.map_err(|error| CliError::new(ErrorKind::File, "could not encrypt the data").because(error))?;
     Ok(out)
 }
 
@@ -67,12 +67,12 @@ pub fn decrypt_text(text: &str, identity: Option<&Path>) -> Result<Redacted, Cli
         if !matches!(error, age::DecryptError::NoMatchingKeys) {
             return explain_damage().because(error);
         }
-        let message = format!("no identity in {} is among its recipients", path.display());
+        let message = format!("no identity in {} is a recipient of the file", path.display());
         let own = read_recipients(path).unwrap_or_default();
         let own = own.first().map_or("your recipient", String::as_str);
         let hint = format!(
-            "Ask someone who can read it to add {own} to `secrets.recipients` and run `nix8s secrets \
-             generate`; or use an identity that can read it."
+            "Ask someone who can decrypt the file to add {own} to `secrets.recipients` and run `nix8s \
+             secrets generate`. Or use an identity that is already a recipient."
         );
         CliError::new(ErrorKind::Secrets, message).hint(hint)
     };
@@ -118,7 +118,7 @@ mod tests {
         for path in [a.as_path(), b.as_path()] {
             assert_eq!(decrypt_text(&text, Some(path)).unwrap().expose(), "hunter2");
         }
-        assert!(decrypt_text(&text, Some(&c)).unwrap_err().message.contains("among its recipients"));
+        assert!(decrypt_text(&text, Some(&c)).unwrap_err().message.contains("is a recipient of"));
         assert_eq!(decrypt_text(&text, None).unwrap_err().message, "there is no age identity");
         assert_eq!(read_recipients(&a).unwrap(), [to_a]);
         let half = &text[..text.len() / 2];

@@ -40,7 +40,8 @@ fn parse_recipient(text: &str) -> Result<Box<dyn Recipient>, CliError> {
     }
     let Ok(recipient) = text.parse::<plugin::Recipient>() else {
         let hint = if text.starts_with("age1") {
-            "Its checksum is wrong. Copy the recipient again, from `age-keygen -y FILE` or from the age plugin."
+            "The recipient's checksum is wrong. Copy the recipient again, from `age-keygen -y FILE` or \
+             from the age plugin."
         } else {
             "For SSH keys, PGP and key services, set `secrets.provider: sops`."
         };

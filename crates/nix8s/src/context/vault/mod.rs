@@ -105,7 +105,7 @@ pub fn open_vault(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError
     if cx.global.simulate {
         let message = "simulated machines have no secrets";
         return Err(
-            CliError::new(ErrorKind::Usage, message).hint("Remove --simulate to work on the real ones.")
+            CliError::new(ErrorKind::Usage, message).hint("Remove --simulate to work on the real secrets.")
         );
     }
     let settings = &cluster.secrets;
@@ -189,12 +189,12 @@ impl Vault {
                 "Choose one side: `git checkout --ours` or `--theirs`, with the file's name.",
             )
         } else if text.contains(['\0', '\u{fffd}']) || !text.contains(": ") {
-            ("is damaged: neither age nor sops can have written it", restore)
+            ("is damaged: it is not a valid age or sops file", restore)
         } else {
             (
                 "is not encrypted with age or sops",
-                "If it contains secrets, everyone with access to the file could read them: move it away, and \
-                 create new ones with `nix8s secrets generate`.",
+                "If the file contains secrets, everyone with access to the file could read them. Move the \
+                 file away, and create new secrets with `nix8s secrets generate`.",
             )
         };
         CliError::new(ErrorKind::Secrets, format!("{} {what}", self.shown)).hint(hint)
@@ -379,7 +379,7 @@ pub fn generate_secret(secret: &Secret) -> Result<Redacted, CliError> {
         key::generate_token()
     };
     made.map_err(|error| {
-        CliError::new(ErrorKind::Computer, "the system gives no random numbers").because(error)
+        CliError::new(ErrorKind::Computer, "could not generate random numbers").because(error)
     })
 }
 

@@ -56,7 +56,7 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
     let why = sops::classify_failure(&output);
     let (kind, message) = match why {
         Why::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
-        Why::NoIdentity => (ErrorKind::Secrets, "no identity here decrypts it".to_owned()),
+        Why::NoIdentity => (ErrorKind::Secrets, "no available key decrypts the file".to_owned()),
         Why::Changed => (ErrorKind::Secrets, "it was changed without sops".to_owned()),
         Why::NoRecipients => (ErrorKind::Configuration, "it has no recipient".to_owned()),
         Why::Other => (ErrorKind::ProgramFailed, format!("sops ended with {}", output.status)),

@@ -150,13 +150,15 @@ pub fn confirm_and_write(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) ->
     if yes && !found.is_removable() {
         let message = format!("{what} is built into this computer");
         return Err(CliError::new(ErrorKind::Approval, message)
-            .hint("Nothing was written. Without `--yes`, nix8s asks whether it may be erased."));
+            .hint("Nothing was written. Without `--yes`, nix8s asks whether the disk may be erased."));
     }
     let is_agreed = match confirmation::choose_approver(yes) {
         Approver::Policy => true,
         Approver::NoTerminal => {
             let message = format!("{what} would be erased, and there is no terminal to ask for approval");
-            return Err(CliError::new(ErrorKind::Approval, message).hint("`--yes` allows it."));
+            return Err(
+                CliError::new(ErrorKind::Approval, message).hint("`--yes` erases the disk without asking.")
+            );
         }
         Approver::Person => {
             let question = cx.out.paint_err.red(format!("Erase {what}, and write the image to it?"));

@@ -89,7 +89,7 @@ fn ensure_none_is_missing(
         return Ok(kept);
     }
     let message = format!("machines need {}, which is no longer in the file", sentence_list(&gone));
-    let hint = "Keep it. `nix8s secrets rotate --only NAME` replaces a secret.";
+    let hint = "Keep that secret in the file. `nix8s secrets rotate --only NAME` replaces a secret.";
     Err(CliError::new(ErrorKind::Configuration, message).hint(hint))
 }
 
@@ -100,7 +100,7 @@ fn ask_to_reopen(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
     }
     cx.out.say(&wrong.to_string());
     wrong.output.iter().for_each(|line| cx.out.say(&format!("  {line}")));
-    cx.out.ask("Open it again? Otherwise your changes are lost. [Y/n] ");
+    cx.out.ask("Reopen the editor? Otherwise your changes are lost. [Y/n] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer)?;
     Ok(read > 0 && !answer.trim().eq_ignore_ascii_case("n"))

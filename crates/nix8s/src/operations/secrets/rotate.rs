@@ -63,7 +63,7 @@ fn rotate_in_file(
     if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
         let message = format!("{fixed} is set in the configuration, which nix8s does not change");
         return Err(CliError::new(ErrorKind::Secrets, message)
-            .hint("Remove it from the configuration, and nix8s generates a new value."));
+            .hint("Remove the secret from the configuration, and nix8s generates a new value."));
     }
     let mut kept = held.kept.clone();
     for secret in &chosen {
@@ -109,8 +109,8 @@ fn explain_refusal(secret: &Secret, why: Unchanged) -> CliError {
     match why {
         Unchanged::Missing => error.hint("`nix8s secrets generate` creates it."),
         Unchanged::NotDelivered => error.hint(format!(
-            "`nix8s secrets deliver` delivers it; if you delivered it yourself, run `nix8s secrets rotate \
-             --only {secret} --delivered`."
+            "Run `nix8s secrets deliver` first. If you have delivered the secret yourself, run `nix8s \
+             secrets rotate --only {secret} --delivered`."
         )),
         Unchanged::NothingBefore => error,
     }

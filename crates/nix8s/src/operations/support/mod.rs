@@ -93,7 +93,7 @@ fn choose_recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> R
     };
     if recipients.is_empty() {
         let message = "the bundle has no recipient";
-        let hint = "Add one with --recipient; `nix8s init` creates an age identity for you.";
+        let hint = "Add a recipient with --recipient; `nix8s init` creates an age identity for you.";
         return Err(CliError::new(ErrorKind::Configuration, message).hint(hint));
     }
     Ok(recipients)

@@ -93,7 +93,9 @@ pub async fn post_approval(
     let done = site::run_blocking(&site, move |site, cx| {
         let notice = match write_if_unchanged(site, cx, &asked, &seen) {
             Ok(Some(name)) => return Redirect::to(&format!("/?approved={name}")).into_response(),
-            Ok(None) => "The configuration has changed: this is what would be written now.".to_owned(),
+            Ok(None) => {
+                "The configuration has changed. Review the updated file before you approve.".to_owned()
+            }
             Err(error) => error.to_string(),
         };
         Html(render_page(site, cx, &asked, Some(notice))).into_response()

@@ -121,7 +121,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.keys());
     let approved = approved.filter(|name| machines.any(|machine| machine.as_str() == *name));
     let next = match &site.board {
-        Some(_) => "nix8s installs it when it answers, if `policy` allows that.",
+        Some(_) => "nix8s installs the machine when it answers, if `policy` allows that.",
         None => "`nix8s apply` installs it.",
     };
     live::render_home(&Home {
@@ -141,7 +141,9 @@ pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &Clust
     match read_cluster(site, cx, &fleet, name) {
         Ok(Some(seen)) => live::render_cluster_page(&seen.page(cx), reader),
         Ok(None) => {
-            let lines = ["It has not been checked yet: `nix8s apply` installs it.".to_owned()];
+            let lines =
+                ["This cluster has not been checked yet. Run `nix8s apply` to install the cluster."
+                    .to_owned()];
             form::render_problem(name.as_str(), &lines, reader)
         }
         Err(error) => form::render_problem(name.as_str(), &[error.to_string()], reader),

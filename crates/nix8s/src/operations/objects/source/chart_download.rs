@@ -19,7 +19,7 @@ use super::run_download;
 /// The archive of a chart, downloaded if it does not exist yet. The content of a version never changes.
 pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Result<PathBuf, SetError> {
     let Some(version) = &chart.version else {
-        return Err("it has no version, and the newest one can change at any time: set `version`"
+        return Err("the chart has no version, and the newest version can change at any time: set `version`"
             .to_owned()
             .into());
     };

@@ -314,7 +314,8 @@ pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), Str
         return Ok(());
     }
     Err(format!(
-        "{name} has the SHA-256 {is}, and `sha256` is {wanted}: change that only if you trust the new content"
+        "{name} has the SHA-256 {is}, but `sha256` is {wanted}: update `sha256` only if you trust the new \
+         content"
     ))
 }
 
