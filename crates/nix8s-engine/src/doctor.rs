@@ -58,18 +58,18 @@ pub async fn gather_facts(world: &World, history: History, here: Here) -> Facts 
     let name = &world.cluster.name;
     let ((programs, machines, space), (knocked, secrets, works), build_platforms) = join3(
         join3(
-            each(programs, |program| async move { program_seen(world, program).await }),
-            each_machine(world, &history),
-            room(world, directories),
+            query_each(programs, |program| async move { inspect_program(world, program).await }),
+            probe_machines(world, &history),
+            measure_free_space(world, directories),
         ),
         join3(
-            answer(
+            run_and_parse(
                 world,
                 reachability::try_endpoints(&list_endpoints_to_try(&world.cluster)),
                 reachability::parse_reachability,
             ),
-            answer(world, secrets::list_secrets(name), secrets::parse_existing_secrets),
-            answer(world, secrets::check_kubeconfig(name), secrets::parse_kubeconfig_check),
+            run_and_parse(world, secrets::list_secrets(name), secrets::parse_existing_secrets),
+            run_and_parse(world, secrets::check_kubeconfig(name), secrets::parse_kubeconfig_check),
         ),
         build_platforms::inspect_build_platforms(world),
     )
@@ -121,7 +121,7 @@ pub async fn evaluate_needs(
     Ok(needs)
 }
 
-async fn each<T: Ord + Copy, R, F: Future<Output = R>>(
+async fn query_each<T: Ord + Copy, R, F: Future<Output = R>>(
     all: BTreeSet<T>,
     ask: impl Fn(T) -> F,
 ) -> BTreeMap<T, R> {
@@ -130,7 +130,7 @@ async fn each<T: Ord + Copy, R, F: Future<Output = R>>(
     futures_util::future::join_all(asked).await.into_iter().collect()
 }
 
-async fn program_seen(world: &World, program: Program) -> ProgramSeen {
+async fn inspect_program(world: &World, program: Program) -> ProgramSeen {
     match world.exec(&version::print_version(program.argv())).await {
         Err(ExecError::Missing { .. }) => ProgramSeen::Missing,
         Err(error) => ProgramSeen::Failed(error.to_string()),
@@ -141,7 +141,7 @@ async fn program_seen(world: &World, program: Program) -> ProgramSeen {
     }
 }
 
-async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName, Probed> {
+async fn probe_machines(world: &World, history: &History) -> BTreeMap<MachineName, Probed> {
     let at_once = world.cluster.concurrency().observe.max(1);
     let now = || world.ports.clock.now();
     // Removed machines are not expected to answer.
@@ -158,7 +158,7 @@ async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName,
         .await
 }
 
-async fn room(world: &World, directories: Vec<String>) -> Vec<Space> {
+async fn measure_free_space(world: &World, directories: Vec<String>) -> Vec<Space> {
     let asked = directories.into_iter().map(|directory| async move {
         let output = world.exec(&df::measure_space(&directory)).await.ok()?;
         df::parse_space(&directory, &output.stdout)
@@ -170,13 +170,13 @@ async fn room(world: &World, directories: Vec<String>) -> Vec<Space> {
 pub async fn run_all(world: &World, commands: Vec<Command>) -> Vec<Result<String, String>> {
     let at_once = world.cluster.concurrency().observe.max(1);
     let run = |command: Command| async move {
-        answer(world, command, |text| Ok::<_, String>(text.to_owned())).await
+        run_and_parse(world, command, |text| Ok::<_, String>(text.to_owned())).await
     };
     stream::iter(commands).map(run).buffered(at_once).collect().await
 }
 
 /// Runs a program and parses its answer.
-async fn answer<T, E: std::fmt::Display>(
+async fn run_and_parse<T, E: std::fmt::Display>(
     world: &World,
     command: Command,
     read: fn(&str) -> Result<T, E>,

@@ -91,8 +91,8 @@ pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<Re
         let mut one = Supervised::new(world, name, &reconcilers[name], tell.clone());
         one.start();
         let ended = one.run(Box::pin(std::future::pending())).await;
-        one.ended(ended.expect("it is never asked to stop"));
-        one.keep();
+        one.record_end(ended.expect("it is never asked to stop"));
+        one.save_status();
         outcome.push(one.outcome);
     }
     outcome
@@ -156,11 +156,11 @@ impl<'a> Supervised<'a> {
         ready: &watch::Sender<BTreeSet<String>>,
         mut touches: watch::Receiver<Touches>,
     ) {
-        self.keep();
+        self.save_status();
         tokio::select! {
             biased;
-            () = end(settled.clone()) => return self.stopped(),
-            () = others(&self.reconciler.after, settled.clone(), ready.subscribe()) => {}
+            () = end(settled.clone()) => return self.record_stop(),
+            () = wait_for_dependencies(&self.reconciler.after, settled.clone(), ready.subscribe()) => {}
         }
         loop {
             let touched = touches.borrow().get(&self.outcome.name).copied();
@@ -168,14 +168,16 @@ impl<'a> Supervised<'a> {
             if self.reconciler.is_long_running() {
                 is_ready(ready, &self.outcome.name);
             }
-            self.keep();
-            let Some(result) = self.run(Box::pin(end(settled.clone()))).await else { return self.stopped() };
-            if self.ended(result) {
+            self.save_status();
+            let Some(result) = self.run(Box::pin(end(settled.clone()))).await else {
+                return self.record_stop();
+            };
+            if self.record_end(result) {
                 is_ready(ready, &self.outcome.name);
             }
             let pause = self.pause();
             self.outcome.next = pause.and_then(|pause| self.world.ports.clock.now().checked_add(pause).ok());
-            self.keep();
+            self.save_status();
             let name = self.outcome.name.clone();
             let touch = touches.wait_for(|touches| touches.get(&name).copied() != touched);
             let sleep = async {
@@ -186,7 +188,7 @@ impl<'a> Supervised<'a> {
             };
             tokio::select! {
                 biased;
-                () = end(settled.clone()) => return self.stopped(),
+                () = end(settled.clone()) => return self.record_stop(),
                 Ok(_) = touch => {}
                 () = sleep => {}
             }
@@ -214,7 +216,7 @@ impl<'a> Supervised<'a> {
     }
 
     /// Records how it ended, and reports a failure; returns whether it succeeded.
-    fn ended(&mut self, result: Result<Output, ExecError>) -> bool {
+    fn record_end(&mut self, result: Result<Output, ExecError>) -> bool {
         let now = self.world.ports.clock.now();
         let long = self.reconciler.is_long_running();
         let ran = self.outcome.began.map_or(Duration::ZERO, |began| now.duration_since(began).unsigned_abs());
@@ -236,7 +238,7 @@ impl<'a> Supervised<'a> {
                 (Some(status), message) => format!("exit code {status}: {message}"),
                 (None, message) => message.to_owned(),
             };
-            self.say(format!("the reconciler {} ended: {how}", self.outcome.name));
+            self.send_warning(format!("the reconciler {} ended: {how}", self.outcome.name));
         }
         well
     }
@@ -254,24 +256,24 @@ impl<'a> Supervised<'a> {
     }
 
     /// Records that it was stopped with the loop. If it had succeeded, it stays [`State::Done`].
-    fn stopped(mut self) {
+    fn record_stop(mut self) {
         if self.outcome.state != State::Done {
             self.outcome.state = State::Stopped;
         }
         self.outcome.next = None;
-        self.keep();
+        self.save_status();
     }
 
     /// Saves its status. A failure to write is reported, and changes nothing else.
-    fn keep(&self) {
+    fn save_status(&self) {
         let path = layout::reconciler_status_path(&self.outcome.name);
         let bytes = serde_json::to_vec_pretty(&self.outcome).expect("plain data");
         if let Err(error) = self.world.ports.store.write(&path, &bytes) {
-            self.say(format!("writing {path}: {error}"));
+            self.send_warning(format!("writing {path}: {error}"));
         }
     }
 
-    fn say(&self, text: String) {
+    fn send_warning(&self, text: String) {
         // The message is in the file too, so it may be dropped when the queue is full.
         let _ = self.tell.try_send(text);
     }
@@ -287,7 +289,7 @@ async fn end(mut settled: watch::Receiver<BTreeSet<String>>) {
 }
 
 /// Waits until all of these have nothing left to do, or have succeeded once. Cancel-safe.
-async fn others(
+async fn wait_for_dependencies(
     after: &[String],
     mut settled: watch::Receiver<BTreeSet<String>>,
     mut ready: watch::Receiver<BTreeSet<String>>,

@@ -170,10 +170,10 @@ impl World {
 
     /// Whether the API server is reached through ports of this computer.
     pub(crate) fn is_forwarded(&self) -> bool {
-        self.forwards().next().is_some()
+        self.forwarded_ports().next().is_some()
     }
 
-    fn forwards(&self) -> impl Iterator<Item = (&MachineName, u16)> {
+    fn forwarded_ports(&self) -> impl Iterator<Item = (&MachineName, u16)> {
         let servers = self.cluster.machines.values().filter(|machine| machine.role == Role::ControlPlane);
         servers.filter_map(|machine| Some((&machine.name, machine.vm.as_ref()?.api?)))
     }
@@ -181,7 +181,7 @@ impl World {
     /// Makes these ports lead to the API servers again: whenever a machine reboots, that ends.
     async fn forward_api(&self) {
         let commands: Vec<Command> =
-            self.forwards().map(|(name, port)| lima::forward_api_port(name, port)).collect();
+            self.forwarded_ports().map(|(name, port)| lima::forward_api_port(name, port)).collect();
         // A machine that is switched off is reported as such.
         let _ = join_all(commands.iter().map(|command| self.exec(command))).await;
     }

@@ -120,7 +120,7 @@ pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
             Some(MANIFEST) => manifest = Some(read_manifest(&mut entry)?),
             Some(CONFIGURATION) => configuration = serde_json::from_reader(&mut entry)?,
             Some(ETCD) => {
-                if !is_whole(&mut entry, size)? {
+                if !has_valid_checksum(&mut entry, size)? {
                     return Err(wrong("the etcd snapshot in the backup is damaged"));
                 }
                 etcd = Some(size);
@@ -166,7 +166,7 @@ pub fn is_file_of_keys(path: &str) -> bool {
 }
 
 /// Whether a snapshot ends with the SHA-256 of the bytes before it, as etcd writes it.
-fn is_whole(snapshot: &mut impl Read, size: u64) -> io::Result<bool> {
+fn has_valid_checksum(snapshot: &mut impl Read, size: u64) -> io::Result<bool> {
     const DIGEST: u64 = 32;
     let mut hash = Sha256::new();
     io::copy(&mut snapshot.take(size.saturating_sub(DIGEST)), &mut Hashing(&mut hash, io::sink()))?;

@@ -113,7 +113,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
         ));
     }
     if wanted.distribution == Distribution::K3s && !crate::own_kubernetes::is_installed(machine) {
-        same_token(machine)?;
+        ensure_token_is_current(machine)?;
     }
     let version = probe.running.and_then(|system| system.version).or(probe.components);
     let directory = Directory::new(machine, DIRECTORY)?;
@@ -122,9 +122,9 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     // What is created while the snapshot is written may be missing in it.
     let at = Timestamp::now();
     let (etcd, files): (PathBuf, &[&str]) = match wanted.distribution {
-        Distribution::K3s => (snapshot_of_k3s(machine, &directory)?, &K3S),
-        Distribution::Kubeadm => (snapshot_by_etcdctl(machine, &directory)?, &KUBEADM),
-        Distribution::K0s => (snapshot_by_etcdctl(machine, &directory)?, &K0S),
+        Distribution::K3s => (snapshot_with_k3s(machine, &directory)?, &K3S),
+        Distribution::Kubeadm => (snapshot_with_etcdctl(machine, &directory)?, &KUBEADM),
+        Distribution::K0s => (snapshot_with_etcdctl(machine, &directory)?, &K0S),
     };
     let keys = encryption_keys(machine, wanted.distribution);
     let files = files.iter().copied().chain(keys.as_deref());
@@ -174,7 +174,7 @@ pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<
 }
 
 /// Fails if k3s still runs with a former token: the saved one would not fit the data, which has the new one.
-fn same_token(machine: &Machine) -> Result<(), NodeError> {
+fn ensure_token_is_current(machine: &Machine) -> Result<(), NodeError> {
     let read = |path: &str| fs::read_to_string(machine.at(path)).ok().map(Redacted::new);
     // Servers that nix8s did not install have no file with the token.
     let (Some(runs), Some(given)) = (read(K3S[0]), read("/var/lib/nix8s/secrets/token")) else {
@@ -195,7 +195,7 @@ fn text(path: &Path) -> String {
 
 /// Creates a snapshot with k3s. k3s keeps a record of each snapshot in the cluster, and removes it only if k3s deletes
 /// the snapshot.
-fn snapshot_of_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
+fn snapshot_with_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
     let (saved, kept) = (directory.at("k3s"), directory.at("snapshot"));
     let cannot = |error: io::Error| failed("could not find the k3s snapshot").because(error);
     fs::create_dir(&saved).map_err(cannot)?;
@@ -221,7 +221,7 @@ const SAVE: &str = r#"
 etcd_find "$1" || { echo "etcd does not answer on this machine" >&2; exit 69; }
 ETCDCTL_API=3 etcd_ctl snapshot save "$2""#;
 
-fn snapshot_by_etcdctl(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
+fn snapshot_with_etcdctl(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
     let at = directory.at("snapshot");
     let script = format!("{ETCD}{SAVE}");
     machine.run(&["sh", "-c", &script, "etcdctl", &text(&machine.at("/")), &text(&at)])?;

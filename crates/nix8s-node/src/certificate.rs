@@ -178,8 +178,8 @@ pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result
     let former = Issuer { name: &before.subject, key: &signer, id };
     let itself = Issuer { name: &name, key: &own, id: None };
     Ok(Authority {
-        vouched: certified(&name, own.public(), &former, &random)?,
-        own: certified(&name, own.public(), &itself, &random)?,
+        vouched: issue_ca_certificate(&name, own.public(), &former, &random)?,
+        own: issue_ca_certificate(&name, own.public(), &itself, &random)?,
         key,
     })
 }
@@ -189,7 +189,10 @@ pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotM
     let random = SystemRandom::new();
     let (own, key) = Key::generate(&random)?;
     let name: Name = format!("CN={name}").parse()?;
-    Ok((certified(&name, own.public(), &Issuer { name: &name, key: &own, id: None }, &random)?, key))
+    Ok((
+        issue_ca_certificate(&name, own.public(), &Issuer { name: &name, key: &own, id: None }, &random)?,
+        key,
+    ))
 }
 
 /// After a rotation: the authority's certificate that does not depend on the previous authority.
@@ -282,7 +285,12 @@ fn private_part(document: &[u8]) -> der::Result<Vec<u8>> {
 }
 
 /// The certificate of an authority with this public key (ECDSA, P-256), in PEM.
-fn certified(name: &Name, key: &[u8], issuer: &Issuer<'_>, random: &SystemRandom) -> Result<String, NotMade> {
+fn issue_ca_certificate(
+    name: &Name,
+    key: &[u8],
+    issuer: &Issuer<'_>,
+    random: &SystemRandom,
+) -> Result<String, NotMade> {
     let algorithm = issuer.key.algorithm();
     let curve = AlgorithmIdentifierOwned { oid: EC, parameters: Some(Any::encode_from(&P256)?) };
     let mut serial = [0; 16];

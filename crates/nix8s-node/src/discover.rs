@@ -22,13 +22,13 @@ const BYTES_MAX: u64 = 4 << 20;
 pub fn discover_hardware(machine: &Machine) -> Result<(), NodeError> {
     let root = machine.at("");
     let mut tree = Tree::new();
-    for path in WANTED.iter().flat_map(|wanted| matching(&root, wanted)) {
+    for path in WANTED.iter().flat_map(|wanted| expand_pattern(&root, wanted)) {
         // An unreadable file counts as missing: an interface without a link has no speed.
-        if let Some(text) = text(&root.join(&path)) {
+        if let Some(text) = read_text(&root.join(&path)) {
             tree.insert(path, text);
         }
     }
-    for path in LINKS.iter().flat_map(|wanted| matching(&root, wanted)) {
+    for path in LINKS.iter().flat_map(|wanted| expand_pattern(&root, wanted)) {
         if let Ok(target) = fs::read_link(root.join(&path)) {
             tree.insert(path, target.display().to_string());
         }
@@ -39,18 +39,18 @@ pub fn discover_hardware(machine: &Machine) -> Result<(), NodeError> {
     Ok(())
 }
 
-fn text(path: &Path) -> Option<String> {
+fn read_text(path: &Path) -> Option<String> {
     let mut bytes = Vec::new();
     fs::File::open(path).ok()?.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The paths below `root` that match a pattern.
-fn matching(root: &Path, wanted: &str) -> Vec<String> {
+fn expand_pattern(root: &Path, wanted: &str) -> Vec<String> {
     let mut found = vec![PathBuf::new()];
     for part in wanted.split('/') {
         if part == "*" {
-            found = found.iter().flat_map(|directory| names(root, directory)).collect();
+            found = found.iter().flat_map(|directory| list_entries(root, directory)).collect();
         } else {
             for path in &mut found {
                 path.push(part);
@@ -60,7 +60,7 @@ fn matching(root: &Path, wanted: &str) -> Vec<String> {
     found.into_iter().map(|path| path.display().to_string()).collect()
 }
 
-fn names(root: &Path, directory: &Path) -> Vec<PathBuf> {
+fn list_entries(root: &Path, directory: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(root.join(directory)) else { return Vec::new() };
     entries.flatten().map(|entry| directory.join(entry.file_name())).collect()
 }

@@ -44,7 +44,7 @@ pub fn run_kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[Strin
 
 /// Runs kubeadm with these arguments, which initialise a cluster.
 pub fn init_cluster(machine: &Machine, arguments: &[&str]) -> Result<(), NodeError> {
-    unit(machine, "init", &[&["sh", "-c", etcd::INIT, "sh"], arguments].concat(), &[])
+    run_in_unit(machine, "init", &[&["sh", "-c", etcd::INIT, "sh"], arguments].concat(), &[])
 }
 
 /// The failed checks that `kubeadm upgrade` should ignore: those that were configured for joining the cluster, or for
@@ -106,7 +106,7 @@ const RENEW: &str = include_str!("kubeadm/renew.sh");
 /// Renews the certificates of this control plane.
 pub fn renew_certificates(machine: &Machine) -> Result<(), NodeError> {
     is_free(machine)?;
-    unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &find_own_program()?], &[])
+    run_in_unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &find_own_program()?], &[])
 }
 
 /// Checks that kubeadm is not running. systemd also ensures that when it starts the unit.
@@ -124,16 +124,16 @@ pub fn run(machine: &Machine, argv: &[&str]) -> Result<(), NodeError> {
 
 fn run_with(machine: &Machine, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
     let verb = argv.iter().skip(1).take_while(|word| !word.starts_with('-')).copied().collect::<Vec<_>>();
-    unit(machine, &verb.join(" "), argv, properties)
+    run_in_unit(machine, &verb.join(" "), argv, properties)
 }
 
-fn unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
+fn run_in_unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
     // A unit has systemd's own PATH, and kubeadm calls crictl, iptables, kubelet and more.
     let path = format!("--setenv=PATH={}", machine::build_search_path(std::env::var("PATH").ok().as_deref()));
     // Whatever kubeadm wrote is completed, even if the connection is lost.
     let completes =
         format!("--property=ExecStopPost=\"{}\" on-node kubeadm-authorities complete", find_own_program()?);
-    let proxies = proxies(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()));
+    let proxies = list_proxy_options(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()));
     let given = [path.as_str(), completes.as_str()].into_iter().chain(proxies.iter().map(String::as_str));
     let given: Vec<&str> = given.chain(properties.iter().copied()).collect();
     let (status, _) = machine.service(UNIT, &given, argv)?;
@@ -146,7 +146,7 @@ fn unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]) -> Re
 
 /// The proxy variables, which kubeadm passes on to the control plane's pods. They are given by name: every user of the
 /// machine can read their values in NixOS's configuration, but they need not be in a process list.
-fn proxies(names: impl Iterator<Item = String>) -> Vec<String> {
+fn list_proxy_options(names: impl Iterator<Item = String>) -> Vec<String> {
     let is_proxy = |name: &String| name.to_lowercase().ends_with("_proxy");
     let mut all: Vec<String> = names.filter(is_proxy).map(|name| format!("--setenv={name}")).collect();
     all.sort();

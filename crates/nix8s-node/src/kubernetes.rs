@@ -34,14 +34,14 @@ const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0swork
 pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
     let mut failed = run_checks_of_system(&machine.at(CHECKS));
     if asked.kubelet
-        && !says(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
+        && !capture_output(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
             .lines()
             .any(|state| state == "active")
     {
         failed.insert("kubelet".to_owned(), "its service is not running".to_owned());
     }
     for unit in &asked.units {
-        let state = says(Command::new("systemctl").args(["is-active", "--", unit]));
+        let state = capture_output(Command::new("systemctl").args(["is-active", "--", unit]));
         if state != "active" {
             failed.insert(unit.clone(), state);
         }
@@ -55,7 +55,8 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<()
         });
         let settings =
             settings.map_err(|error| crate::failed("could not create a pipe for curl").because(error))?;
-        let status = says(curl.args(["--write-out", "%{http_code}", "--config", "-"]).stdin(settings));
+        let status =
+            capture_output(curl.args(["--write-out", "%{http_code}", "--config", "-"]).stdin(settings));
         if status != expect.to_string() {
             failed.insert(url.clone(), format!("it returned {status} instead of {expect}"));
         }
@@ -83,7 +84,7 @@ fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
     fs::read_dir(directory).into_iter().flatten().flatten().filter_map(run_check).collect()
 }
 
-fn says(command: &mut Command) -> String {
+fn capture_output(command: &mut Command) -> String {
     match command.output() {
         Ok(output) => {
             let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
@@ -105,7 +106,7 @@ pub fn stay_out(machine: &Machine) -> Result<(), NodeError> {
     machine.write(STAYS_OUT, b"[Service]\nRestart=no\n").map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
     // systemd still carries out a restart that it has planned already.
-    if says(Command::new("systemctl").args(["is-active", "k3s.service"])) == "activating" {
+    if capture_output(Command::new("systemctl").args(["is-active", "k3s.service"])) == "activating" {
         machine.run(&["systemctl", "stop", "k3s.service"])?;
     }
     Ok(())
@@ -203,8 +204,8 @@ fn remove_state(
     for path in leaves {
         let at = machine.at(path);
         let removed = match at.is_dir() {
-            true if *path == NETWORKS => empty(&at, &[]),
-            true if *path == K3S_AGENT && !kept_of_agent.is_empty() => empty(&at, kept_of_agent),
+            true if *path == NETWORKS => empty_directory(&at, &[]),
+            true if *path == K3S_AGENT && !kept_of_agent.is_empty() => empty_directory(&at, kept_of_agent),
             true => remove(&at),
             false => fs::remove_file(&at),
         };
@@ -222,13 +223,13 @@ fn remove_state(
 /// Removes a directory. A disk that is mounted in it, such as etcd's own, stays mounted and is emptied.
 fn remove(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => empty(directory, &[]),
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => empty_directory(directory, &[]),
         removed => removed,
     }
 }
 
 /// Removes the content of a directory, except for the entries with these names.
-fn empty(directory: &Path, kept: &[&str]) -> io::Result<()> {
+fn empty_directory(directory: &Path, kept: &[&str]) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         match entry.file_type()?.is_dir() {

@@ -62,7 +62,7 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
             );
         }
     }
-    super::unknown(name, written, &KNOWN, &mut notes);
+    super::note_unsupported_keys(name, written, &KNOWN, &mut notes);
     notes.sort();
     Exported { text, notes }
 }

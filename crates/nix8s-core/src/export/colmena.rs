@@ -53,7 +53,7 @@ pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
     for (key, member) in super::members(cluster) {
         let path = format!("clusters.{name}.members.{key}");
         text.push_str(&format!("\n  {} = {{\n", nix::format_key(member["name"].as_str().unwrap_or(key))));
-        text.push_str(&machine(name, member, remote, &path, &mut notes));
+        text.push_str(&render_machine(name, member, remote, &path, &mut notes));
         text.push_str("  };\n");
     }
     text.push_str("}\n");
@@ -64,12 +64,12 @@ pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
             .to_owned(),
         help: "for a complete hive, use the output `colmena` of a flake with nix8s".to_owned(),
     });
-    super::unknown(name, written, &KNOWN, &mut notes);
+    super::note_unsupported_keys(name, written, &KNOWN, &mut notes);
     notes.sort();
     Exported { text, notes }
 }
 
-fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut Vec<Note>) -> String {
+fn render_machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut Vec<Note>) -> String {
     let mut text = String::new();
     let modules = member["nixosModules"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let modules: String = modules.map(|module| format!(" {}", nix::format_path(module))).collect();
@@ -79,7 +79,7 @@ fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut 
     let mut options = member["nixos"].as_object().cloned().unwrap_or_default();
     let mut set = |at: &[&str], value: Value| put(&mut options, at, value);
     set(&["networking", "hostName"], member["name"].clone());
-    set(&["deployment"], deployment(cluster, member, remote, path, notes));
+    set(&["deployment"], build_deployment(cluster, member, remote, path, notes));
     for (from, to) in [
         (&["boot", "kernelParams"][..], &["boot", "kernelParams"][..]),
         (&["boot", "kernelModules"], &["boot", "kernelModules"]),
@@ -122,7 +122,7 @@ fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut 
     text
 }
 
-fn deployment(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut Vec<Note>) -> Value {
+fn build_deployment(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut Vec<Note>) -> Value {
     let ssh = &member["ssh"];
     let known = |value: &Value| value.as_str().filter(|text| *text != "auto").map(str::to_owned);
     let host = known(&ssh["host"]).or_else(|| known(&member["ip"]));

@@ -45,24 +45,24 @@ struct SupportedKeys {
 
 /// Notes every key that is written in the configuration and that the format cannot express. Defaults are not
 /// noted.
-fn unknown(name: &str, written: &Value, known: &SupportedKeys, notes: &mut Vec<Note>) {
-    others(written, "", &["nodes", "clusters", "nixpkgs"], known.tool, notes);
+fn note_unsupported_keys(name: &str, written: &Value, known: &SupportedKeys, notes: &mut Vec<Note>) {
+    note_other_keys(written, "", &["nodes", "clusters", "nixpkgs"], known.tool, notes);
     let cluster = &written["clusters"][name];
     let path = format!("clusters.{name}");
-    others(cluster, &path, known.cluster, known.tool, notes);
+    note_other_keys(cluster, &path, known.cluster, known.tool, notes);
     if known.cluster.contains(&"ha") {
-        others(&cluster["ha"], &format!("{path}.ha"), known.ha, known.tool, notes);
+        note_other_keys(&cluster["ha"], &format!("{path}.ha"), known.ha, known.tool, notes);
     }
     let machines =
         [(&cluster["members"], format!("{path}.members")), (&written["nodes"], "nodes".to_owned())];
     for (machines, path) in machines {
         for (key, machine) in machines.as_object().into_iter().flatten() {
-            others(machine, &format!("{path}.{key}"), known.machine, known.tool, notes);
+            note_other_keys(machine, &format!("{path}.{key}"), known.machine, known.tool, notes);
         }
     }
 }
 
-fn others(map: &Value, path: &str, carried: &[&str], tool: &str, notes: &mut Vec<Note>) {
+fn note_other_keys(map: &Value, path: &str, carried: &[&str], tool: &str, notes: &mut Vec<Note>) {
     let entries = map.as_object().into_iter().flatten();
     for (key, _) in entries.filter(|(key, value)| !carried.contains(&key.as_str()) && !value.is_null()) {
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };

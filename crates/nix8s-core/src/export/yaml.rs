@@ -29,14 +29,14 @@ fn remove_nulls(value: &mut Value) {
 /// A Kubernetes object as block-style YAML that kubectl reads back unchanged.
 pub fn render_object(value: &Value) -> String {
     let mut out = String::new();
-    Writer { out: &mut out }.whole(value, None);
+    Writer { out: &mut out }.write_document(value, None);
     out
 }
 
 /// A document as users write it: keys in the order of the reference, `null` kept.
 pub fn render_document(value: &Value) -> String {
     let mut out = String::new();
-    Writer { out: &mut out }.whole(value, Some(&DOCUMENT));
+    Writer { out: &mut out }.write_document(value, Some(&DOCUMENT));
     out
 }
 
@@ -45,56 +45,56 @@ struct Writer<'o> {
 }
 
 impl Writer<'_> {
-    fn whole(&mut self, value: &Value, kind: Option<&Kind>) {
+    fn write_document(&mut self, value: &Value, kind: Option<&Kind>) {
         if is_nested(value) {
-            self.block(value, kind, 0);
+            self.write_block(value, kind, 0);
         } else {
-            let _ = writeln!(self.out, "{}", scalar(value));
+            let _ = writeln!(self.out, "{}", format_scalar(value));
         }
     }
 
-    fn block(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
+    fn write_block(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
         let indent = "  ".repeat(depth);
         match value {
             Value::Object(map) => {
                 let mut entries: Vec<(&String, &Value)> = map.iter().collect();
                 entries.sort_by_key(|(key, _)| kind.map_or(usize::MAX, |kind| kind.place_of(key)));
                 for (key, value) in entries {
-                    let _ = write!(self.out, "{indent}{}:", text(key));
-                    self.below(value, kind.and_then(|kind| kind.below(key)), depth);
+                    let _ = write!(self.out, "{indent}{}:", format_string(key));
+                    self.write_value(value, kind.and_then(|kind| kind.below(key)), depth);
                 }
             }
             Value::Array(list) => {
                 for value in list {
-                    self.item(value, kind.and_then(Kind::item), depth);
+                    self.write_item(value, kind.and_then(Kind::item), depth);
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-                let _ = writeln!(self.out, "{indent}{}", scalar(value));
+                let _ = writeln!(self.out, "{indent}{}", format_scalar(value));
             }
         }
     }
 
     /// An item of a list; the first key of a map is on the same line.
-    fn item(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
+    fn write_item(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
         let indent = "  ".repeat(depth);
         let _ = write!(self.out, "{indent}-");
         if !value.is_object() || !is_nested(value) {
-            return self.below(value, kind, depth);
+            return self.write_value(value, kind, depth);
         }
         let from = self.out.len();
-        self.block(value, kind, depth + 1);
+        self.write_block(value, kind, depth + 1);
         // The output starts with the indentation of a map, which the dash replaces.
         let rest = self.out.split_off(from);
         self.out.push(' ');
         self.out.push_str(rest.trim_start_matches(' '));
     }
 
-    fn below(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
+    fn write_value(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
         match value {
             _ if is_nested(value) => {
                 self.out.push('\n');
-                self.block(value, kind, depth + 1);
+                self.write_block(value, kind, depth + 1);
             }
             Value::String(lines) if is_block(lines) => {
                 let indent = "  ".repeat(depth + 1);
@@ -108,7 +108,7 @@ impl Writer<'_> {
                 }
             }
             _ => {
-                let _ = writeln!(self.out, " {}", scalar(value));
+                let _ = writeln!(self.out, " {}", format_scalar(value));
             }
         }
     }
@@ -132,9 +132,9 @@ fn is_block(text: &str) -> bool {
         && !text.lines().any(|line| line.ends_with(' '))
 }
 
-fn scalar(value: &Value) -> String {
+fn format_scalar(value: &Value) -> String {
     match value {
-        Value::String(value) => text(value),
+        Value::String(value) => format_string(value),
         // Empty lists and maps, numbers, booleans and null are the same in JSON and YAML.
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
             value.to_string()
@@ -143,7 +143,7 @@ fn scalar(value: &Value) -> String {
 }
 
 /// Quoted as in JSON, which is valid YAML, unless every parser reads the plain text as this string.
-fn text(text: &str) -> String {
+fn format_string(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/' | '+');
     let first = text.starts_with("./") || text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/');
     let word =

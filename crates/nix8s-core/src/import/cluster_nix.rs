@@ -19,7 +19,7 @@ const VRRP_ID: u8 = 51;
 /// Imports a cluster.
 pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
     let mut all = source.all();
-    let cluster = name(&mut all);
+    let cluster = import_name(&mut all);
     let at = ["clusters", cluster.as_str()];
     draft.put(&[&at[..], &["distribution"]].concat(), "k3s");
     draft.put(
@@ -27,13 +27,13 @@ pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
         json!({ "user": "root", "keyFile": "./machine-ssh-private-key" }),
     );
     draft.put(&[&at[..], &["provisioner"]].concat(), "nixos-anywhere");
-    availability(&mut all, &at, draft);
+    import_ha(&mut all, &at, draft);
     let mut addresses = Vec::new();
     for (list, role) in [("controlPlane", "control-plane"), ("workers", "worker")] {
         for (index, machine) in all.items(&[list]).into_iter().enumerate() {
             let key = format!("{list}[{index}]");
             all.put_back(&key, machine);
-            let Some(name) = member(&mut all.below(&[&key]), &at, role, draft, &mut addresses) else {
+            let Some(name) = import_member(&mut all.below(&[&key]), &at, role, draft, &mut addresses) else {
                 continue;
             };
             if (role, index) == ("control-plane", 0) {
@@ -41,12 +41,12 @@ pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
             }
         }
     }
-    draft.put(&["nodes", "metal"], template(&addresses));
-    fixed(&mut all, &addresses);
-    secrets(&mut all);
+    draft.put(&["nodes", "metal"], build_template(&addresses));
+    note_hard_coded_values(&mut all, &addresses);
+    drop_secrets(&mut all);
 }
 
-fn name(all: &mut Part<'_>) -> String {
+fn import_name(all: &mut Part<'_>) -> String {
     let Some(name) = all.text(&["name"]) else {
         let help = "rename clusters.cluster before the first apply";
         all.note(Why::Missing, &["name"], "the cluster has no name, so nix8s names it `cluster`", help);
@@ -60,7 +60,7 @@ fn name(all: &mut Part<'_>) -> String {
     name
 }
 
-fn availability(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
+fn import_ha(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
     let Some(vip) = all.value(&["vip"]) else {
         let message = "the Kubernetes API has no virtual IP";
         all.note(Why::Missing, &["vip"], message, "set ha.vip, if there is more than one control plane");
@@ -72,7 +72,7 @@ fn availability(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
 
 /// Imports one machine. Its name is also its host name, so one that is not a DNS label is reported when the
 /// result is validated.
-fn member(
+fn import_member(
     part: &mut Part<'_>,
     at: &[&str],
     role: &str,
@@ -111,7 +111,7 @@ fn is_at_gateway(addresses: &[std::net::Ipv4Addr]) -> bool {
     !addresses.is_empty() && addresses.iter().all(|ip| ip.octets()[..3] == GATEWAY.octets()[..3])
 }
 
-fn template(addresses: &[std::net::Ipv4Addr]) -> Value {
+fn build_template(addresses: &[std::net::Ipv4Addr]) -> Value {
     let mut network =
         json!({ "interface": "eth0", "dhcp": false, "prefixLength": 24, "nameservers": ["8.8.8.8"] });
     if is_at_gateway(addresses) {
@@ -124,7 +124,7 @@ fn template(addresses: &[std::net::Ipv4Addr]) -> Value {
 }
 
 /// Writes out what the tool hard-codes, and notes it.
-fn fixed(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
+fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
     let gateway = if is_at_gateway(addresses) {
         "gateway 192.168.1.1"
     } else {
@@ -142,7 +142,7 @@ fn fixed(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
 }
 
 /// The token of the running cluster is in a file next to this one, or in the document.
-fn secrets(all: &mut Part<'_>) {
+fn drop_secrets(all: &mut Part<'_>) {
     for key in all.keys() {
         let Some(text) = all.peek(&[&key]).and_then(|tree| tree.text().map(String::from)) else { continue };
         if super::secret::is_secret(&key, &text) {

@@ -30,7 +30,7 @@ impl Draft {
             }
             at.as_object_mut().expect("it has just been made one").entry(*key).or_insert(Value::Null)
         });
-        lay(at, value.into(), &path.join("."), &mut self.twice);
+        merge_value(at, value.into(), &path.join("."), &mut self.twice);
     }
 
     /// Appends an item to the list at a path.
@@ -66,12 +66,12 @@ impl Draft {
     }
 }
 
-fn lay(into: &mut Value, from: Value, path: &str, twice: &mut Vec<Twice>) {
+fn merge_value(into: &mut Value, from: Value, path: &str, twice: &mut Vec<Twice>) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {
             for (key, value) in from {
                 let path = format!("{path}.{key}");
-                lay(into.entry(key).or_insert(Value::Null), value, &path, twice);
+                merge_value(into.entry(key).or_insert(Value::Null), value, &path, twice);
             }
         }
         (into, from) => {

@@ -50,7 +50,7 @@ pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
         Some(text) => vec![text],
         None => part.texts(path).into_iter().map(|(_, text)| text).collect(),
     };
-    let words: Vec<String> = texts.iter().flat_map(|text| words(text)).collect();
+    let words: Vec<String> = texts.iter().flat_map(|text| split_words(text)).collect();
     let (flags, others) = flags::parse_arguments(words.iter().map(String::as_str));
     if !others.is_empty() {
         let message = format!("{} belongs to no flag, and is left out", others.join(" "));
@@ -60,7 +60,7 @@ pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
 }
 
 /// The words of a command line, without their quotes.
-fn words(text: &str) -> Vec<String> {
+fn split_words(text: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for c in text.chars() {
         match (quote, c) {
@@ -151,8 +151,8 @@ pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Par
         for machine in &of {
             let mut rest = Vec::new();
             for flag in &machine.flags {
-                match setting(flag) {
-                    Some((to, is_list)) => cluster_wide(flag, &[cluster, to].concat(), is_list, draft),
+                match find_setting(flag) {
+                    Some((to, is_list)) => put_cluster_setting(flag, &[cluster, to].concat(), is_list, draft),
                     None if is_shared(flag) => {}
                     None => rest.push(flag.to_string()),
                 }
@@ -172,7 +172,7 @@ pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Par
     }
 }
 
-fn setting(flag: &Flag) -> Option<(&'static [&'static str], bool)> {
+fn find_setting(flag: &Flag) -> Option<(&'static [&'static str], bool)> {
     let find = |table: &[(&str, &'static [&'static str])]| {
         table.iter().find(|(name, _)| *name == flag.name).map(|(_, to)| *to)
     };
@@ -181,10 +181,10 @@ fn setting(flag: &Flag) -> Option<(&'static [&'static str], bool)> {
 }
 
 fn is_setting(flag: &Flag) -> bool {
-    setting(flag).is_some()
+    find_setting(flag).is_some()
 }
 
-fn cluster_wide(flag: &Flag, at: &[&str], is_list: bool, draft: &mut Draft) {
+fn put_cluster_setting(flag: &Flag, at: &[&str], is_list: bool, draft: &mut Draft) {
     let value = flag.value.as_deref().unwrap_or_default();
     if !is_list {
         return draft.put(at, value);
@@ -205,9 +205,9 @@ mod tests {
     #[test]
     fn words_are_split_as_systemd_does() {
         assert_eq!(
-            words(r#"--disable servicelb  --x="a b" 'c d'"#),
+            split_words(r#"--disable servicelb  --x="a b" 'c d'"#),
             ["--disable", "servicelb", "--x=a b", "c d"]
         );
-        assert!(words("  ").is_empty());
+        assert!(split_words("  ").is_empty());
     }
 }

@@ -75,24 +75,24 @@ const LEFT: &[(&[&str], &str, &str)] = &[
 /// Imports every machine.
 pub fn import_hive(source: &mut Source, draft: &mut Draft) {
     let mut all = source.all();
-    meta(&mut all);
+    note_meta(&mut all);
     draft.put(&[CLUSTER, &["distribution"]].concat(), "k3s");
     let message = "a hive has no cluster name, so nix8s names the cluster `hive`";
     all.note(Why::Added, &["meta", "name"], message, "rename clusters.hive before the first apply");
     let mut found = Found::default();
     for key in all.keys().into_iter().filter(|key| key != "meta" && key != "network" && key != "defaults") {
-        machine(&mut all, &key, draft, &mut found);
+        import_machine(&mut all, &key, draft, &mut found);
     }
-    defaults(&mut all, draft);
+    import_defaults(&mut all, draft);
     for kind in &found.provisioners {
         draft.put(
             &["provisioning", kind],
             if *kind == "iso" { json!({ "system": "minimal" }) } else { json!({}) },
         );
     }
-    sudo(&mut all, draft);
-    bring_token(&mut all, &found);
-    together(&mut all, draft, &found);
+    add_default_sudo(&mut all, draft);
+    note_missing_token(&mut all, &found);
+    move_flags_to_cluster(&mut all, draft, &found);
 }
 
 /// Settings of the cluster that a hive repeats for each machine.
@@ -103,7 +103,7 @@ struct Found {
     flags: Vec<flags::Machine>,
 }
 
-fn meta(all: &mut Part<'_>) {
+fn note_meta(all: &mut Part<'_>) {
     for at in ["meta", "network"] {
         let help = "set nixpkgs: nixos-26.11, or the release that the hive pins";
         all.leave(&[at, "nixpkgs"], "nix8s selects nixpkgs by the name of a release", help);
@@ -123,7 +123,7 @@ fn meta(all: &mut Part<'_>) {
 }
 
 /// Users other than root use sudo, which is colmena's default.
-fn sudo(all: &mut Part<'_>, draft: &mut Draft) {
+fn add_default_sudo(all: &mut Part<'_>, draft: &mut Draft) {
     let template: &[&str] = &["nodes", "hive"];
     let members = draft.get(&[CLUSTER, &["members"]].concat()).and_then(Value::as_object);
     let members: Vec<String> = members.into_iter().flat_map(|members| members.keys().cloned()).collect();
@@ -142,14 +142,14 @@ fn sudo(all: &mut Part<'_>, draft: &mut Draft) {
 }
 
 /// What all machines share becomes a template that every machine extends.
-fn defaults(all: &mut Part<'_>, draft: &mut Draft) {
+fn import_defaults(all: &mut Part<'_>, draft: &mut Draft) {
     draft.put(&["nodes", "hive"], json!({}));
     let mut part = all.below(&["defaults"]);
-    settings(&mut part, &["nodes", "hive"], Rest::Options, draft);
-    options(&mut part, &["nodes", "hive", "nixos"], draft);
+    import_settings(&mut part, &["nodes", "hive"], Rest::Options, draft);
+    import_options(&mut part, &["nodes", "hive", "nixos"], draft);
 }
 
-fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) {
+fn import_machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) {
     let own = [CLUSTER, &["members", key]].concat();
     draft.put(&own, json!({ "node": "hive" }));
     let file = all.value(&[key, "_file"]);
@@ -172,12 +172,12 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
         note_k3s_options(&mut part);
         stages::copy_disk_devices(&mut part, &own, draft);
     }
-    name(&mut part, key, &own, draft);
-    let flags = k3s_flags(&mut part);
-    address(&mut part, &own, rest, flags::find_node_ip(&flags), draft);
-    settings(&mut part, &own, rest, draft);
+    import_name(&mut part, key, &own, draft);
+    let flags = take_k3s_flags(&mut part);
+    import_address(&mut part, &own, rest, flags::find_node_ip(&flags), draft);
+    import_settings(&mut part, &own, rest, draft);
     stages::choose_admin(&part, &own, draft);
-    role(&mut part, key, &own, flags, draft, found);
+    import_role(&mut part, key, &own, flags, draft, found);
     let has_layout = draft.get(&[&own[..], &["disko"]].concat()).is_some();
     let kind = match (has_layout, rest) {
         (true, Rest::File) => "iso",
@@ -201,7 +201,7 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
             draft.put(&[&own[..], &["nixosModules"]].concat(), modules);
             part.take_all();
         }
-        None => options(&mut part, &[&own[..], &["nixos"]].concat(), draft),
+        None => import_options(&mut part, &[&own[..], &["nixos"]].concat(), draft),
     }
 }
 
@@ -218,13 +218,13 @@ fn note_k3s_options(part: &mut Part<'_>) {
     }
 }
 
-fn name(part: &mut Part<'_>, key: &str, own: &[&str], draft: &mut Draft) {
+fn import_name(part: &mut Part<'_>, key: &str, own: &[&str], draft: &mut Draft) {
     let name = part.text(&["networking", "hostName"]).unwrap_or_else(|| key.to_owned());
     draft.put(&[own, &["name"]].concat(), name);
 }
 
 /// Flags of k3s, including those for which newer NixOS modules have options.
-fn k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
+fn take_k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
     let mut all = flags::take_flags(part, &["services", "k3s", "extraFlags"]);
     for (option, name) in [
         ("nodeIP", "node-ip"),
@@ -242,7 +242,7 @@ fn k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
 
 /// The machine's address: the k3s flag, else colmena's target host, else the first address in its network
 /// configuration.
-fn address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String>, draft: &mut Draft) {
+fn import_address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String>, draft: &mut Draft) {
     let mut static_one = None;
     for interface in part.below(&["networking", "interfaces"]).keys() {
         let at = ["networking", "interfaces", &interface, "ipv4", "addresses"];
@@ -310,7 +310,7 @@ fn address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String
 }
 
 /// Imports the settings that machines and defaults share.
-fn settings(part: &mut Part<'_>, own: &[&str], rest: Rest, draft: &mut Draft) {
+fn import_settings(part: &mut Part<'_>, own: &[&str], rest: Rest, draft: &mut Draft) {
     for (from, to) in MOVES.iter().filter(|(_, to)| rest == Rest::Options || NEEDED.contains(&to[0])) {
         if let Some(value) = part.value(from) {
             draft.put(&[own, to].concat(), value);
@@ -355,7 +355,7 @@ fn settings(part: &mut Part<'_>, own: &[&str], rest: Rest, draft: &mut Draft) {
     }
 }
 
-fn role(
+fn import_role(
     part: &mut Part<'_>,
     key: &str,
     own: &[&str],
@@ -386,7 +386,7 @@ fn role(
     if part.flag(&["services", "k3s", "clusterInit"]) == Some(true) || begins {
         draft.put(&[CLUSTER, &["ha", "firstServer"]].concat(), key);
     }
-    token(part);
+    drop_tokens(part);
     let flags = flags::import_machine_flags(k3s_arguments, own, part, draft);
     found.flags.push(flags::Machine { key: key.to_owned(), role, flags });
     for item in part.items(&["services", "k3s", "disable"]) {
@@ -399,7 +399,7 @@ fn role(
 }
 
 /// nix8s manages tokens itself.
-fn token(part: &mut Part<'_>) {
+fn drop_tokens(part: &mut Part<'_>) {
     for key in ["token", "agentToken", "tokenFile", "agentTokenFile"] {
         let path = ["services", "k3s", key];
         if part.take(&path).is_none() {
@@ -423,7 +423,7 @@ fn token(part: &mut Part<'_>) {
 }
 
 /// Notes that the token of a running cluster has to be kept: k3s does not start with another one.
-fn bring_token(all: &mut Part<'_>, found: &Found) {
+fn note_missing_token(all: &mut Part<'_>, found: &Found) {
     if found.flags.iter().any(|machine| machine.role == "control-plane") {
         let message = "if this cluster already runs, import its token: otherwise nix8s generates a new token, and k3s does not start";
         let help = "before the first apply, print the token on a server (`sudo cat /var/lib/rancher/k3s/server/token`), run \
@@ -433,12 +433,12 @@ fn bring_token(all: &mut Part<'_>, found: &Found) {
 }
 
 /// Moves what every machine repeats to the cluster.
-fn together(all: &mut Part<'_>, draft: &mut Draft, found: &Found) {
+fn move_flags_to_cluster(all: &mut Part<'_>, draft: &mut Draft, found: &Found) {
     flags::import_shared_flags(&found.flags, CLUSTER, all, draft);
 }
 
 /// Imports everything else: modules by their paths, and NixOS options.
-fn options(part: &mut Part<'_>, to: &[&str], draft: &mut Draft) {
+fn import_options(part: &mut Part<'_>, to: &[&str], draft: &mut Draft) {
     let above = &to[..to.len() - 1];
     for (index, module) in part.items(&["imports"]).iter().enumerate() {
         if let Some(path) = part.carry(&[&format!("imports[{index}]")], module) {

@@ -61,7 +61,7 @@ impl Design {
 }
 
 /// The format that a document with these keys has, if only one has them.
-fn recognised(keys: &[String]) -> Option<Design> {
+fn detect_design(keys: &[String]) -> Option<Design> {
     let has = |names: &[&str]| keys.iter().any(|key| names.contains(&key.as_str()));
     if has(&["clusterConfig", "nodeConfigurations", "provisioners"]) {
         Some(Design::ClusterConfig)
@@ -73,7 +73,7 @@ fn recognised(keys: &[String]) -> Option<Design> {
 }
 
 /// Whether a document is already a configuration of nix8s. A machine in a hive may have any name.
-fn is_of_today(keys: &[String], design: Design) -> bool {
+fn is_nix8s_configuration(keys: &[String], design: Design) -> bool {
     let has = |name: &str| keys.iter().any(|key| key == name);
     has("clusters") && (design != Design::Hive || has("nodes"))
 }
@@ -84,10 +84,10 @@ fn is_of_today(keys: &[String], design: Design) -> bool {
 /// If the text is not JSON, not a map, or clearly in another format.
 pub fn import_document(design: Design, name: &str, bytes: &[u8]) -> Result<Imported, Vec<Diagnostic>> {
     let mut source = Source::parse(name, bytes)?;
-    if let Some(other) = recognised(&source.all().keys()).filter(|other| *other != design) {
+    if let Some(other) = detect_design(&source.all().keys()).filter(|other| *other != design) {
         return Err(vec![source.is_of(other, design)]);
     }
-    if is_of_today(&source.all().keys(), design) {
+    if is_nix8s_configuration(&source.all().keys(), design) {
         return Err(vec![source::build_already_imported_error()]);
     }
     let mut draft = Draft::default();

@@ -69,7 +69,7 @@ impl Source {
             return Err(report.into_diagnostics());
         }
         let mut empty = BTreeSet::new();
-        empties(&root, "", &mut empty);
+        collect_empty_paths(&root, "", &mut empty);
         Ok(Self { root, notes: Vec::new(), empty })
     }
 
@@ -102,7 +102,7 @@ impl Source {
     /// Returns the notes, including one for everything that was not taken.
     pub fn finish(mut self) -> Vec<Note> {
         let mut left = Vec::new();
-        leftovers(&self.root, "", &self.empty, &mut left);
+        collect_leftovers(&self.root, "", &self.empty, &mut left);
         for path in left {
             let message = "the import does not know this key".to_owned();
             let help =
@@ -117,11 +117,11 @@ impl Source {
 }
 
 /// The paths of empty maps and lists.
-fn empties(tree: &Tree, path: &str, all: &mut BTreeSet<String>) {
+fn collect_empty_paths(tree: &Tree, path: &str, all: &mut BTreeSet<String>) {
     match &tree.value {
         Value::Map(entries) if !entries.is_empty() => {
             for entry in entries {
-                empties(&entry.tree, &joined(path, &entry.key), all);
+                collect_empty_paths(&entry.tree, &join_path(path, &entry.key), all);
             }
         }
         Value::Map(_) => {
@@ -139,13 +139,13 @@ fn empties(tree: &Tree, path: &str, all: &mut BTreeSet<String>) {
     }
 }
 
-fn leftovers(tree: &Tree, path: &str, empty: &BTreeSet<String>, all: &mut Vec<String>) {
+fn collect_leftovers(tree: &Tree, path: &str, empty: &BTreeSet<String>, all: &mut Vec<String>) {
     match &tree.value {
         Value::Null => {}
         Value::Map(entries) if entries.is_empty() && empty.contains(path) => all.push(path.to_owned()),
         Value::Map(entries) => {
             for entry in entries {
-                leftovers(&entry.tree, &joined(path, &entry.key), empty, all);
+                collect_leftovers(&entry.tree, &join_path(path, &entry.key), empty, all);
             }
         }
         Value::List(items) if items.is_empty() && !empty.contains(path) => {}
@@ -156,7 +156,7 @@ fn leftovers(tree: &Tree, path: &str, empty: &BTreeSet<String>, all: &mut Vec<St
 }
 
 /// A path with one more key, as problems print it.
-fn joined(path: &str, key: &str) -> String {
+fn join_path(path: &str, key: &str) -> String {
     // An item of a list that was put back: its index is not part of the name.
     let (name, index) = match key.split_once('[') {
         Some((name, index)) if index.strip_suffix(']').is_some_and(|n| n.parse::<usize>().is_ok()) => {
@@ -280,7 +280,7 @@ impl Part<'_> {
     /// The path of a key, as notes print it.
     pub fn path_of(&self, path: &[&str]) -> String {
         let keys = self.path.iter().map(String::as_str).chain(path.iter().copied());
-        keys.fold(String::new(), |path, key| joined(&path, key))
+        keys.fold(String::new(), |path, key| join_path(&path, key))
     }
 
     /// Adds a note about a key.
@@ -360,7 +360,7 @@ fn carry(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Js
         }
         Value::Map(entries) => {
             let one = |entry: &Entry| {
-                let below = joined(path, &entry.key);
+                let below = join_path(path, &entry.key);
                 Some((entry.key.to_string(), carry(&entry.tree, &entry.key, &below, notes)?))
             };
             Some(Json::Object(entries.iter().filter_map(one).collect()))

@@ -53,10 +53,10 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
                 initialized = true;
                 says(machines.entry(name.to_owned()).or_default(), text);
             }
-            Read::Left(why, help) => notes.push(left(path, why, help)),
+            Read::Left(why, help) => notes.push(build_left_out_note(path, why, help)),
             Read::Secret => notes.push(Note {
                 why: Why::Secret,
-                ..left(
+                ..build_left_out_note(
                     path,
                     "the file contains join credentials, and is not imported",
                     "delete the file: nix8s creates join credentials on demand, and does not store them",
@@ -70,18 +70,18 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
         if !(record.provisioned || record.joined || record.delete) {
             continue;
         }
-        let Some(name) = today(cluster, &older) else {
+        let Some(name) = find_machine_by_old_name(cluster, &older) else {
             let message = "the current configuration of this cluster does not contain the machine";
             let help = "nix8s does not manage the machine: add it to the configuration and migrate again, or remove it yourself";
-            notes.push(left(&format!("nodes/{older}"), message, help));
+            notes.push(build_left_out_note(&format!("nodes/{older}"), message, help));
             continue;
         };
         known.insert(name.clone(), record);
     }
     if files.contains_key(INIT_MARK) {
-        found_first(cluster, &mut known);
+        mark_first_server_joined(cluster, &mut known);
     }
-    let first_server = initialized.then(|| first(cluster, &known)).flatten();
+    let first_server = initialized.then(|| find_first_server(cluster, &known)).flatten();
     let machines: BTreeMap<MachineName, Migrated> = known
         .into_iter()
         .map(|(name, record)| {
@@ -95,7 +95,7 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
     Migration { what: (!is_nothing).then_some(what), notes }
 }
 
-fn left(path: &str, message: &str, help: &str) -> Note {
+fn build_left_out_note(path: &str, message: &str, help: &str) -> Note {
     let (message, help) = (message.to_owned(), help.to_owned());
     Note { path: path.to_owned(), why: Why::Left, message, help }
 }
@@ -142,7 +142,7 @@ fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
         },
         // The layout with one marker file for each completed step.
         [INIT_MARK | "kubeconfig"] => Read::Initialized,
-        [mark] if mark.ends_with(".done") => done(mark),
+        [mark] if mark.ends_with(".done") => parse_done_marker(mark),
         ["k8s", "join-token" | "cert-key"] | ["join-token" | "cert-key"] => Read::Secret,
         ["cozystack" | "cluster", ..] => {
             Read::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
@@ -158,7 +158,7 @@ fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
     }
 }
 
-fn done<'a>(mark: &'a str) -> Read<'a> {
+fn parse_done_marker<'a>(mark: &'a str) -> Read<'a> {
     let stem = mark.strip_suffix(".done").unwrap_or(mark);
     let joined = |role: Says, name| Read::Both(name, role);
     if let Some(name) = stem.strip_prefix("provision-") {
@@ -189,7 +189,7 @@ fn role_in(text: &str) -> Option<Role> {
 }
 
 /// The configured machine that an old name refers to: its own name, or that of its member.
-fn today<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a MachineName> {
+fn find_machine_by_old_name<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a MachineName> {
     let own = cluster.machines.keys().find(|name| name.as_str() == older);
     let member = || cluster.machines.values().find(|machine| machine.member.as_str() == older);
     own.or_else(|| member().map(|machine| &machine.name))
@@ -197,7 +197,7 @@ fn today<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a MachineName> {
 
 /// Marks the first server as joined. The layout with marker files has no such marker for it: it is the only installed
 /// control plane without one.
-fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMachine>) {
+fn mark_first_server_joined(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMachine>) {
     let is_control_plane = |name: &MachineName| {
         cluster.machines.get(name).is_some_and(|machine| machine.role == Role::ControlPlane)
     };
@@ -217,7 +217,10 @@ fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMach
 
 /// The machine that initialised the cluster: the first control plane by name, as cozystack-bootstrap chose
 /// it, if it is a member.
-fn first(cluster: &Cluster, known: &BTreeMap<MachineName, ImportedMachine>) -> Option<MachineName> {
+fn find_first_server(
+    cluster: &Cluster,
+    known: &BTreeMap<MachineName, ImportedMachine>,
+) -> Option<MachineName> {
     let mut control_planes = cluster.control_planes().map(|machine| &machine.name);
     control_planes.find(|name| known.get(*name).is_some_and(|record| record.joined)).cloned()
 }

@@ -219,10 +219,10 @@ impl<'r> Builder<'r> {
 
     fn open(&mut self, open: Open, anchor: usize, tag: Option<Cow<'_, Tag>>, at: Span) -> Option<()> {
         if let Some(tag) = tag.filter(|tag| !tag.is_yaml_core_schema()) {
-            return self.unknown_tag(&tag, at);
+            return self.refuse_unknown_tag(&tag, at);
         }
         if let Some(Frame { open: Open::Map(_, None), .. }) = self.frames.last() {
-            return self.odd_key(at);
+            return self.refuse_odd_key(at);
         }
         if self.frames.len() >= DEPTH_MAX {
             return self.refuse(
@@ -278,7 +278,7 @@ impl<'r> Builder<'r> {
                 Value::Text(self.interner.intern(text))
             }
             Some(tag) if tag.is_yaml_core_schema() => scalar::parse_unquoted(text, &mut self.interner),
-            Some(tag) => return self.unknown_tag(tag, at),
+            Some(tag) => return self.refuse_unknown_tag(tag, at),
         };
         let tree = Tree { value, span: at };
         if anchor != 0 {
@@ -289,7 +289,7 @@ impl<'r> Builder<'r> {
 
     fn alias(&mut self, anchor: usize, at: Span) -> Option<()> {
         if let Some(Frame { open: Open::Map(_, None), .. }) = self.frames.last() {
-            return self.odd_key(at);
+            return self.refuse_odd_key(at);
         }
         let Some(Anchored { size, bytes, .. }) = self.anchors.get(&anchor) else {
             let message = "refers to a value that contains itself".to_owned();
@@ -384,7 +384,7 @@ impl<'r> Builder<'r> {
         entries
     }
 
-    fn odd_key(&mut self, at: Span) -> Option<()> {
+    fn refuse_odd_key(&mut self, at: Span) -> Option<()> {
         self.refuse(
             code::ODD_KEY,
             at,
@@ -393,7 +393,7 @@ impl<'r> Builder<'r> {
         )
     }
 
-    fn unknown_tag(&mut self, tag: &Tag, at: Span) -> Option<()> {
+    fn refuse_unknown_tag(&mut self, tag: &Tag, at: Span) -> Option<()> {
         let message = format!("the tag {} is not supported", quote_for_message(tag.suffix()));
         self.refuse(code::UNKNOWN_TAG, at, message, Some("quote the value if it begins with !".to_owned()))
     }

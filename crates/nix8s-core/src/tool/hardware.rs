@@ -226,7 +226,7 @@ impl<'t> Around<'t> {
     }
 
     /// Returns `None` if the machine did not report it.
-    fn between(&self) -> Option<Between> {
+    fn find_device_layers(&self) -> Option<Between> {
         #[derive(Deserialize)]
         struct Disks {
             blockdevices: Vec<Block>,
@@ -256,7 +256,7 @@ impl<'t> Around<'t> {
         let mut settings = Vec::new();
         let mut undetermined = Vec::new();
 
-        let between = self.between();
+        let between = self.find_device_layers();
         if between.is_none() {
             undetermined.push(("the devices below its file systems", "boot.initrd"));
         }

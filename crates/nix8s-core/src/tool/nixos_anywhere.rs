@@ -68,7 +68,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     // Only with this phase does nixos-anywhere log in as another user than root, because root may not be able
     // to log in yet.
     let joins_via = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
-    let mut argv = reaching(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
+    let mut argv = build_shared_arguments(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
     let recovery = given.recovery_key.as_ref().map(|_| format!("{FILES}/{RECOVERY_KEY}"));
     let keys = [
@@ -89,7 +89,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let phases = anywhere.phases.iter().filter(|phase| joins_via || **phase != InstallPhase::Kexec);
     let phases: Vec<&str> = phases.map(|phase| phase.as_str()).collect();
     say(&["--extra-files", &format!("{FILES}/{EXTRA}"), "--phases", &phases.join(",")]);
-    let mut command = called(machine, argv);
+    let mut command = build_command(machine, argv);
     let secrets = given.secrets.into_iter().map(|(path, file)| (format!("{EXTRA}/{path}"), file));
     command.files.extend(secrets);
     command.files.extend(given.recovery_key.map(|key| (RECOVERY_KEY.to_owned(), key)));
@@ -109,9 +109,9 @@ const RUNS_ALREADY: &str = "an-installer-runs-already";
 
 /// Boots an installer from the running system, and does nothing else: no disk is touched.
 pub fn boot_installer(machine: &Machine, cluster: &Cluster, system: System<'_>) -> Command {
-    let mut argv = reaching(machine, cluster, system, cluster.anywhere.image.as_deref());
+    let mut argv = build_shared_arguments(machine, cluster, system, cluster.anywhere.image.as_deref());
     argv.extend(["--phases", InstallPhase::Kexec.as_str()].map(str::to_owned));
-    called(machine, argv)
+    build_command(machine, argv)
 }
 
 /// How to connect to a machine after [`boot_installer`] has booted an installer: as root, with the keys that were
@@ -122,7 +122,7 @@ pub fn derive_installer_login(machine: &Machine, anywhere: &Anywhere) -> Machine
     machine.ssh.sudo = Sudo::None;
     let mut flags = anywhere.extra_flags.iter().skip_while(|flag| *flag != INSTALLER_PORT).skip(1);
     let port = flags.next().and_then(|port| port.parse().ok());
-    machine.ssh.port = port.or(forwarded(&machine)).unwrap_or(22);
+    machine.ssh.port = port.or(forwarded_port(&machine)).unwrap_or(22);
     machine
 }
 
@@ -130,7 +130,7 @@ pub fn derive_installer_login(machine: &Machine, anywhere: &Anywhere) -> Machine
 const INSTALLER_PORT: &str = "--post-kexec-ssh-port";
 
 /// The port that leads to a virtual machine.
-fn forwarded(machine: &Machine) -> Option<u16> {
+fn forwarded_port(machine: &Machine) -> Option<u16> {
     machine.vm.as_ref()?.port
 }
 
@@ -143,7 +143,12 @@ pub fn listen_on_port(installer: &Machine, port: u16) -> Command {
 }
 
 /// The arguments that all phases share; `image` is the installer to boot.
-fn reaching(machine: &Machine, cluster: &Cluster, system: System<'_>, image: Option<&str>) -> Vec<String> {
+fn build_shared_arguments(
+    machine: &Machine,
+    cluster: &Cluster,
+    system: System<'_>,
+    image: Option<&str>,
+) -> Vec<String> {
     let anywhere = &cluster.anywhere;
     let host = machine.ssh.host.as_deref().unwrap_or(machine.name.as_str());
     let mut argv = vec!["nixos-anywhere".to_owned()];
@@ -161,7 +166,7 @@ fn reaching(machine: &Machine, cluster: &Cluster, system: System<'_>, image: Opt
         say(&["--ssh-port", &machine.ssh.port.to_string()]);
     }
     if let Some(port) =
-        forwarded(machine).filter(|_| !anywhere.extra_flags.iter().any(|flag| flag == INSTALLER_PORT))
+        forwarded_port(machine).filter(|_| !anywhere.extra_flags.iter().any(|flag| flag == INSTALLER_PORT))
     {
         say(&[INSTALLER_PORT, &port.to_string()]);
     }
@@ -174,7 +179,7 @@ fn reaching(machine: &Machine, cluster: &Cluster, system: System<'_>, image: Opt
     argv
 }
 
-fn called(machine: &Machine, argv: Vec<String>) -> Command {
+fn build_command(machine: &Machine, argv: Vec<String>) -> Command {
     let mut command = Command::here(argv, Duration::from_secs(3600)).reaching(machine);
     command.files.insert(format!("{PROGRAMS}/ssh"), render_ssh_wrapper(&machine.ssh));
     command.log = Some(machine.name.clone());

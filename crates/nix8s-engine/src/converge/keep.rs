@@ -60,13 +60,18 @@ pub async fn keep_converged(
     let kept = async {
         let mut hear = ForwardingObserver { hear, messages, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.
-        round(world, wake, stop, &mut Notifier::new(&mut hear, queue, is_rolling)).await
+        run_loop(world, wake, stop, &mut Notifier::new(&mut hear, queue, is_rolling)).await
     };
     let (kept, (), ()) = tokio::join!(kept, supervised, notified);
     kept
 }
 
-async fn round(world: &World, wake: &Wake, stop: &mut Stop, hear: &mut dyn Observer) -> io::Result<LoopEnd> {
+async fn run_loop(
+    world: &World,
+    wake: &Wake,
+    stop: &mut Stop,
+    hear: &mut dyn Observer,
+) -> io::Result<LoopEnd> {
     let clock = &world.ports.clock;
     let mut journal = Journal::open(world.ports.store.clone(), clock.clone(), world.run.clone())?;
     // Steps that policy forbids are not planned, so there is nothing left to ask.

@@ -68,7 +68,7 @@ pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
         run(world, "backing up the cluster", &backup::create_backup(&world.cluster.name, via)).await?;
     let made = backup::parse_created_backup(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let last = record_backup(observe::last_backup(world), made);
-    note(world, &last)
+    save_last_backup(world, &last)
         .map_err(|error| transient(format!("the backup was created, but could not be recorded: {error}")))?;
     Ok(Some(format!("{} in {}", last.name, last.places.join(" and "))))
 }
@@ -79,13 +79,13 @@ pub async fn check_backup(world: &World) -> StepResult {
     let checked = backup::parse_backup_check(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let message = format!("{} can be restored: {} keys", checked.name, checked.keys);
     let last = record_check(observe::last_backup(world), checked);
-    let noted = last.map_or(Ok(()), |last| note(world, &last));
+    let noted = last.map_or(Ok(()), |last| save_last_backup(world, &last));
     noted.map_err(|error| {
         transient(format!("the backup is valid, but the result could not be recorded: {error}"))
     })?;
     Ok(Some(message))
 }
 
-fn note(world: &World, last: &LastBackup) -> std::io::Result<()> {
+fn save_last_backup(world: &World, last: &LastBackup) -> std::io::Result<()> {
     world.ports.store.write(BACKUP, &serde_json::to_vec(last).expect("plain data"))
 }

@@ -45,15 +45,15 @@ pub async fn plan_machines(
     machines: &BTreeMap<MachineName, VmSettings>,
 ) -> StepResult {
     let terraform = terraform_of(world)?;
-    let at = at(world, terraform);
-    let machines = described(world, terraform, machines)?;
+    let at = locate_files(world, terraform);
+    let machines = prepare_files(world, terraform, machines)?;
     let names: BTreeSet<&MachineName> = machines.keys().collect();
-    ran(world, "preparing Terraform", &at.init(), &[0]).await?;
+    run_terraform(world, "preparing Terraform", &at.init(), &[0]).await?;
     let command = secrets::ask_first_boot(&world.cluster.name, &names);
     let output = run(world, "generating the keys of new machines", &command).await?;
     let user_data = secrets::parse_first_boot(&output.stdout.into()).map_err(|e| transient(e.to_string()))?;
     let planning = at.plan(&world.cluster.name, &machines, &user_data);
-    let planned = ran(world, "planning with Terraform", &planning, &[0, CHANGES]).await?;
+    let planned = run_terraform(world, "planning with Terraform", &planning, &[0, CHANGES]).await?;
     if let Some(variable) = terraform::find_undeclared_variable(&planned.stdout) {
         let message = format!(
             "the Terraform files do not declare the variable {variable}, without which nix8s cannot log in to the machines"
@@ -62,7 +62,7 @@ pub async fn plan_machines(
     }
     let asked = Some(world.ports.clock.now());
     if planned.status == CHANGES {
-        let shown = ran(world, "reading Terraform's plan", &at.show(), &[0]).await?;
+        let shown = run_terraform(world, "reading Terraform's plan", &at.show(), &[0]).await?;
         let known = read_record(world)?.machines;
         let is_machine = |name: &MachineName| machines.contains_key(name) || known.contains_key(name);
         let shown = terraform::parse_plan(&shown.stdout, is_machine).map_err(|e| permanent(e.to_string()))?;
@@ -88,7 +88,7 @@ pub async fn plan_machines(
 
 /// Lets Terraform carry out its plan, and records where the machines are. After a failure, it is asked again.
 pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> StepResult {
-    let at = at(world, terraform_of(world)?);
+    let at = locate_files(world, terraform_of(world)?);
     if read_record(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
         return Err(transient("Terraform's plan has changed since it was checked"));
     }
@@ -97,7 +97,7 @@ pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<Machine
         record.planned = None;
         record.ordered.extend(new.iter().cloned());
     })?;
-    let applied = ran(world, "creating machines with Terraform", &at.apply(), &[0]).await;
+    let applied = run_terraform(world, "creating machines with Terraform", &at.apply(), &[0]).await;
     let probed = record_outputs(world, &at, &BTreeMap::new()).await;
     applied?;
     probed?;
@@ -111,7 +111,7 @@ async fn record_outputs(
     at: &At,
     machines: &BTreeMap<MachineName, VmSettings>,
 ) -> Result<(), Failure> {
-    let output = ran(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
+    let output = run_terraform(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
     let places = terraform::parse_addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     update_record(world, |record| {
         // Those of Lima have a port on this computer.
@@ -154,7 +154,7 @@ fn terraform_of(world: &World) -> Result<&Terraform, Failure> {
 }
 
 /// The directory in which Terraform works, and the file with its plan.
-fn at(world: &World, terraform: &Terraform) -> At {
+fn locate_files(world: &World, terraform: &Terraform) -> At {
     let state = world.state_dir();
     let dir = match &terraform.files {
         TerraformFiles::Own { dir, .. } => dir.clone(),
@@ -164,7 +164,7 @@ fn at(world: &World, terraform: &Terraform) -> At {
 }
 
 /// The machines as their files expect them. Writes the files, unless they are the user's.
-fn described(
+fn prepare_files(
     world: &World,
     terraform: &Terraform,
     machines: &BTreeMap<MachineName, VmSettings>,
@@ -178,7 +178,7 @@ fn described(
     let TerraformFiles::Written { provider, backend } = &terraform.files else {
         return Ok(machines
             .iter()
-            .map(|(name, settings)| (name.clone(), about(world, name, settings)))
+            .map(|(name, settings)| (name.clone(), add_role_and_ip(world, name, settings)))
             .collect());
     };
     let cloud = find_cloud(provider)
@@ -190,7 +190,7 @@ fn described(
 }
 
 /// A machine's settings with what else nix8s knows of it, for files of users.
-fn about(world: &World, name: &MachineName, settings: &VmSettings) -> VmSettings {
+fn add_role_and_ip(world: &World, name: &MachineName, settings: &VmSettings) -> VmSettings {
     let mut settings = settings.clone();
     if let Some(machine) = world.cluster.machines.get(name) {
         let ip = machine.vm.as_ref().and_then(|vm| vm.ip);
@@ -233,7 +233,12 @@ async fn add_backend_secrets(world: &World, mut command: Command) -> Result<Comm
 }
 
 /// Runs Terraform, whose error is in the middle of what it prints.
-async fn ran(world: &World, doing: &str, command: &Command, good: &[i32]) -> Result<Output, Failure> {
+async fn run_terraform(
+    world: &World,
+    doing: &str,
+    command: &Command,
+    good: &[i32],
+) -> Result<Output, Failure> {
     let command = &add_backend_secrets(world, command.clone())
         .await
         .map_err(|why| transient(format!("{doing}: {why}")))?;

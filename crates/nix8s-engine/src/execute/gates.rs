@@ -64,23 +64,23 @@ pub async fn run_health_checks_once(
     let machines = world.cluster.machines.values();
     let machines = machines.filter(|machine| !machine.skip && !history.is_removed(&machine.name));
     stream::iter(machines)
-        .map(|machine| async { (machine.name.clone(), each(world, machine).await) })
+        .map(|machine| async { (machine.name.clone(), run_each_check(world, machine).await) })
         .buffer_unordered(world.cluster.concurrency().observe.max(1))
         .collect()
         .await
 }
 
-async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
+async fn run_each_check(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let gates = &world.cluster.gates;
     let gate = |gate: &str, answer| HealthCheck { gate: gate.to_owned(), answer };
-    let probe = match probe(world, machine).await {
+    let probe = match probe_machine(world, machine).await {
         Ok(probe) if matches!(probe.os, Os::NixOs { .. }) => probe,
         // A machine without NixOS is not asked, because that would mean copying nix8s to it.
         Ok(_) => return vec![gate("installed", Answer::No("the machine does not run NixOS".to_owned()))],
         Err(why) => return vec![gate("installed", Answer::NotAsked(why))],
     };
     let mut all = vec![gate("installed", Answer::Yes)];
-    let failed = on_machine(world, machine).await;
+    let failed = run_checks_on_machine(world, machine).await;
     let says = |name: &String| match &failed {
         Ok(failed) => failed.get(name).map_or(Answer::Yes, |message| Answer::No(message.clone())),
         Err(why) => Answer::NotAsked(why.clone()),
@@ -91,8 +91,11 @@ async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
         failed.iter().flatten().filter(|(name, _)| !named.clone().any(|configured| configured == *name));
     all.extend(of_system.map(|(name, why)| gate(name, Answer::No(why.clone()))));
     if gates.ready && machine.role != Role::None {
-        all.push(gate("Ready", ready(world, machine).await));
-        all.extend((machine.role == Role::ControlPlane).then(|| gate("etcd", votes(&probe, &machine.name))));
+        all.push(gate("Ready", check_node_ready(world, machine).await));
+        all.extend(
+            (machine.role == Role::ControlPlane)
+                .then(|| gate("etcd", check_etcd_vote(&probe, &machine.name))),
+        );
     }
     all.extend(users::run_user_checks(world, machine).await);
     all
@@ -133,10 +136,10 @@ pub(super) async fn one_try(world: &World, machine: &Machine, hold: &mut Obstacl
     let gates = &world.cluster.gates;
     let deadline = world.ports.clock.now() + gates.timeout;
     loop {
-        let mut answer = together(world, machine).await;
+        let mut answer = run_all_checks(world, machine).await;
         if matches!(answer, Answer::Yes) && !gates.soak.is_zero() {
             world.sleep(gates.soak).await;
-            answer = together(world, machine).await;
+            answer = run_all_checks(world, machine).await;
         }
         if matches!(answer, Answer::Yes) || world.ports.clock.now() + POLL > deadline {
             return answer;
@@ -149,16 +152,16 @@ pub(super) async fn one_try(world: &World, machine: &Machine, hold: &mut Obstacl
 }
 
 /// The user's own checks come last: most of them expect a machine that works.
-async fn together(world: &World, machine: &Machine) -> Answer {
-    match built_in(world, machine).await {
+async fn run_all_checks(world: &World, machine: &Machine) -> Answer {
+    match run_built_in_checks(world, machine).await {
         Answer::Yes => users::until_one_fails(world, machine).await,
         answer => answer,
     }
 }
 
 /// Asks the machine first: if it is unreachable, a Node that is not Ready says nothing about its system.
-async fn built_in(world: &World, machine: &Machine) -> Answer {
-    match on_machine(world, machine).await {
+async fn run_built_in_checks(world: &World, machine: &Machine) -> Answer {
+    match run_checks_on_machine(world, machine).await {
         Ok(failed) => {
             if let Some((gate, message)) = failed.into_iter().next() {
                 return Answer::No(format!("{gate}: {message}"));
@@ -169,17 +172,17 @@ async fn built_in(world: &World, machine: &Machine) -> Answer {
     if !world.cluster.gates.ready || machine.role == Role::None {
         return Answer::Yes;
     }
-    match ready(world, machine).await {
+    match check_node_ready(world, machine).await {
         Answer::Yes if machine.role == Role::ControlPlane => {
-            let probe = probe(world, machine).await;
-            probe.map_or_else(Answer::NotAsked, |probe| votes(&probe, &machine.name))
+            let probe = probe_machine(world, machine).await;
+            probe.map_or_else(Answer::NotAsked, |probe| check_etcd_vote(&probe, &machine.name))
         }
         answer => answer,
     }
 }
 
 /// The failed health checks that the machine runs itself, with their messages; or why they could not run.
-async fn on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String, String>, String> {
+async fn run_checks_on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String, String>, String> {
     let (mut gates, mut written) = (world.cluster.gates.clone(), BTreeMap::new());
     for http in &mut gates.http {
         let url =
@@ -197,7 +200,7 @@ async fn on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String,
     }
 }
 
-async fn ready(world: &World, machine: &Machine) -> Answer {
+async fn check_node_ready(world: &World, machine: &Machine) -> Answer {
     match world.kube(REQUEST, world.ports.kube.node(&machine.name)).await {
         Ok(Some(node)) if node.ready => Answer::Yes,
         Ok(Some(_)) => Answer::No("its node is not Ready".to_owned()),
@@ -206,7 +209,7 @@ async fn ready(world: &World, machine: &Machine) -> Answer {
     }
 }
 
-async fn probe(world: &World, machine: &Machine) -> Result<Probe, String> {
+async fn probe_machine(world: &World, machine: &Machine) -> Result<Probe, String> {
     match world.exec(&on_node::probe(machine)).await {
         Ok(output) if output.status == 0 => {
             on_node::parse_probe(&output.stdout).map_err(|error| error.to_string())
@@ -219,7 +222,7 @@ async fn probe(world: &World, machine: &Machine) -> Result<Probe, String> {
 /// Whether a control plane is back in etcd. The Ready status of its Node may be 40 seconds old
 /// (node-monitor-grace-period), and the next control plane is taken down as soon as this one has passed. A k3s server
 /// with SQLite has no vote.
-fn votes(probe: &Probe, name: &MachineName) -> Answer {
+fn check_etcd_vote(probe: &Probe, name: &MachineName) -> Answer {
     let votes = || probe.etcd.as_ref().is_some_and(|members| observed::is_healthy_voter(members, name));
     if !probe.kubelet {
         Answer::No("its kubelet is not running".to_owned())
@@ -270,7 +273,10 @@ mod tests {
     fn a_control_plane_votes_unless_it_has_no_etcd() {
         let of = |kubelet, datastore, sqlite, etcd: Option<Vec<_>>| {
             let name = "cp1".parse().unwrap();
-            votes(&Probe { kubelet, datastore, sqlite, etcd, ..crate::testing::probe("cp1") }, &name)
+            check_etcd_vote(
+                &Probe { kubelet, datastore, sqlite, etcd, ..crate::testing::probe("cp1") },
+                &name,
+            )
         };
         let no = Answer::No("its etcd is not a healthy voting member".to_owned());
         assert_eq!(of(true, true, false, Some(vec![member("cp1", true)])), Answer::Yes);
@@ -329,7 +335,7 @@ mod tests {
         let w1 = Arc::clone(&world.cluster.machines[&"w1".parse().unwrap()]);
         let mut answers = Vec::new();
         for _ in 0..4 {
-            answers.push(together(&world, &w1).await);
+            answers.push(run_all_checks(&world, &w1).await);
         }
         let expected = [
             Answer::No("./smoke.sh --fast: exit code 1: no page".to_owned()),

@@ -78,7 +78,7 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         return Err(permanent(format!("{kind} does not install machines in this version of nix8s")));
     }
     // Slow steps that touch nothing come first, so that the machine's confirmation is recent when its disks are erased.
-    let built = built(world, name, &install).await?;
+    let built = build_disko_and_system(world, name, &install).await?;
     let system = match &built {
         Some([disko, path]) => nixos_anywhere::System::Here { disko, path },
         None => nixos_anywhere::System::There(&world.flake),
@@ -87,13 +87,13 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         Some(_) => initrd::load_keys(world, machine).await.map_err(transient)?.remove(RECOVERY_KEY),
         None => None,
     };
-    let host_key = confirm(world, machine, &install).await?;
-    let secrets = secrets_of(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
+    let host_key = confirm_identity(world, machine, &install).await?;
+    let secrets = read_secret_files(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
     let machine = if install.kexec && world.cluster.anywhere.has(InstallPhase::Kexec) {
         let installer =
             boot_installer(world, machine, host_key, system, secrets.get(AUTHORIZED_KEYS)).await?;
         // Another kernel may give the confirmed name to another disk.
-        confirm(world, &installer, &install).await?;
+        confirm_identity(world, &installer, &install).await?;
         ensure_system_fits(world, machine, &installer, install.needs).await?;
         Arc::new(installer)
     } else if machine.ssh.sudo == Sudo::Password {
@@ -103,13 +103,13 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
     } else {
         Arc::clone(machine)
     };
-    let mark = mark(world, name, install.installation);
+    let mark = build_mark(world, name, install.installation);
     let given =
         nixos_anywhere::InstallRequest { system, mark: &mark, scope: install.scope, secrets, recovery_key };
     let command = nixos_anywhere::install(&machine, &world.cluster, given);
     run(world, "installing with nixos-anywhere", &command)
         .await
-        .map_err(|failure| logged(world, name, failure))?;
+        .map_err(|failure| add_log_path(world, name, failure))?;
     if !world.cluster.anywhere.has(InstallPhase::Reboot) {
         return Ok(None);
     }
@@ -147,7 +147,7 @@ async fn boot_installer(
     let command = nixos_anywhere::boot_installer(&machine, &world.cluster, system);
     run(world, "booting an installer with nixos-anywhere", &command)
         .await
-        .map_err(|failure| logged(world, &machine.name, failure))?;
+        .map_err(|failure| add_log_path(world, &machine.name, failure))?;
     let installer = nixos_anywhere::derive_installer_login(&machine, &world.cluster.anywhere);
     if installer.ssh.port != machine.ssh.port {
         // The installation continues without it.
@@ -180,7 +180,7 @@ async fn ensure_system_fits(
 
 /// The script that partitions the machine's disks, and its system, which must be the planned one; `None` if the machine
 /// builds them.
-async fn built(
+async fn build_disko_and_system(
     world: &World,
     name: &MachineName,
     install: &Install<'_>,
@@ -212,7 +212,7 @@ async fn built(
 }
 
 /// The files with a machine's secrets.
-async fn secrets_of(
+async fn read_secret_files(
     world: &World,
     name: &MachineName,
     installer: Option<PublicKey>,
@@ -223,7 +223,7 @@ async fn secrets_of(
 }
 
 /// Adds the path of the installation's log to a failure.
-fn logged(world: &World, name: &MachineName, failure: Failure) -> Failure {
+fn add_log_path(world: &World, name: &MachineName, failure: Failure) -> Failure {
     let log = layout::install_log(name);
     match world.ports.store.exists(&log) {
         Ok(true) => {
@@ -236,13 +236,17 @@ fn logged(world: &World, name: &MachineName, failure: Failure) -> Failure {
 
 /// Makes the machine confirm that it is the planned one; returns the host key that an installer booted from it will
 /// show.
-async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Result<String, Failure> {
+async fn confirm_identity(
+    world: &World,
+    machine: &Machine,
+    install: &Install<'_>,
+) -> Result<String, Failure> {
     let expected = on_node::Expected {
         hardware: install.hardware.clone(),
-        erase: erased(world, machine, install.scope),
+        erase: list_erased_disks(world, machine, install.scope),
         foreign: install.scope >= EraseScope::Foreign,
         managed: install.again || world.approval.erase.contains_key(&machine.name),
-        mark: install.again.then(|| mark(world, &machine.name, install.installation)),
+        mark: install.again.then(|| build_mark(world, &machine.name, install.installation)),
         any_mark: world.approval.erase.contains_key(&machine.name),
     };
     let doing = "verifying the machine's identity";
@@ -261,7 +265,7 @@ async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Res
 }
 
 /// The device paths that an installation erases.
-fn erased(world: &World, machine: &Machine, scope: EraseScope) -> Vec<String> {
+fn list_erased_disks(world: &World, machine: &Machine, scope: EraseScope) -> Vec<String> {
     let lays_out = machine.install && world.cluster.anywhere.has(InstallPhase::Disko);
     machine.disks.erased(scope).filter(|_| lays_out).map(str::to_owned).collect()
 }
@@ -274,7 +278,7 @@ pub async fn adopt_machine(
     hardware: &Hardware,
 ) -> StepResult {
     let machine = find_machine(world, name)?;
-    let mark = Mark { booted: true, ..mark(world, name, installation) };
+    let mark = Mark { booted: true, ..build_mark(world, name, installation) };
     let expected = on_node::Expected {
         hardware: hardware.clone(),
         erase: Vec::new(),
@@ -293,7 +297,7 @@ pub async fn adopt_machine(
         Err(error) => return Err(no_answer(doing, &error)),
     }
     // The mark says that the machine has everything it needs, so it is written last.
-    let secrets = secrets_of(world, name, None).await?;
+    let secrets = read_secret_files(world, name, None).await?;
     join::keep_running_kubernetes(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token)))
         .await?;
     run(world, "writing its secrets", &on_node::deliver_secrets(machine, &secrets)).await?;
@@ -302,7 +306,7 @@ pub async fn adopt_machine(
 }
 
 /// The mark of an installation whose system has not booted yet.
-fn mark(world: &World, name: &MachineName, installation: &str) -> Mark {
+fn build_mark(world: &World, name: &MachineName, installation: &str) -> Mark {
     Mark {
         cluster: world.cluster.name.to_string(),
         machine: name.to_string(),

@@ -42,7 +42,7 @@ const ASKS_WHY: Duration = Duration::from_secs(60);
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
-    if probed(world, machine, "checking the machine for a datastore").await?.datastore {
+    if probe_machine(world, machine, "checking the machine for a datastore").await?.datastore {
         return Err(transient("a datastore has appeared since the plan was made, and nix8s keeps it"));
     }
     ensure_images_are_reachable(world, machine).await?;
@@ -58,7 +58,7 @@ pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
             run(world, "telling k0s to initialise the cluster", &k0s::init_cluster(machine)).await?;
         }
     }
-    appears(world, name, Some(name)).await
+    wait_for_node(world, name, Some(name)).await
 }
 
 /// Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no pod starts.
@@ -98,7 +98,7 @@ async fn prepare_kubeadm_keys(world: &World, machine: &Machine) -> Result<(), Fa
     Ok(())
 }
 
-async fn probed(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
+async fn probe_machine(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
     let asked = run(world, doing, &on_node::probe(machine)).await?;
     on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))
 }
@@ -116,7 +116,7 @@ pub async fn keep_running_kubernetes(
         Distribution::K3s => stay_in_k3s(world, machine, token).await,
         Distribution::Kubeadm if Foundation::of(&world.cluster).protections.is_empty() => Ok(()),
         Distribution::Kubeadm => {
-            let probe = probed(world, machine, "checking whether it runs Kubernetes").await?;
+            let probe = probe_machine(world, machine, "checking whether it runs Kubernetes").await?;
             if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
                 let message =
                     "a running kubeadm cluster cannot get pki, network.mesh or secrets.encryptionAtRest";
@@ -125,7 +125,7 @@ pub async fn keep_running_kubernetes(
             Ok(())
         }
         Distribution::K0s => {
-            let probe = probed(world, machine, "checking whether it runs k0s").await?;
+            let probe = probe_machine(world, machine, "checking whether it runs k0s").await?;
             if probe.kubelet {
                 run(world, "configuring its k0s to stay in the cluster", &k0s::write_member_role(machine))
                     .await?;
@@ -136,7 +136,7 @@ pub async fn keep_running_kubernetes(
 }
 
 async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
-    let probe = probed(world, machine, "checking whether it runs k3s").await?;
+    let probe = probe_machine(world, machine, "checking whether it runs k3s").await?;
     let role = world.exec(&on_node::read_file(machine, k3s::ROLE_FILE)).await;
     // Without the role file, the user's own k3s would never start again, even if it is only restarting now.
     let has_data = probe.datastore || probe.distribution_state;
@@ -164,7 +164,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
     }
     let first = self::find_machine(world, &world.cluster.ha.first_server)?;
     let server = match machine.role {
-        Role::Worker => Some(api(first)?),
+        Role::Worker => Some(require_api_address(first)?),
         Role::ControlPlane | Role::None => None,
     };
     run(
@@ -185,16 +185,16 @@ pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &M
     }
     match world.cluster.distribution {
         Distribution::K3s => {
-            let command = k3s::join_cluster(machine, &api(via)?);
+            let command = k3s::join_cluster(machine, &require_api_address(via)?);
             run(world, "telling k3s which server to join", &command).await?;
         }
         Distribution::Kubeadm => join_kubeadm(world, machine, role, via).await?,
         Distribution::K0s => join_k0s(world, machine, role, via).await?,
     }
-    appears(world, name, None).await
+    wait_for_node(world, name, None).await
 }
 
-fn api(server: &Machine) -> Result<String, Failure> {
+fn require_api_address(server: &Machine) -> Result<String, Failure> {
     server.api().ok_or_else(|| transient(format!("{} has no address yet", server.name)))
 }
 
@@ -204,7 +204,10 @@ pub async fn set_rejoin_server(
     name: &MachineName,
     server: &MachineName,
 ) -> Result<(), Failure> {
-    let command = k3s::write_server_url(find_machine(world, name)?, &api(find_machine(world, server)?)?);
+    let command = k3s::write_server_url(
+        find_machine(world, name)?,
+        &require_api_address(find_machine(world, server)?)?,
+    );
     run(world, "telling k3s which server to join if it loses its data", &command).await?;
     Ok(())
 }
@@ -237,7 +240,7 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
 /// control planes join one at a time. etcd accepts only one learner, and one member for each address; of the
 /// distributions only k3s removes them by itself.
 async fn remove_unstarted_members(world: &World, via: &Machine) -> Result<(), Failure> {
-    let members = probed(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
+    let members = probe_machine(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
     for member in members.iter().filter(|member| member.name.is_empty()) {
         let command = etcd::remove_member(via, &member.id);
         run(world, "removing a member of etcd that has never started", &command).await?;
@@ -262,14 +265,14 @@ pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Re
 }
 
 /// Why k3s or k0s on a machine does not join, if it reports a reason.
-async fn refusal(world: &World, name: &MachineName) -> Option<String> {
+async fn read_join_error(world: &World, name: &MachineName) -> Option<String> {
     let says = world.cluster.distribution.row().is_one_program;
     let machine = world.cluster.machines.get(name).filter(|_| says)?;
     let journal = world.exec(&journal::read_join_log(machine)).await.ok()?;
     journal::find_join_error(&journal.stdout)
 }
 
-fn advice(world: &World, name: &MachineName, refusal: &str) -> String {
+fn choose_join_hint(world: &World, name: &MachineName, refusal: &str) -> String {
     if !refusal.contains(journal::NOT_AUTHORIZED) {
         return format!("`nix8s logs {name}` shows more");
     }
@@ -282,7 +285,7 @@ fn advice(world: &World, name: &MachineName, refusal: &str) -> String {
 /// Waits until the API server shows the node.
 ///
 /// `first`: the control plane that begins the cluster, if this is it.
-async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
+async fn wait_for_node(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
     let (deadline, mut observation) = (begun + APPEAR, begun + ASKS_WHY);
     let mut last = String::new();
@@ -306,14 +309,14 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
             }
         };
         if world.ports.clock.now() >= observation {
-            let now = refusal(world, name).await;
+            let now = read_join_error(world, name).await;
             // An error that is reported twice in a minute does not go away by itself.
             if let (Some(before), Some(now)) = (&refused, &now)
                 && before == now
             {
                 let program = world.cluster.distribution;
                 let failure = transient(format!("the machine cannot join; {program} reports: {now}"));
-                return Err(with_hint(failure, advice(world, name, now)));
+                return Err(with_hint(failure, choose_join_hint(world, name, now)));
             }
             (refused, observation) = (now, world.ports.clock.now() + ASKS_WHY);
         }

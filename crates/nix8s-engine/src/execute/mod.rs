@@ -180,7 +180,7 @@ struct FinishedStep {
 async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::Sender) -> FinishedStep {
     let began = world.ports.clock.now();
     let mut hold = ObstacleReporter::new(index, says);
-    let result = effect(world, &step.effect, &mut hold).await;
+    let result = run_effect(world, &step.effect, &mut hold).await;
     FinishedStep { index, step, began, result }
 }
 
@@ -269,7 +269,7 @@ fn end(
 }
 
 /// Carries out one effect. Each arm calls one function.
-async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> StepResult {
+async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> StepResult {
     match effect {
         Effect::GenerateSecrets { missing } => cluster::generate_secrets(world, missing).await,
         Effect::ElectFirstServer { .. }

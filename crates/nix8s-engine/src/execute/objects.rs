@@ -138,7 +138,7 @@ async fn apply_directly(
     }
     save_inventory(world, &set.name, &kept).await?;
     let mut digests = BTreeMap::new();
-    let applied = apply.stages(planned.changes, &mut digests, hold).await;
+    let applied = apply.apply_in_stages(planned.changes, &mut digests, hold).await;
     let during = kept.during();
     for entry in &mut kept.objects {
         if let Some(now) = digests.remove(&entry.id) {
@@ -237,14 +237,14 @@ impl Apply<'_> {
     ) -> Result<(), Failure> {
         save_inventory(self.world, &self.set.name, kept).await?;
         let mut digests = BTreeMap::new();
-        self.stages(changes, &mut digests, hold).await?;
+        self.apply_in_stages(changes, &mut digests, hold).await?;
         for entry in &mut kept.objects {
             entry.digests = digests.remove(&entry.id).or(entry.digests.take());
         }
         save_inventory(self.world, &self.set.name, kept).await
     }
 
-    async fn stages(
+    async fn apply_in_stages(
         &self,
         changes: &[ObjectChange],
         digests: &mut BTreeMap<ObjectId, Digests>,
@@ -260,10 +260,10 @@ impl Apply<'_> {
             let of_stage: Vec<_> = of_stage.copied().collect();
             match stage {
                 Stage::HookBefore | Stage::HookAfter => {
-                    self.hooks(of_stage.clone(), digests, hold).await?;
+                    self.run_hooks(of_stage.clone(), digests, hold).await?;
                 }
                 Stage::Foundation | Stage::Class | Stage::Rest | Stage::Webhook => {
-                    self.together(&of_stage, digests).await?;
+                    self.apply_concurrently(&of_stage, digests).await?;
                 }
             }
             if stage == Stage::Foundation {
@@ -276,7 +276,7 @@ impl Apply<'_> {
     }
 
     /// Applies objects concurrently. A failure does not stop the others.
-    async fn together(
+    async fn apply_concurrently(
         &self,
         all: &[(&ObjectChange, &WantedObject)],
         digests: &mut BTreeMap<ObjectId, Digests>,
@@ -284,7 +284,7 @@ impl Apply<'_> {
         let existing = all.iter().filter(|(change, _)| change.does != ObjectAction::Create);
         let live = Live::of(self.world, existing.map(|(_, wanted)| &wanted.id).collect()).await;
         let mut all = stream::iter(all)
-            .map(|(change, wanted)| self.one(change, wanted, &live))
+            .map(|(change, wanted)| self.apply_object(change, wanted, &live))
             .buffer_unordered(AT_ONCE);
         let mut failed = None;
         while let Some(result) = all.next().await {
@@ -298,7 +298,7 @@ impl Apply<'_> {
 
     /// Runs hooks by weight, each to its end; the objects that they need are applied before the hooks of the same
     /// weight.
-    async fn hooks(
+    async fn run_hooks(
         &self,
         mut all: Vec<(&ObjectChange, &WantedObject)>,
         digests: &mut BTreeMap<ObjectId, Digests>,
@@ -310,9 +310,9 @@ impl Apply<'_> {
         all.sort_by_key(|(_, wanted)| (Hook::of(&wanted.object, self.during), runs(&wanted.id)));
         for (change, wanted) in all {
             if runs(&wanted.id) && change.does != ObjectAction::Create {
-                self.clear(change, &wanted.id).await?;
+                self.delete_finished_hook(change, &wanted.id).await?;
             }
-            let (id, now) = self.one(change, wanted, &live).await?;
+            let (id, now) = self.apply_object(change, wanted, &live).await?;
             if runs(&id) || id.kind.is_definition() {
                 let limit = self.settings.wait.unwrap_or(HOOK);
                 ready::until_ready(self.world, &[wanted], limit, hold).await?;
@@ -324,7 +324,7 @@ impl Apply<'_> {
 
     /// Deletes what a hook left that has failed, or that has ended before its chart changed: it has to run again. One that still
     /// runs is waited for.
-    async fn clear(&self, change: &ObjectChange, id: &ObjectId) -> Result<(), Failure> {
+    async fn delete_finished_hook(&self, change: &ObjectChange, id: &ObjectId) -> Result<(), Failure> {
         let live = self.world.kube(REQUEST, self.world.ports.kube.objects().get(id)).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
         let is_over = |live: &Value| {
@@ -337,7 +337,7 @@ impl Apply<'_> {
         }
     }
 
-    async fn one(
+    async fn apply_object(
         &self,
         change: &ObjectChange,
         wanted: &WantedObject,

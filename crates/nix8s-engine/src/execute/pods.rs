@@ -114,11 +114,11 @@ async fn evict_all(
         let obstacle = match listed {
             Ok(pods) if pods.is_empty() => {
                 wait_for_volumes(world, name).await;
-                return Ok(counts.note());
+                return Ok(counts.summarise());
             }
             Ok(pods) => match pods.iter().find(|pod| pod.bare && !pod.ending) {
-                Some(bare) => return Err(blocked(bare)),
-                None => round(world, &pods, deadline, &mut counts).await,
+                Some(bare) => return Err(refuse_bare_pod(bare)),
+                None => try_evictions(world, &pods, deadline, &mut counts).await,
             },
             Err(error) => format!("listing pods: {error}"),
         };
@@ -151,7 +151,7 @@ const AT_ONCE: usize = 16;
 
 /// Requests the eviction of every pod once; returns what blocks the drain. Of the pods that one budget blocked last
 /// time, a single one is tried first: if it is blocked again, so are the others.
-async fn round(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Counts) -> String {
+async fn try_evictions(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Counts) -> String {
     let mut queues: BTreeMap<(Option<String>, usize), Vec<&Pod>> = BTreeMap::new();
     for (at, pod) in pods.iter().enumerate() {
         let key = match counts.held.get(&pod.uid) {
@@ -160,7 +160,7 @@ async fn round(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Co
         };
         queues.entry(key).or_default().push(pod);
     }
-    let asked = stream::iter(queues.into_values()).map(|queue| queued(world, queue, deadline));
+    let asked = stream::iter(queues.into_values()).map(|queue| evict_in_order(world, queue, deadline));
     // In the order of the pods, so that the message does not depend on which answer arrives first.
     let asked: Vec<_> = asked.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().flatten().collect();
     let mut obstacle = match pods.len() {
@@ -171,7 +171,7 @@ async fn round(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Co
         let id = format!("{}/{}", pod.namespace, pod.name);
         counts.held.remove(&pod.uid);
         match answer {
-            Ok(Evicted::Going) => counts.evicted(id, pod.empty_dir),
+            Ok(Evicted::Going) => counts.record_eviction(id, pod.empty_dir),
             Ok(Evicted::Gone) | Err(KubeError::NotFound { .. }) => {}
             Ok(Evicted::Held { budget }) => {
                 obstacle = format!("pod {id} is blocked by budget {budget}");
@@ -184,7 +184,7 @@ async fn round(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Co
 }
 
 /// Evicts one pod after another, until one is blocked or an answer is unknown.
-async fn queued<'p>(
+async fn evict_in_order<'p>(
     world: &World,
     queue: Vec<&'p Pod>,
     deadline: Timestamp,
@@ -204,7 +204,7 @@ async fn queued<'p>(
     answers
 }
 
-fn blocked(pod: &Pod) -> Failure {
+fn refuse_bare_pod(pod: &Pod) -> Failure {
     let id = format!("{}/{}", pod.namespace, pod.name);
     let message = format!("pod {id} has no controller: nothing would recreate it after an eviction");
     with_hint(
@@ -222,13 +222,13 @@ struct Counts {
 }
 
 impl Counts {
-    fn evicted(&mut self, pod: String, empty_dir: bool) {
+    fn record_eviction(&mut self, pod: String, empty_dir: bool) {
         if self.evicted.insert(pod) && empty_dir {
             self.empty_dir += 1;
         }
     }
 
-    fn note(&self) -> Option<String> {
+    fn summarise(&self) -> Option<String> {
         match (self.evicted.len(), self.empty_dir) {
             (0, _) => None,
             (1, 0) => Some("1 pod evicted".to_owned()),

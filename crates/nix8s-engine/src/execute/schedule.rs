@@ -145,7 +145,7 @@ impl Schedule {
 
     /// Marks a step as done: steps that waited only for it can start.
     pub fn succeeded(&mut self, index: usize) {
-        self.over(index);
+        self.finish_entry(index);
         let followers = std::mem::take(&mut self.entries[index].followers);
         self.release(followers);
     }
@@ -163,13 +163,13 @@ impl Schedule {
 
     /// Marks a step as failed: the steps that depend on it are returned, with the reason, and will not start.
     pub fn failed(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
-        self.over(index);
+        self.finish_entry(index);
         self.drop_followers(index, why)
     }
 
     /// Drops a step that [`Self::next`] returned, and the steps that depend on it.
     pub fn drop_with_followers(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
-        self.over(index);
+        self.finish_entry(index);
         let step = self.entries[index].step.clone();
         let after = format!("{} is not done", step.id);
         let mut dropped = vec![(step, why.to_owned())];
@@ -177,7 +177,7 @@ impl Schedule {
         dropped
     }
 
-    fn over(&mut self, index: usize) {
+    fn finish_entry(&mut self, index: usize) {
         self.entries[index].state = State::Over;
         self.lane(index).free += 1;
         let receivers = std::mem::take(&mut self.entries[index].receivers);

@@ -42,11 +42,11 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
         bootstrap.phase_condition(script).map(|body| (body, RunsOn::Local, "its phase's condition"));
     let own = script.condition.as_ref().map(|body| (body, script.place, "its condition"));
     for (body, place, what) in of_phase.into_iter().chain(own) {
-        if let Some(status) = refuses(world, script, body, place, about, what).await? {
+        if let Some(status) = run_condition(world, script, body, place, about, what).await? {
             return Ok(Some(format!("{NOT_NEEDED}{what} exits with {status}")));
         }
     }
-    let mut command = script::run(script, about).ok_or_else(|| nowhere(script))?;
+    let mut command = script::run(script, about).ok_or_else(|| explain_missing_machine(script))?;
     for file in command.files.values_mut() {
         file.text = user_secrets::resolve_with(world, file.text.expose(), reference::resolve_script)
             .await
@@ -61,20 +61,20 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
         command.environment.insert(script::SETTINGS.to_owned(), settings.to_string());
     }
     match world.exec(&command).await {
-        Ok(output) if output.status == 0 => Ok(says(&output.stderr)),
-        Ok(output) => Err(for_good(unknown_output("the script", &output))),
-        Err(error) => Err(for_good(no_end("the script", &command, &error))),
+        Ok(output) if output.status == 0 => Ok(format_script_note(&output.stderr)),
+        Ok(output) => Err(make_permanent(unknown_output("the script", &output))),
+        Err(error) => Err(make_permanent(explain_exec_error("the script", &command, &error))),
     }
 }
 
 /// The message of a successful script.
-fn says(stderr: &str) -> Option<String> {
+fn format_script_note(stderr: &str) -> Option<String> {
     let last_output = last_lines(stderr);
     (!last_output.is_empty()).then(|| format!("it says: {last_output}"))
 }
 
 /// Runs a condition; returns its status if it does not hold.
-async fn refuses(
+async fn run_condition(
     world: &World,
     script: &Script,
     body: &Body,
@@ -82,18 +82,19 @@ async fn refuses(
     about: ScriptContext<'_>,
     what: &str,
 ) -> Result<Option<i32>, Failure> {
-    let command = script::run_condition(script, body, place, about).ok_or_else(|| nowhere(script))?;
+    let command =
+        script::run_condition(script, body, place, about).ok_or_else(|| explain_missing_machine(script))?;
     match world.exec(&command).await {
         Ok(output) => Ok(Some(output.status).filter(|status| *status != 0)),
-        Err(error) => Err(for_good(no_end(what, &command, &error))),
+        Err(error) => Err(make_permanent(explain_exec_error(what, &command, &error))),
     }
 }
 
-fn nowhere(script: &Script) -> Failure {
+fn explain_missing_machine(script: &Script) -> Failure {
     permanent(format!("the script {} must run on a machine, but belongs to no machine", script.name))
 }
 
-fn no_end(what: &str, command: &Command, error: &ExecError) -> Failure {
+fn explain_exec_error(what: &str, command: &Command, error: &ExecError) -> Failure {
     match error {
         ExecError::TimedOut => {
             permanent(format!("{what} did not end within {} s", command.timeout.as_secs()))
@@ -110,6 +111,6 @@ fn no_end(what: &str, command: &Command, error: &ExecError) -> Failure {
 }
 
 /// The effect of running a script twice is unknown: the user has to decide.
-fn for_good(failure: Failure) -> Failure {
+fn make_permanent(failure: Failure) -> Failure {
     Failure { class: nix8s_core::effect::FailureClass::Permanent, ..failure }
 }

@@ -244,7 +244,7 @@ pub(super) async fn check_restart(
     let asked = run(world, "checking its etcd", &on_node::probe(machine)).await?;
     let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let why = if probe.datastore && !probe.sqlite {
-        why_not(world, &machine.name, voted, probe.etcd.clone()).await
+        find_reason_not_to_restart(world, &machine.name, voted, probe.etcd.clone()).await
     } else {
         None
     };
@@ -262,7 +262,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
         }
         Distribution::Kubeadm => kubeadm::restart_kubelet(machine),
         Distribution::K0s if machine.role == Role::Worker && (is_expired || renew) => {
-            k0s::log_in_again(machine, Some(worker_token(world).await?))
+            k0s::log_in_again(machine, Some(create_worker_token(world).await?))
         }
         Distribution::K0s if is_expired => k0s::log_in_again(machine, None),
         // The restart renews those of a control plane.
@@ -277,7 +277,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
 }
 
 /// A join token of k0s for a worker, from the first control plane that makes one.
-async fn worker_token(world: &World) -> Result<Redacted, Failure> {
+async fn create_worker_token(world: &World) -> Result<Redacted, Failure> {
     let mut failure = transient("no control plane can create a join token for the kubelet");
     for via in world.cluster.managed_control_planes() {
         match super::join::token_of_k0s(world, via, Role::Worker).await {
@@ -329,7 +329,7 @@ async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
 }
 
 /// Why an etcd member is not restarted, by its own report (`own`), or else by that of another control plane.
-async fn why_not(
+async fn find_reason_not_to_restart(
     world: &World,
     name: &MachineName,
     voted: bool,

@@ -71,7 +71,7 @@ impl Comparison<'_> {
     /// The objects that may have changed since they were applied, in the configuration or in the cluster.
     async fn list_candidates(&self) -> Result<Vec<&WantedObject>, KubeError> {
         let set = self.set;
-        let owned = self.owned(set).await?;
+        let owned = self.digest_owned_fields(set).await?;
         let is_as_applied = |wanted: &&WantedObject| {
             let key = wanted.id.key();
             let before = self.applied.get(&key).and_then(|applied| applied.digests.as_ref());
@@ -159,7 +159,10 @@ impl Comparison<'_> {
 
     /// Digests of the fields that nix8s owns in the objects that it has applied, with one request for each
     /// kind in a namespace.
-    async fn owned<'s>(&self, set: &'s WantedSet) -> Result<BTreeMap<ObjectKey<'s>, String>, KubeError> {
+    async fn digest_owned_fields<'s>(
+        &self,
+        set: &'s WantedSet,
+    ) -> Result<BTreeMap<ObjectKey<'s>, String>, KubeError> {
         let ids = || set.objects.iter().map(|wanted| &wanted.id);
         let places: BTreeSet<(&ObjectKind, Option<&str>)> = ids()
             .filter(|id| self.applied.contains_key(&id.key()))
@@ -187,7 +190,7 @@ impl Comparison<'_> {
         let objects = self.world.ports.kube.objects();
         let live = match live.get(self.world, id).await {
             // The set itself defines this kind.
-            Err(KubeError::NotFound { .. }) => return Ok(created(id)),
+            Err(KubeError::NotFound { .. }) => return Ok(plan_creation(id)),
             // Another program answers for this kind, and does not now.
             Err(KubeError::Refused { message }) => return Ok(Found::Lacks(format!("{id}: {message}"))),
             live => live?,
@@ -201,7 +204,7 @@ impl Comparison<'_> {
         };
         let how = ApplyOptions { is_dry_run: true, takes_over, manager: self.set.choose_manager(wanted) };
         match (self.world.kube(REQUEST, objects.apply(&object, how)).await, live) {
-            (Ok(_), None) => Ok(created(id)),
+            (Ok(_), None) => Ok(plan_creation(id)),
             (Ok(after), Some(live)) => {
                 let fields = self.diff_object(wanted, &live, &after, &object);
                 let does = if fields.is_empty() { ObjectAction::Keep } else { ObjectAction::Change };
@@ -214,7 +217,7 @@ impl Comparison<'_> {
             }
             (Err(KubeError::NotFound { .. }), _) => Ok(Found::NoNamespace),
             (Err(KubeError::Refused { message } | KubeError::Forbidden { message }), live) => {
-                Ok(self.refused(wanted, live.as_ref(), &message))
+                Ok(self.classify_refusal(wanted, live.as_ref(), &message))
             }
             (Err(other), _) => Err(other),
         }
@@ -280,12 +283,12 @@ impl Comparison<'_> {
     }
 
     /// What to do about an object that the API server refuses.
-    fn refused(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> Found {
+    fn classify_refusal(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> Found {
         let id = &wanted.id;
         let is_untried = is_untried(message) || self.is_dry_run_inconclusive(wanted, live, message);
         let Some(live) = live.filter(|_| is_immutable(message) || is_untried) else {
             return match (is_untried, is_transient(message)) {
-                (true, _) => created(id),
+                (true, _) => plan_creation(id),
                 (false, true) => Found::Lacks(format!("{id}: {message}")),
                 (false, false) => {
                     let is_conflict = message.contains("Apply failed with");
@@ -347,6 +350,6 @@ fn identify_namespace(name: &str) -> ObjectId {
     ObjectId { kind: ObjectKind::new("v1", "Namespace"), namespace: None, name: name.to_owned() }
 }
 
-fn created(id: &ObjectId) -> Found {
+fn plan_creation(id: &ObjectId) -> Found {
     Found::Differs(ObjectChange { object: id.clone(), does: ObjectAction::Create, fields: Vec::new() })
 }

@@ -53,7 +53,7 @@ pub async fn read_inventory(world: &World, set: &str) -> Result<Option<Inventory
         return Ok(None);
     };
     let bytes = secret["data"][KEY].as_str().and_then(|text| STANDARD.decode(text).ok());
-    let read = bytes.and_then(|bytes| decoded(&bytes));
+    let read = bytes.and_then(|bytes| decode_inventory(&bytes));
     let message = || {
         format!(
             "{id} no longer lists the objects that nix8s has applied, because another program has changed it: restore or delete the Secret"
@@ -79,13 +79,13 @@ pub async fn store_inventory(
         "kind": id.kind.kind,
         "type": "nix8s.io/inventory",
         "metadata": { "name": id.name, "namespace": id.namespace },
-        "data": { KEY: STANDARD.encode(encoded(inventory)) },
+        "data": { KEY: STANDARD.encode(encode_inventory(inventory)) },
     });
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     world.kube(REQUEST, objects.apply(&secret, how)).await.map(drop)
 }
 
-fn encoded(inventory: &Inventory) -> Vec<u8> {
+fn encode_inventory(inventory: &Inventory) -> Vec<u8> {
     let text = serde_json::to_vec(inventory).expect("plain data");
     if text.len() < COMPRESSED_FROM {
         return text;
@@ -94,7 +94,7 @@ fn encoded(inventory: &Inventory) -> Vec<u8> {
     compressed.write_all(&text).and_then(|()| compressed.finish()).expect("memory takes everything")
 }
 
-fn decoded(bytes: &[u8]) -> Option<Inventory> {
+fn decode_inventory(bytes: &[u8]) -> Option<Inventory> {
     match bytes.starts_with(&GZIP) {
         true => serde_json::from_reader(BufReader::new(GzDecoder::new(bytes))).ok(),
         false => serde_json::from_slice(bytes).ok(),
@@ -115,9 +115,9 @@ mod tests {
             Applied { id: Inventory::id(&number.to_string()), digests: Some(digests), has_secrets: false }
         };
         let inventory = Inventory { objects: (0..10_000).map(applied).collect(), ..Inventory::default() };
-        let bytes = encoded(&inventory);
+        let bytes = encode_inventory(&inventory);
         assert!(bytes.len() < 512 * 1024, "{}", bytes.len());
-        assert_eq!(decoded(&bytes), Some(inventory));
-        assert_eq!(decoded(&bytes[..bytes.len() / 2]), None);
+        assert_eq!(decode_inventory(&bytes), Some(inventory));
+        assert_eq!(decode_inventory(&bytes[..bytes.len() / 2]), None);
     }
 }

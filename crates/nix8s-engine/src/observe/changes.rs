@@ -32,19 +32,25 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     let unknown = MachineHistory::default();
     for (name, machine) in &seen.machines {
         let history = seen.history.machines.get(name).unwrap_or(&unknown);
-        let marked = recognised(world, name, machine, history, &mut changes);
+        let marked = recognise_installation(world, name, machine, history, &mut changes);
         let node = seen.api.known().and_then(|api| api.nodes.get(name));
         let is_back = history.is_powered_off && !seen.history.is_shut_down;
         if is_back && machine.reach == Reach::Answered {
             changes.push(What::Sighted { machine: name.clone() });
         } else {
-            sight(name, machine, history, &mut changes);
+            detect_reachability_change(name, machine, history, &mut changes);
         }
         if let Some(node) = node {
             if marked {
-                joined(world.cluster.machines.get(name).map(|m| &**m), name, node, history, &mut changes);
+                detect_join(
+                    world.cluster.machines.get(name).map(|m| &**m),
+                    name,
+                    node,
+                    history,
+                    &mut changes,
+                );
             }
-            readiness(name, seen, node, history, &mut changes);
+            detect_readiness_change(name, seen, node, history, &mut changes);
         }
     }
     if seen
@@ -56,7 +62,7 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     {
         changes.push(What::HoldEnded);
     }
-    changes.extend(hooks(world, seen));
+    changes.extend(detect_changed_hooks(world, seen));
     for (name, history) in &seen.history.machines {
         let tombstone = history.removed && history.joined.is_none();
         if tombstone && !world.cluster.machines.contains_key(name) {
@@ -67,7 +73,7 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
 }
 
 /// `after` hooks apply only to events from the time that the hooks are known.
-fn hooks(world: &World, seen: &Observed) -> Option<What> {
+fn detect_changed_hooks(world: &World, seen: &Observed) -> Option<What> {
     let after = |moment: &Moment| matches!(moment, Moment::After(_) | Moment::OnError);
     let scripts = world.cluster.bootstrap.scripts.iter().filter(|script| after(&script.when));
     let names: BTreeSet<String> = scripts.map(|script| script.name.clone()).collect();
@@ -89,7 +95,7 @@ fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::Ma
 
 /// Whether the machine has our mark on the hardware that is recorded for it; adds the event if the history does not
 /// have it.
-fn recognised(
+fn recognise_installation(
     world: &World,
     name: &MachineName,
     machine: &MachineSeen,
@@ -119,7 +125,7 @@ fn recognised(
     true
 }
 
-fn joined(
+fn detect_join(
     machine: Option<&Machine>,
     name: &MachineName,
     node: &NodeSeen,
@@ -134,7 +140,12 @@ fn joined(
     changes.push(What::Joined { machine: name.clone(), uid: node.uid.clone(), role });
 }
 
-fn sight(name: &MachineName, machine: &MachineSeen, history: &MachineHistory, changes: &mut Vec<What>) {
+fn detect_reachability_change(
+    name: &MachineName,
+    machine: &MachineSeen,
+    history: &MachineHistory,
+    changes: &mut Vec<What>,
+) {
     match machine.reach {
         Reach::Answered if history.silent_since.is_some() || history.power_attempt.is_some() => {
             changes.push(What::Sighted { machine: name.clone() });
@@ -156,7 +167,7 @@ fn sight(name: &MachineName, machine: &MachineSeen, history: &MachineHistory, ch
     }
 }
 
-fn readiness(
+fn detect_readiness_change(
     name: &MachineName,
     seen: &Observed,
     node: &NodeSeen,

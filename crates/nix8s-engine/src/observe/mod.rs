@@ -126,12 +126,12 @@ async fn inspect_and_report(
     let at = world.ports.clock.now();
     let cluster = &world.cluster;
     if is_left_alone(cluster, history) {
-        return (unasked(world, history, at), Vec::new());
+        return (build_empty_observation(world, history, at), Vec::new());
     }
     if world.approval.destroy {
         // The cluster is being taken down, so neither systems nor secrets are needed.
-        let (machines, api) = join(inspect_machines(world, history), api(world)).await;
-        return (Observed { machines, api, ..unasked(world, history, at) }, Vec::new());
+        let (machines, api) = join(inspect_machines(world, history), inspect_api(world)).await;
+        return (Observed { machines, api, ..build_empty_observation(world, history, at) }, Vec::new());
     }
     if world.approval.task.is_some() {
         return (inspect_for_task(world, history, watching).await, Vec::new());
@@ -144,30 +144,30 @@ async fn inspect_and_report(
     };
     let ((machines, (mut api, systems, objects)), (secrets, kubeconfig), build_platforms) = join3(
         join(probes, async {
-            let api = api(world).await;
+            let api = inspect_api(world).await;
             let systems = find_wanted_systems(world, &api, states, watching);
             let (systems, objects) = join(systems, objects::inspect_object_sets(world, history, &api)).await;
             (api, systems, objects)
         }),
         join(
-            asked(world, secrets::list_secrets(&cluster.name), secrets::parse_existing_secrets),
-            asked(world, secrets::check_kubeconfig(&cluster.name), secrets::parse_kubeconfig_check),
+            run_and_parse(world, secrets::list_secrets(&cluster.name), secrets::parse_existing_secrets),
+            run_and_parse(world, secrets::check_kubeconfig(&cluster.name), secrets::parse_kubeconfig_check),
         ),
         build_platforms::inspect_build_platforms(world),
     )
     .await;
     let mut warnings = Vec::new();
-    let created = Created { lima: lima(world, &mut warnings).await, ..created(world) };
+    let created = Created { lima: list_lima_vms(world, &mut warnings).await, ..read_created(world) };
     let kubeconfig = match api {
-        Known::Known(_) => note(kubeconfig, &mut warnings),
+        Known::Known(_) => warn_if_unknown(kubeconfig, &mut warnings),
         // Without an API server, a kubeconfig cannot be checked.
         Known::Unknown => kubeconfig.map_or(Known::Unknown, Known::Known),
     };
-    if let (Known::Known(api), Known::Known(objects)) = (&mut api, note(objects, &mut warnings)) {
+    if let (Known::Known(api), Known::Known(objects)) = (&mut api, warn_if_unknown(objects, &mut warnings)) {
         api.objects = objects;
     }
     let outside = Outside { at, machines, api, kubeconfig };
-    let seen = together(outside, systems, secrets, history, &mut warnings);
+    let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
     let secret_files = user_secrets::digest_files(world).await;
     (
         Observed {
@@ -185,28 +185,35 @@ async fn inspect_and_report(
 async fn inspect_for_task(world: &World, history: &History, watching: Watching<'_>) -> Observed {
     let at = world.ports.clock.now();
     let kubeconfig =
-        asked(world, secrets::check_kubeconfig(&world.cluster.name), secrets::parse_kubeconfig_check);
+        run_and_parse(world, secrets::check_kubeconfig(&world.cluster.name), secrets::parse_kubeconfig_check);
     let (machines, mut api, kubeconfig) =
-        join3(probe_machines(world, history, watching), api(world), kubeconfig).await;
+        join3(probe_machines(world, history, watching), inspect_api(world), kubeconfig).await;
     if let Known::Known(api) = &mut api {
         label_servers(api, &machines);
     }
     let (kubeconfig, backup) =
         (kubeconfig.map_or(Known::Unknown, Known::Known), Times::of(last_backup(world).as_ref(), at));
-    Observed { machines, api, kubeconfig, backup, created: created(world), ..unasked(world, history, at) }
+    Observed {
+        machines,
+        api,
+        kubeconfig,
+        backup,
+        created: read_created(world),
+        ..build_empty_observation(world, history, at)
+    }
 }
 
 /// What Lima says of its machines, if the cluster has any.
-async fn lima(world: &World, warnings: &mut Vec<String>) -> Option<BTreeMap<MachineName, VmState>> {
+async fn list_lima_vms(world: &World, warnings: &mut Vec<String>) -> Option<BTreeMap<MachineName, VmState>> {
     if !world.cluster.machines.values().any(|machine| machine.provisioner == Provisioner::Lima) {
         return None;
     }
-    let listed = asked(world, lima::list_vms(), lima::parse_vms).await;
+    let listed = run_and_parse(world, lima::list_vms(), lima::parse_vms).await;
     listed.map_err(|error| warnings.push(error)).ok()
 }
 
 /// The machines that were created. Without the record, Terraform and Lima are asked again.
-fn created(world: &World) -> Created {
+fn read_created(world: &World) -> Created {
     created::read(&*world.ports.store).unwrap_or_default()
 }
 
@@ -219,11 +226,12 @@ pub async fn recall_last_observation(
 ) -> (Observed, Vec<String>) {
     let LastObservation { at, mut machines, api, kubeconfig, .. } = observation;
     if is_left_alone(&world.cluster, history) {
-        return (unasked(world, history, at), Vec::new());
+        return (build_empty_observation(world, history, at), Vec::new());
     }
     let known = observed_machines(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
-    let secrets = asked(world, secrets::list_secrets(&world.cluster.name), secrets::parse_existing_secrets);
+    let secrets =
+        run_and_parse(world, secrets::list_secrets(&world.cluster.name), secrets::parse_existing_secrets);
     // No machine is contacted, so no machine is asked for the record of its evaluation.
     let mut states = classify_machines(world, history, &machines);
     Arc::make_mut(&mut states).retain(|_, state| state.running().is_none());
@@ -232,10 +240,10 @@ pub async fn recall_last_observation(
         join3(systems, secrets, build_platforms::inspect_build_platforms(world)).await;
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
-    let seen = together(outside, systems, secrets, history, &mut warnings);
+    let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
     let secret_files = user_secrets::digest_files(world).await;
     let backup = Times::of(last_backup(world).as_ref(), world.ports.clock.now());
-    let mut seen = Observed { backup, created: created(world), secret_files, build_platforms, ..seen };
+    let mut seen = Observed { backup, created: read_created(world), secret_files, build_platforms, ..seen };
     seen.history
         .hold
         .take_if(|hold| seen.wanted.known().is_some_and(|configured| hold.is_superseded_by(configured)));
@@ -256,7 +264,7 @@ struct Outside {
     kubeconfig: Known<KubeconfigSeen>,
 }
 
-fn together(
+fn combine_observations(
     outside: Outside,
     (wanted_version, wanted): (Version, Result<Systems, Unevaluated>),
     secrets: Result<BTreeSet<Secret>, String>,
@@ -269,10 +277,10 @@ fn together(
     }
     let (wanted, no_systems) = match wanted {
         Err(Unevaluated { error, lasts: true }) => (Known::Unknown, Some(error)),
-        wanted => (note(wanted.map_err(|why| why.to_string()), warnings), None),
+        wanted => (warn_if_unknown(wanted.map_err(|why| why.to_string()), warnings), None),
     };
     warnings.extend(wanted.known().and_then(|systems| warn_about_other_release(&wanted_version, systems)));
-    let secrets = note(secrets, warnings);
+    let secrets = warn_if_unknown(secrets, warnings);
     let history = history.clone();
     let (backup, created) = (Times::default(), Created::default());
     Observed {
@@ -306,7 +314,7 @@ fn is_left_alone(cluster: &Cluster, history: &History) -> bool {
 }
 
 /// If all machines of a cluster are skipped, nothing is contacted, and everything is unknown.
-fn unasked(world: &World, history: &History, at: Timestamp) -> Observed {
+fn build_empty_observation(world: &World, history: &History, at: Timestamp) -> Observed {
     Observed {
         at,
         machines: BTreeMap::new(),
@@ -373,7 +381,7 @@ async fn probe_machines(
     }
 }
 
-async fn api(world: &World) -> Known<ApiSeen> {
+async fn inspect_api(world: &World) -> Known<ApiSeen> {
     let observation = async {
         let mut probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         if probed.is_err() && world.is_forwarded() {
@@ -388,7 +396,7 @@ async fn api(world: &World) -> Known<ApiSeen> {
 }
 
 /// Runs a command and parses its answer; the error is a warning for the user.
-async fn asked<T, E: std::fmt::Display>(
+async fn run_and_parse<T, E: std::fmt::Display>(
     world: &World,
     command: nix8s_core::tool::Command,
     read: fn(&str) -> Result<T, E>,
@@ -409,7 +417,7 @@ async fn asked<T, E: std::fmt::Display>(
     }
 }
 
-fn note<T>(result: Result<T, String>, warnings: &mut Vec<String>) -> Known<T> {
+fn warn_if_unknown<T>(result: Result<T, String>, warnings: &mut Vec<String>) -> Known<T> {
     match result {
         Ok(fact) => Known::Known(fact),
         Err(text) => {

@@ -37,7 +37,7 @@ enum Renewal {
 }
 
 /// An answer that comes soon enough for the next renewal.
-async fn in_period<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
+async fn limit_to_period<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
     tokio::time::timeout(PERIOD, request).await.unwrap_or_else(|_| Err(silent()))
 }
@@ -128,14 +128,14 @@ impl Election {
         let acquired = held.0.spec.as_ref().and_then(|spec| spec.acquire_time.clone());
         let spec = LeaseSpec { acquire_time: acquired, ..self.spec(transitions) };
         let lease = Lease { spec: Some(spec), ..held.0.clone() };
-        match in_period(self.api.replace(&self.name, &PostParams::default(), &lease)).await {
+        match limit_to_period(self.api.replace(&self.name, &PostParams::default(), &lease)).await {
             Ok(lease) => {
                 held.0 = lease;
                 Ok(Renewal::Done)
             }
             // A request without an answer may have changed the version: this process still holds the Lease if it is named there.
             Err(kube::Error::Api(status)) if status.code == 409 => {
-                held.0 = in_period(self.api.get(&self.name)).await?;
+                held.0 = limit_to_period(self.api.get(&self.name)).await?;
                 Ok(if self.is_mine(&held.0) { Renewal::Again } else { Renewal::Lost })
             }
             Err(error) => Err(error),

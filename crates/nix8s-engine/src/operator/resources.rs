@@ -191,7 +191,7 @@ impl Resources {
     /// When they are others by now, or the API server refuses.
     pub async fn set_finalizers(&self, about: About<'_>, finalizers: &[String]) -> Result<(), KubeError> {
         let before = Some(&about.metadata.finalizers).filter(|all| !all.is_empty());
-        self.swap(about, ["metadata", "finalizers"], json!(before), json!(finalizers)).await
+        self.compare_and_swap(about, ["metadata", "finalizers"], json!(before), json!(finalizers)).await
     }
 
     /// Sets the annotations of an object, in the same way.
@@ -204,7 +204,7 @@ impl Resources {
         annotations: &BTreeMap<String, String>,
     ) -> Result<(), KubeError> {
         let before = Some(&about.metadata.annotations).filter(|all| !all.is_empty());
-        self.swap(about, ["metadata", "annotations"], json!(before), json!(annotations)).await
+        self.compare_and_swap(about, ["metadata", "annotations"], json!(before), json!(annotations)).await
     }
 
     /// Sets the host key of a Machine that has no host key.
@@ -212,11 +212,11 @@ impl Resources {
     /// # Errors
     /// When the Machine has a key by now, or the API server refuses.
     pub async fn pin_host_key(&self, about: About<'_>, key: &str) -> Result<(), KubeError> {
-        self.swap(about, ["spec", "hostKey"], Value::Null, key.into()).await
+        self.compare_and_swap(about, ["spec", "hostKey"], Value::Null, key.into()).await
     }
 
     /// Replaces a field that still has this value. One that is empty does not exist, and is `null`.
-    async fn swap(
+    async fn compare_and_swap(
         &self,
         about: About<'_>,
         [part, field]: [&str; 2],

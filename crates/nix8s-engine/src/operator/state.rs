@@ -150,7 +150,7 @@ pub async fn push_state(opening: Opening) -> io::Result<()> {
     if rest.is_none() {
         for name in logs.drain(..).rev().filter_map(|log| log.metadata.name) {
             kept.resources.release_secret(&kept.owner.1.namespace, &name).await.map_err(io::Error::other)?;
-            in_time(api.delete(&name, &Default::default())).await.map_err(|error| failed(&name, &error))?;
+            in_time(api.delete(&name, &Default::default())).await.map_err(|error| io_error(&name, &error))?;
         }
     }
     let mut written = Written { number: logs.len(), log: logs.pop(), files, ..Written::default() };
@@ -220,7 +220,7 @@ impl SavedState {
             path.parent().map_or(Ok(()), file::make_directory)?;
             file::replace_private_files(&[(path.clone(), bytes.as_slice())], Durability::PageCache)?;
         }
-        written.seen = kept.seen()?;
+        written.seen = kept.list_file_stamps()?;
         *kept.lock() = Some(written);
         Ok(kept)
     }
@@ -266,7 +266,7 @@ impl SavedState {
     }
 
     async fn put(&self, written: &mut Written, lines: &[u8]) -> io::Result<()> {
-        let seen = self.seen()?;
+        let seen = self.list_file_stamps()?;
         if seen != written.seen {
             self.put_files(written).await?;
             written.seen = seen;
@@ -276,7 +276,7 @@ impl SavedState {
             let before = written.log.as_ref().map_or(0, |log| content(log, LOG).len());
             if before + part.len() + line.len() > LOG_MAX && before + part.len() > 0 {
                 self.put_log(written, std::mem::take(&mut part)).await?;
-                self.turn(written).await?;
+                self.start_next_secret(written).await?;
             }
             part.extend_from_slice(line);
         }
@@ -297,7 +297,7 @@ impl SavedState {
     }
 
     /// Goes on in another Secret. Only the writer of the last one can end it, so only it begins the next one.
-    async fn turn(&self, written: &mut Written) -> io::Result<()> {
+    async fn start_next_secret(&self, written: &mut Written) -> io::Result<()> {
         if let Some(mut last) = written.log.take() {
             last.metadata.annotations.get_or_insert_default().insert(FULL.to_owned(), "true".to_owned());
             self.replace(last, |_| {}).await?;
@@ -349,7 +349,7 @@ impl SavedState {
     async fn read(&self, name: &str) -> io::Result<Option<Secret>> {
         let api = Api::<Secret>::namespaced(self.resources.client.clone(), &self.owner.1.namespace);
         let found =
-            retry_request(|| in_time(api.get_opt(name))).await.map_err(|error| failed(name, &error))?;
+            retry_request(|| in_time(api.get_opt(name))).await.map_err(|error| io_error(name, &error))?;
         let uid = &self.owner.1.uid;
         // Until its machines are released, it is the state of a running cluster: also if the object was deleted by force, or
         // restored from a backup.
@@ -360,9 +360,8 @@ impl SavedState {
         };
         match found {
             Some(secret) if !is_managed(&secret) => {
-                let message = format!(
-                    "the Secret {name} belongs to an earlier object with the same name, and will be deleted soon"
-                );
+                let message =
+                    format!("the Secret {name} belongs to an earlier object, and will be deleted soon");
                 Err(io::Error::other(message))
             }
             found => Ok(found),
@@ -390,9 +389,9 @@ impl SavedState {
                 self.read(&name)
                     .await?
                     .filter(|there| content(there) == content(&secret))
-                    .ok_or_else(|| failed(&name, &error))
+                    .ok_or_else(|| io_error(&name, &error))
             }
-            replaced => replaced.map_err(|error| failed(&name, &error)),
+            replaced => replaced.map_err(|error| io_error(&name, &error)),
         }
     }
 
@@ -460,7 +459,7 @@ impl SavedState {
     }
 
     /// What tells whether a file has changed.
-    fn seen(&self) -> io::Result<Vec<(PathBuf, u64, Option<SystemTime>)>> {
+    fn list_file_stamps(&self) -> io::Result<Vec<(PathBuf, u64, Option<SystemTime>)>> {
         let mut all = Vec::new();
         for path in self.files()?.into_values() {
             match fs::metadata(&path) {
@@ -494,7 +493,7 @@ fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
     secret.data.as_ref().and_then(|data| data.get(key)).map(|bytes| bytes.0.as_slice()).unwrap_or_default()
 }
 
-fn failed(name: &str, error: &kube::Error) -> io::Error {
+fn io_error(name: &str, error: &kube::Error) -> io::Error {
     let conflict = "another instance has changed the Secret";
     let why = if is_conflict(error) { conflict.to_owned() } else { failure::format_error_chain(error) };
     io::Error::other(format!("the state in the Secret {name} could not be used: {why}"))

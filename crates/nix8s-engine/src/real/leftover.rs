@@ -31,7 +31,7 @@ impl OnRecord {
     ) -> io::Result<Self> {
         let id = leader.as_raw_nonzero().get();
         let path = layout::running_process_path(id);
-        let mut entry = began(id).unwrap_or_default();
+        let mut entry = read_start_time(id).unwrap_or_default();
         if let Some(time) = finishes_in {
             entry.push_str(&format!("\n{}", time.as_secs()));
         }
@@ -63,8 +63,8 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
         // Another process may have its id now: the start time shows that.
         let recorded = String::from_utf8_lossy(&recorded);
         let mut recorded = recorded.lines();
-        let is_it =
-            began(id).is_some_and(|began| !began.is_empty() && recorded.next() == Some(began.as_str()));
+        let is_it = read_start_time(id)
+            .is_some_and(|began| !began.is_empty() && recorded.next() == Some(began.as_str()));
         let finishes_in = recorded.next().and_then(|time| time.parse().ok()).map(Duration::from_secs);
         let Some(group) = Pid::from_raw(id).filter(|_| is_it) else {
             store.remove(&layout::running_process_path(id))?;
@@ -87,7 +87,7 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
         waits();
     }
     let late = Instant::now() + patience;
-    while left.iter().any(|group| runs(group.as_raw_nonzero().get())) && Instant::now() < late {
+    while left.iter().any(|group| is_running(group.as_raw_nonzero().get())) && Instant::now() < late {
         std::thread::sleep(POLL);
     }
     for group in &left {
@@ -103,7 +103,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// Whether a process is still running. If that cannot be read, it is: what ends too late is better than what is killed
 /// too early.
-fn runs(id: i32) -> bool {
+fn is_running(id: i32) -> bool {
     if cfg!(not(target_os = "linux")) {
         return query_ps(id, "stat=").is_some_and(|state| !state.starts_with('Z'));
     }
@@ -118,7 +118,7 @@ fn runs(id: i32) -> bool {
 }
 
 /// The start time of a process, as the kernel counts it; `None` if the process does not exist.
-fn began(id: i32) -> Option<String> {
+fn read_start_time(id: i32) -> Option<String> {
     if cfg!(not(target_os = "linux")) {
         return query_ps(id, "lstart=");
     }

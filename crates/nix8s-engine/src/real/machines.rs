@@ -96,7 +96,7 @@ impl Machines {
         Ok(self.own.get_or_init(|| own))
     }
 
-    async fn on_machine(
+    async fn run_on_machine(
         &self,
         command: &Command,
         name: &MachineName,
@@ -107,7 +107,7 @@ impl Machines {
         let target = Target { name, ssh, host };
         let program = match self.own() {
             Ok(own) => own.name.as_str(),
-            Err(error) => return Some(Ok(cannot("read its own binary", &error))),
+            Err(error) => return Some(Ok(build_start_failure("read its own binary", &error))),
         };
         let password = match self.login.sudo_password(name, ssh) {
             Ok(password) => password,
@@ -117,7 +117,7 @@ impl Machines {
         let mut is_key_compared = ssh.host_key.is_some();
         loop {
             let remote = remote::wrap_command(command, program, ssh.sudo, password);
-            let outcome = self.connected(&target, command, &remote, &mut stop).await?;
+            let outcome = self.run_over_ssh(&target, command, &remote, &mut stop).await?;
             if let Err(ExecError::Denied { message }) = &outcome
                 && !is_tried
                 && !message.starts_with(SUDO_REFUSES)
@@ -150,12 +150,12 @@ impl Machines {
 
     /// The socket of the agent with the deploy key, if there is such a key.
     pub(super) async fn socket(&self) -> Option<String> {
-        self.login.socket(&self.here, |command| self.completed(command).map(Cow::into_owned)).await
+        self.login.socket(&self.here, |command| self.complete_command(command).map(Cow::into_owned)).await
     }
 
     /// Adds the agent with the deploy key to a local program that connects to a machine itself, if the machine accepts
     /// that key.
-    async fn with_agent(&self, command: &mut Cow<'_, Command>) {
+    async fn add_agent(&self, command: &mut Cow<'_, Command>) {
         let Some((name, _)) = &command.reaches else { return };
         if let Some(socket) = self.agent_for(name).await {
             command.to_mut().environment.insert("SSH_AUTH_SOCK".to_owned(), socket);
@@ -179,7 +179,7 @@ impl Machines {
     }
 
     /// Adds what a local command cannot know: the accepted host keys, and the path of this program.
-    fn completed<'a>(&self, command: &'a Command) -> io::Result<Cow<'a, Command>> {
+    fn complete_command<'a>(&self, command: &'a Command) -> io::Result<Cow<'a, Command>> {
         let mut command = Cow::Borrowed(command);
         if let Some((name, ssh)) = &command.reaches {
             let keys = self.ways.host_keys(ssh)?;
@@ -211,7 +211,7 @@ impl Machines {
         };
         let file = match File::open(&program.path) {
             Ok(file) => file,
-            Err(error) => return Some(Ok(cannot("read its own binary", &error))),
+            Err(error) => return Some(Ok(build_start_failure("read its own binary", &error))),
         };
         let password = self.login.sudo_password(target.name, target.ssh).ok().flatten();
         let Remote { line, input } =
@@ -254,7 +254,7 @@ impl Machines {
     }
 
     /// Runs one command over the shared connection, or over a new one.
-    async fn connected(
+    async fn run_over_ssh(
         &self,
         target: &Target<'_>,
         command: &Command,
@@ -277,7 +277,7 @@ impl Machines {
                 watched.trust();
                 Ok(output)
             }
-            Ok(Err(left)) => Err(self.why(target, &left)),
+            Ok(Err(left)) => Err(self.explain_unfinished(target, &left)),
             Err(ExecError::UnknownKey { .. }) => {
                 let fingerprint = self.shown(target).await.unwrap_or_else(|| "a key".to_owned());
                 Err(ExecError::UnknownKey { fingerprint })
@@ -302,7 +302,7 @@ impl Machines {
     }
 
     /// Why a command did not finish, or did not start on a machine that was reached.
-    fn why(&self, target: &Target<'_>, left: &Output) -> ExecError {
+    fn explain_unfinished(&self, target: &Target<'_>, left: &Output) -> ExecError {
         let stderr = last_lines(&left.stderr);
         match target.ssh.sudo {
             _ if left.status == 255 => ExecError::Lost,
@@ -340,14 +340,14 @@ impl Exec for Machines {
         stop: BoxFuture<'_, ()>,
     ) -> Option<Result<Output, ExecError>> {
         match &command.on {
-            Host::Here => match self.completed(command) {
+            Host::Here => match self.complete_command(command) {
                 Ok(mut completed) => {
-                    self.with_agent(&mut completed).await;
+                    self.add_agent(&mut completed).await;
                     let outcome = self.here.run_until(&completed, stop).await;
                     self.login.noted(command).await;
                     outcome
                 }
-                Err(error) => Some(Ok(cannot("read the known host keys", &error))),
+                Err(error) => Some(Ok(build_start_failure("read the known host keys", &error))),
             },
             Host::Machine { name, ssh } => match &command.upload {
                 // Both arms can be dropped: the machine discards an incomplete file.
@@ -355,13 +355,13 @@ impl Exec for Machines {
                     outcome = self.upload(name, ssh, upload) => Some(outcome),
                     () = stop => None,
                 },
-                None => self.on_machine(command, name, ssh, stop).await,
+                None => self.run_on_machine(command, name, ssh, stop).await,
             },
         }
     }
 }
 
 /// The output of a command that could not be started on this computer.
-fn cannot(what: &str, error: &io::Error) -> Output {
+fn build_start_failure(what: &str, error: &io::Error) -> Output {
     Output { status: 126, stdout: String::new(), stderr: format!("nix8s could not {what}: {error}") }
 }

@@ -48,13 +48,13 @@ impl Passwords {
         let path = self.programs.join(name.as_str());
         if !self.is_refused(name, file) {
             // An unreadable file is reported when the login fails.
-            let content = fs::read(self.place(file)).unwrap_or_default();
+            let content = fs::read(self.resolve_path(file)).unwrap_or_default();
             self.write(
                 name,
                 &password::render_askpass_script(
                     ssh,
                     host,
-                    &self.place(file).display().to_string(),
+                    &self.resolve_path(file).display().to_string(),
                     &content,
                 ),
             )?;
@@ -68,7 +68,7 @@ impl Passwords {
         let file = ssh.password_file.as_ref()?;
         // The ways to log in that the machine offers, such as `(publickey,password)`.
         let offers = message.split_once("Permission denied (")?.1;
-        let password = match fs::read(self.place(file)) {
+        let password = match fs::read(self.resolve_path(file)) {
             Ok(password) => password,
             Err(error) => return Some(format!("{file} could not be read: {error}")),
         };
@@ -76,14 +76,14 @@ impl Passwords {
             return Some(format!("the machine does not allow password login, so {file} cannot be used"));
         }
         let salt = SystemRng.next();
-        let program = format!("{REFUSED}{salt} {}\nexit 1\n", salted(&salt.to_string(), &password));
+        let program = format!("{REFUSED}{salt} {}\nexit 1\n", digest_password(&salt.to_string(), &password));
         let kept = self.write(name, &program).map_or_else(|error| format!(" ({error})"), |()| String::new());
         Some(format!(
             "the password in {file} was refused, and is tried again in an hour, or when the file changes{kept}"
         ))
     }
 
-    fn place(&self, file: &str) -> PathBuf {
+    fn resolve_path(&self, file: &str) -> PathBuf {
         match (file.strip_prefix("~/"), std::env::var_os("HOME")) {
             (Some(rest), Some(home)) => Path::new(&home).join(rest),
             _ => self.project.join(file),
@@ -99,8 +99,8 @@ impl Passwords {
         }
         let program = fs::read_to_string(&path).unwrap_or_default();
         let noted = program.strip_prefix(REFUSED).and_then(|rest| rest.lines().next()?.split_once(' '));
-        let password = fs::read(self.place(file)).unwrap_or_default();
-        noted.is_some_and(|(salt, digest)| salted(salt, &password) == digest)
+        let password = fs::read(self.resolve_path(file)).unwrap_or_default();
+        noted.is_some_and(|(salt, digest)| digest_password(salt, &password) == digest)
     }
 
     /// Another command may be running the program, whose content depends only on the configuration.
@@ -118,7 +118,7 @@ impl Passwords {
     }
 }
 
-fn salted(salt: &str, password: &[u8]) -> String {
+fn digest_password(salt: &str, password: &[u8]) -> String {
     digest::of(&[salt.as_bytes(), password].concat())
 }
 

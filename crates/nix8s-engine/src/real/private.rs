@@ -33,12 +33,12 @@ impl Private {
     /// # Errors
     /// When the runtime directory cannot be written.
     pub fn new() -> io::Result<Self> {
-        let above = above();
+        let above = find_runtime_directory();
         for at in 0_u32.. {
             let directory = above.join(format!("{NAME}{}-{at}", std::process::id()));
             match DirBuilder::new().mode(0o700).create(&directory) {
                 // Another nix8s may have removed the directory before it was locked.
-                Ok(()) => match held(&directory) {
+                Ok(()) => match try_lock_directory(&directory) {
                     Some(held) => return Ok(Self { root: directory.join("f"), directory, _held: held }),
                     None => continue,
                 },
@@ -92,13 +92,13 @@ impl Drop for Private {
 const NAME: &str = "nix8s-";
 
 /// The runtime directory.
-fn above() -> PathBuf {
+fn find_runtime_directory() -> PathBuf {
     let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|value| !value.is_empty());
     runtime.map_or_else(std::env::temp_dir, PathBuf::from)
 }
 
 /// Locks a directory that is not locked, and that still exists.
-fn held(directory: &Path) -> Option<Open> {
+fn try_lock_directory(directory: &Path) -> Option<Open> {
     let open = Open::open(directory).ok()?;
     flock(&open, FlockOperation::NonBlockingLockExclusive).ok()?;
     let (managed, there) = (open.metadata().ok()?, fs::symlink_metadata(directory).ok()?);
@@ -109,7 +109,7 @@ fn held(directory: &Path) -> Option<Open> {
 pub fn remove_abandoned_directories() {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     // A directory that cannot be read or removed is still private.
-    for entry in fs::read_dir(above()).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(find_runtime_directory()).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let numbers = name.to_str().and_then(|name| name.strip_prefix(NAME)?.split_once('-'));
         let is_one = numbers.is_some_and(|(process, at)| is_number(process) && is_number(at));
@@ -119,7 +119,7 @@ pub fn remove_abandoned_directories() {
         }
         // A running process has locked its directory, even if it runs in another container that shares the runtime
         // directory.
-        if let Some(_held) = held(&entry.path()) {
+        if let Some(_held) = try_lock_directory(&entry.path()) {
             let _ = fs::remove_dir_all(entry.path());
         }
     }
@@ -157,14 +157,14 @@ mod tests {
 
     #[test]
     fn only_directories_of_killed_processes_are_removed() {
-        let left = above().join(format!("{NAME}{}-4000000000", std::process::id()));
-        let shared = above().join(format!("{NAME}{}", std::process::id()));
+        let left = find_runtime_directory().join(format!("{NAME}{}-4000000000", std::process::id()));
+        let shared = find_runtime_directory().join(format!("{NAME}{}", std::process::id()));
         for directory in [&left, &shared] {
             DirBuilder::new().mode(0o700).create(directory).unwrap();
             fs::write(directory.join("key"), "secret").unwrap();
         }
         let mine = Private::new().unwrap();
-        let held = held(&left).unwrap();
+        let held = try_lock_directory(&left).unwrap();
         remove_abandoned_directories();
         assert!(left.exists() && mine.path().exists());
         drop(held);

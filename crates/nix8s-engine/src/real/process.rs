@@ -143,11 +143,11 @@ impl Processes {
             let output = Output { status: 126, stdout: String::new(), stderr };
             Some(Ok(Ended { output, has_read_nothing: true }))
         };
-        let log = match self.log(command) {
+        let log = match self.create_log(command) {
             Ok(log) => log,
             Err(error) => return failed(format!("could not create the command's log: {error}")),
         };
-        let saved = match command.saves.as_ref().map(save).transpose() {
+        let saved = match command.saves.as_ref().map(create_output_file).transpose() {
             Ok(saved) => saved,
             Err(error) => return failed(format!("could not save the command's output: {error}")),
         };
@@ -170,7 +170,7 @@ impl Processes {
 
 impl Processes {
     /// Creates the log of a command, if it has one, readable only by the user.
-    fn log(&self, command: &Command) -> io::Result<Option<File>> {
+    fn create_log(&self, command: &Command) -> io::Result<Option<File>> {
         let root = self.record.as_ref().and_then(|store| store.root());
         let (Some(root), Some(machine)) = (root, &command.log) else { return Ok(None) };
         let path = root.join(layout::install_log(machine));
@@ -183,7 +183,7 @@ impl Processes {
 }
 
 /// Creates the file for a program's output.
-fn save(path: impl AsRef<Path>) -> io::Result<File> {
+fn create_output_file(path: impl AsRef<Path>) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
@@ -192,7 +192,7 @@ const STDOUT: &str = "stdout";
 const STDERR: &str = "stderr";
 
 /// The last bytes of a file; none if it cannot be read.
-fn end_of(path: &Path, max: usize) -> String {
+fn read_file_tail(path: &Path, max: usize) -> String {
     let bytes = std::fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(max)..]).into_owned()
 }
@@ -213,7 +213,7 @@ fn program(command: &Command) -> &str {
 
 /// Expands a path in the user's home, as a shell would: nixos-anywhere copies the files that it is given. ssh expands
 /// them itself.
-fn from_home(command: &Command, word: String, home: &str) -> String {
+fn expand_home(command: &Command, word: String, home: &str) -> String {
     let copies = command.argv.first().is_some_and(|program| program == "nixos-anywhere");
     match word.strip_prefix("~/") {
         Some(rest) if copies => format!("{home}/{rest}"),
@@ -243,7 +243,7 @@ impl Running {
         let needs_files = writes || !command.files.is_empty();
         let files = needs_files.then(|| Private::holding(&command.files)).transpose()?;
         let output = |name: &str| match &files {
-            Some(files) if writes => save(files.path().join(name)).map(Stdio::from),
+            Some(files) if writes => create_output_file(files.path().join(name)).map(Stdio::from),
             _ => Ok(Stdio::piped()),
         };
         let put = |word: &String| match &files {
@@ -252,7 +252,7 @@ impl Running {
         };
         let home = std::env::var("HOME").unwrap_or_default();
         let argv: Vec<String> =
-            command.argv.iter().map(put).map(|word| from_home(command, word, &home)).collect();
+            command.argv.iter().map(put).map(|word| expand_home(command, word, &home)).collect();
         let (program, arguments) = argv.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let (stdin, pipe) = match input {
             Input::None => (Stdio::null(), None),
@@ -333,7 +333,7 @@ impl Running {
         let has_read_nothing = left.as_ref().is_none_or(Left::is_all);
         let written = |name: &str, max: usize| {
             let files = self.files.as_ref().filter(|_| command.finishes_in.is_some())?;
-            Some(end_of(&files.path().join(name), max))
+            Some(read_file_tail(&files.path().join(name), max))
         };
         Some(status.map(|status| {
             if stdout_tail.has_overflowed() {
@@ -345,7 +345,7 @@ impl Running {
             }
             let stdout = written(STDOUT, answer).unwrap_or_else(|| stdout_tail.text());
             let stderr = written(STDERR, TAIL_MAX).unwrap_or_else(|| complained.text());
-            let output = Output { status: code(status), stdout, stderr };
+            let output = Output { status: to_exit_code(status), stdout, stderr };
             Ended { output, has_read_nothing }
         }))
     }
@@ -371,7 +371,7 @@ fn answer_max(command: &Command) -> usize {
 }
 
 /// The exit status as shells report it: 128 plus the signal that killed it.
-fn code(status: ExitStatus) -> i32 {
+fn to_exit_code(status: ExitStatus) -> i32 {
     status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1)
 }
 
@@ -443,7 +443,7 @@ mod tests {
     fn paths_in_the_users_home_are_expanded_for_nixos_anywhere() {
         let of = |program: &str, word: &str| {
             let command = Command::here([program], Duration::from_secs(1));
-            from_home(&command, word.to_owned(), "/root")
+            expand_home(&command, word.to_owned(), "/root")
         };
         assert_eq!(of("nixos-anywhere", "~/.ssh/deploy"), "/root/.ssh/deploy");
         assert_eq!(of("nixos-anywhere", "/keys/~/deploy"), "/keys/~/deploy");

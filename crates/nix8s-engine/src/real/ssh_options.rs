@@ -43,12 +43,12 @@ impl Ways {
     ) -> io::Result<Vec<String>> {
         let known_hosts = match &ssh.host_key {
             None => self.known_hosts()?,
-            Some(key) => self.configured(name, key)?,
+            Some(key) => self.write_pinned_host_key(name, key)?,
         };
         let kept = SshFiles {
             known_hosts: known_hosts.display().to_string(),
             is_all: ssh.host_key.is_some(),
-            sockets: sockets().map(|path| path.display().to_string()),
+            sockets: prepare_socket_directory().map(|path| path.display().to_string()),
         };
         Ok(ssh::build_argv(ssh, host, &kept, asks, connection))
     }
@@ -83,14 +83,14 @@ impl Ways {
     /// # Errors
     /// When its directory cannot be made.
     pub fn known_hosts(&self) -> io::Result<PathBuf> {
-        private(&self.state)?;
+        create_private_directory(&self.state)?;
         Ok(self.state.join(layout::KNOWN_HOSTS))
     }
 
     /// A configured host key is the only accepted one, so it has its own file.
-    fn configured(&self, name: &MachineName, key: &str) -> io::Result<PathBuf> {
+    fn write_pinned_host_key(&self, name: &MachineName, key: &str) -> io::Result<PathBuf> {
         let directory = self.state.join(layout::HOST_KEYS);
-        private(&directory)?;
+        create_private_directory(&directory)?;
         let path = directory.join(name.as_str());
         let line = known_hosts::render_single_key_file(key);
         // Another command may be reading the file, whose content depends only on the configuration.
@@ -103,12 +103,12 @@ impl Ways {
     }
 }
 
-fn private(directory: &Path) -> io::Result<()> {
+fn create_private_directory(directory: &Path) -> io::Result<()> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }
 
 /// A directory for shared connections that no other user can write to; `None`: connections are not shared.
-fn sockets() -> Option<PathBuf> {
+fn prepare_socket_directory() -> Option<PathBuf> {
     let uid = rustix::process::getuid().as_raw();
     let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|value| !value.is_empty()).map(PathBuf::from);
     let directory = match runtime {

@@ -58,10 +58,10 @@ impl ConfigLocation {
     pub fn own_file(&self) -> Option<&Path> {
         match &self.form {
             Form::Named(name) => Some(name),
-            Form::Directory(Some(name)) if documents(&self.dir).len() > 1 => Some(Path::new(name)),
+            Form::Directory(Some(name)) if list_documents(&self.dir).len() > 1 => Some(Path::new(name)),
             Form::Directory(_) => None,
             Form::Flake => {
-                let is_found = nearest(&self.dir).is_ok_and(|found| found.form == Form::Flake);
+                let is_found = find_nearest(&self.dir).is_ok_and(|found| found.form == Form::Flake);
                 (!is_found).then_some(Path::new(FLAKE))
             }
         }
@@ -83,16 +83,16 @@ pub fn find_configuration(search: &Search<'_>, stdin: &mut dyn Read) -> Result<F
             Found { texts: vec![source], ..Found::default() }
         }
         Some(ConfigLocation { dir, shown, form }) => match form {
-            Form::Directory(wanted) => directory(&dir, &shown, wanted)?,
-            Form::Flake => flake(&dir, &shown)?,
-            Form::Named(name) => named(&dir, &shown, &name)?,
+            Form::Directory(wanted) => read_directory(&dir, &shown, wanted)?,
+            Form::Flake => read_flake(&dir, &shown)?,
+            Form::Named(name) => read_named_document(&dir, &shown, &name)?,
         },
     };
     match found.texts.first() {
         Some(first)
             if found.flake.is_none()
                 && found.hive.is_none()
-                && found.texts.iter().all(|text| says_nothing(&text.bytes)) =>
+                && found.texts.iter().all(|text| has_only_comments(&text.bytes)) =>
         {
             Err(SourceError::Blank { name: first.name.clone() })
         }
@@ -108,7 +108,7 @@ pub fn locate_configuration(search: &Search<'_>) -> Result<Option<ConfigLocation
     match search.config {
         Some(path) if path == Path::new("-") => Ok(None),
         Some(path) => place_named(&search.from.join(path), path).map(Some),
-        None => nearest(search.from).map(Some),
+        None => find_nearest(search.from).map(Some),
     }
 }
 
@@ -116,7 +116,7 @@ pub fn locate_configuration(search: &Search<'_>) -> Result<Option<ConfigLocation
 fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> {
     let is_directory = full.is_dir();
     let whole = || {
-        let is_flake = documents(full).is_empty() && !has_parts(full) && is_there(&full.join(FLAKE));
+        let is_flake = list_documents(full).is_empty() && !has_parts(full) && entry_exists(&full.join(FLAKE));
         let form = if is_flake { Form::Flake } else { Form::Directory(None) };
         ConfigLocation { dir: full.to_owned(), shown: path.to_owned(), form }
     };
@@ -134,7 +134,7 @@ fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> 
     }
     let document = NAMES.iter().copied().find(|name| file == *name);
     let form = match document {
-        _ if !is_there(full) => Form::Named(file.into()),
+        _ if !entry_exists(full) => Form::Named(file.into()),
         Some(name) => Form::Directory(Some(name)),
         None if file == FLAKE => Form::Flake,
         None => Form::Named(file.into()),
@@ -143,25 +143,25 @@ fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> 
 }
 
 /// A document that is used without the directory's other files.
-fn named(dir: &Path, shown: &Path, name: &Path) -> Result<Found, SourceError> {
-    let text = file(&dir.join(name), &shown.join(name), At::Document)?;
+fn read_named_document(dir: &Path, shown: &Path, name: &Path) -> Result<Found, SourceError> {
+    let text = read_file(&dir.join(name), &shown.join(name), At::Document)?;
     let mut found = Found { texts: vec![text], ..Found::default() };
     // Fragments belong to the directory's own document; if it has none, to the named one.
-    if documents(dir).is_empty() && !has_both(dir) && !is_there(&dir.join(FLAKE)) {
-        found.read(fragments(dir, shown)?)?;
+    if list_documents(dir).is_empty() && !has_both(dir) && !entry_exists(&dir.join(FLAKE)) {
+        found.read(list_fragments(dir, shown)?)?;
     }
     Ok(found)
 }
 
 /// The nearest configuration, in this directory or its parents.
-fn nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
+fn find_nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
     for dir in from.ancestors() {
-        let form = if !documents(dir).is_empty() || has_directories(dir) && has_parts(dir) {
+        let form = if !list_documents(dir).is_empty() || has_directories(dir) && has_parts(dir) {
             Form::Directory(None)
-        } else if is_there(&dir.join(FLAKE)) {
+        } else if entry_exists(&dir.join(FLAKE)) {
             Form::Flake
         } else if dir.join(HIVE).is_dir()
-            || fragments(dir, dir).map_or(true, |fragments| !fragments.is_empty())
+            || list_fragments(dir, dir).map_or(true, |fragments| !fragments.is_empty())
         {
             Form::Directory(None)
         } else {
@@ -174,59 +174,59 @@ fn nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
 }
 
 /// Whether a file of this name exists. A broken link and an inaccessible file count: reading them reports the error.
-fn is_there(path: &Path) -> bool {
+fn entry_exists(path: &Path) -> bool {
     let missing =
         |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
     fs::symlink_metadata(path).map_or_else(|error| !missing(&error), |_| true)
 }
 
 /// The names of documents in a directory. A directory with such a name does not count.
-fn documents(dir: &Path) -> Vec<&'static str> {
-    let is_document = |name: &&str| is_there(&dir.join(name)) && !dir.join(name).is_dir();
+fn list_documents(dir: &Path) -> Vec<&'static str> {
+    let is_document = |name: &&str| entry_exists(&dir.join(name)) && !dir.join(name).is_dir();
     NAMES.iter().copied().filter(is_document).collect()
 }
 
 fn has_both(dir: &Path) -> bool {
-    is_there(&dir.join("clusters")) && is_there(&dir.join("nodes"))
+    entry_exists(&dir.join("clusters")) && entry_exists(&dir.join("nodes"))
 }
 
 fn has_directories(dir: &Path) -> bool {
-    is_there(&dir.join(FRAGMENTS)) || has_both(dir)
+    entry_exists(&dir.join(FRAGMENTS)) || has_both(dir)
 }
 
 /// A flake, and the fragments next to it.
-fn flake(dir: &Path, shown: &Path) -> Result<Found, SourceError> {
+fn read_flake(dir: &Path, shown: &Path) -> Result<Found, SourceError> {
     let name = shown.join(FLAKE).display().to_string();
     let fail = |source| SourceError::Read { name: name.clone(), source };
     let flake = Flake { dir: dir.canonicalize().map_err(fail)?, name: name.clone() };
     let mut found = Found { flake: Some(flake), ..Found::default() };
-    found.read(fragments(dir, shown)?)?;
+    found.read(list_fragments(dir, shown)?)?;
     Ok(found)
 }
 
 /// A directory: its document (`wanted` if there are several), a file for each template, cluster and top-level
 /// key, and fragments.
-fn directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Found, SourceError> {
-    let here = documents(dir);
+fn read_directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Found, SourceError> {
+    let here = list_documents(dir);
     if wanted.is_none() && here.len() > 1 {
         let names = here.into_iter().map(ToOwned::to_owned).collect();
         return Err(SourceError::Several { dir: dir.to_owned(), names });
     }
     let mut found = Found::default();
     if let Some(name) = wanted.or(here.first().copied()) {
-        found.texts.push(file(&dir.join(name), &shown.join(name), At::Document)?);
+        found.texts.push(read_file(&dir.join(name), &shown.join(name), At::Document)?);
     }
-    found.read(parts(dir, shown)?)?;
+    found.read(list_parts(dir, shown)?)?;
     found.hive = dir
         .canonicalize()
         .ok()
         .map(|dir| dir.join(HIVE))
         .filter(|hive| found.texts.is_empty() && hive.is_dir());
-    found.read(fragments(dir, shown)?)?;
+    found.read(list_fragments(dir, shown)?)?;
     if found.texts.is_empty() && found.hive.is_none() {
         return Err(SourceError::EmptyDirectory { dir: dir.to_owned() });
     }
-    found.passed_over = is_there(&dir.join(FLAKE)).then(|| shown.join(FLAKE));
+    found.passed_over = entry_exists(&dir.join(FLAKE)).then(|| shown.join(FLAKE));
     Ok(found)
 }
 
@@ -241,7 +241,7 @@ impl Found {
     /// Reads parts. Kubernetes manifests are only listed, because they do not belong to the configuration.
     fn read(&mut self, parts: Vec<Part>) -> Result<(), SourceError> {
         for Part { path, shown, at } in parts {
-            let part = file(&path, &shown, at)?;
+            let part = read_file(&path, &shown, at)?;
             if manifest::is_kubernetes_manifest(&part) {
                 self.manifests.push(part.name);
                 continue;
@@ -259,17 +259,18 @@ impl Found {
 /// Whether a directory has files for templates, clusters or top-level keys. Unreadable files count.
 fn has_parts(dir: &Path) -> bool {
     let is_managed = |part: Part| {
-        file(&part.path, &part.shown, part.at).map_or(true, |it| !manifest::is_kubernetes_manifest(&it))
+        read_file(&part.path, &part.shown, part.at).map_or(true, |it| !manifest::is_kubernetes_manifest(&it))
     };
-    parts(dir, dir).map_or(true, |parts| parts.into_iter().any(is_managed))
+    list_parts(dir, dir).map_or(true, |parts| parts.into_iter().any(is_managed))
 }
 
 /// The files for templates, clusters and top-level keys.
-fn parts(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
-    let mut parts = files(&dir.join("nodes"), &shown.join("nodes"), At::Node)?;
-    parts.extend(files(&dir.join("clusters"), &shown.join("clusters"), At::Cluster)?);
+fn list_parts(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
+    let mut parts = list_files(&dir.join("nodes"), &shown.join("nodes"), At::Node)?;
+    parts.extend(list_files(&dir.join("clusters"), &shown.join("clusters"), At::Cluster)?);
     for key in KEYS {
-        let names = ENDS.iter().map(|end| format!("{key}.{end}")).filter(|name| is_there(&dir.join(name)));
+        let names =
+            ENDS.iter().map(|end| format!("{key}.{end}")).filter(|name| entry_exists(&dir.join(name)));
         let part =
             |name| Part { path: dir.join(&name), shown: shown.join(&name), at: At::Key((*key).to_owned()) };
         parts.extend(names.map(part));
@@ -277,16 +278,16 @@ fn parts(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
     Ok(parts)
 }
 
-fn fragments(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
-    files(&dir.join(FRAGMENTS), &shown.join(FRAGMENTS), |_| At::Document)
+fn list_fragments(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
+    list_files(&dir.join(FRAGMENTS), &shown.join(FRAGMENTS), |_| At::Document)
 }
 
 /// Every YAML and JSON file in a directory, sorted by name, except hidden ones.
-fn files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part>, SourceError> {
-    if !is_there(dir) {
+fn list_files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part>, SourceError> {
+    if !entry_exists(dir) {
         return Ok(Vec::new());
     }
-    let fail = |source| unread(dir, shown, source);
+    let fail = |source| explain_read_error(dir, shown, source);
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(fail)? {
         paths.push(entry.map_err(fail)?.path());
@@ -314,9 +315,9 @@ fn files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part>, So
     Ok(parts)
 }
 
-fn file(path: &Path, shown: &Path, at: At) -> Result<Source, SourceError> {
+fn read_file(path: &Path, shown: &Path, at: At) -> Result<Source, SourceError> {
     let name = shown.display().to_string();
-    let mut open = fs::File::open(path).map_err(|source| unread(path, shown, source))?;
+    let mut open = fs::File::open(path).map_err(|source| explain_read_error(path, shown, source))?;
     if open.metadata().is_ok_and(|file| file.len() > SOURCE_MAX as u64) {
         return Err(SourceError::TooLarge { name, limit_mib: SOURCE_MAX >> 20 });
     }
@@ -336,7 +337,7 @@ fn is_blank(bytes: &[u8]) -> bool {
 }
 
 /// Why a file could not be read; for a link, with its target.
-fn unread(path: &Path, shown: &Path, source: io::Error) -> SourceError {
+fn explain_read_error(path: &Path, shown: &Path, source: io::Error) -> SourceError {
     let source = match fs::read_link(path) {
         Ok(to) if source.kind() == io::ErrorKind::NotFound => {
             io::Error::new(source.kind(), format!("it is a broken link to {}", to.display()))
@@ -347,7 +348,7 @@ fn unread(path: &Path, shown: &Path, source: io::Error) -> SourceError {
 }
 
 /// Whether a string is empty except for comments.
-fn says_nothing(bytes: &[u8]) -> bool {
+fn has_only_comments(bytes: &[u8]) -> bool {
     text::decode(bytes).is_ok_and(|text| {
         text.split(['\n', '\r'])
             .map(str::trim)

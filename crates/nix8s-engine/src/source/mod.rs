@@ -160,7 +160,7 @@ pub struct Flake {
 pub async fn read_sources(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
     let Found { mut texts, flake, .. } = found;
     if let Some(flake) = flake {
-        texts.insert(0, evaluated(&flake, exec).await?);
+        texts.insert(0, evaluate_flake(&flake, exec).await?);
     }
     Ok(texts)
 }
@@ -174,7 +174,7 @@ pub fn keep_private(keys: &[PathBuf]) -> Result<(), SourceError> {
     if names.is_empty() { Ok(()) } else { Err(SourceError::Exposed { names }) }
 }
 
-async fn evaluated(flake: &Flake, exec: &dyn Exec) -> Result<Source, SourceError> {
+async fn evaluate_flake(flake: &Flake, exec: &dyn Exec) -> Result<Source, SourceError> {
     keep_private(&exposed::find_exposed_keys(&flake.dir))?;
     let fail = |source| SourceError::Flake { name: flake.name.clone(), source };
     let dir = flake.dir.to_str().filter(|dir| !dir.contains(['#', '?']));

@@ -130,7 +130,7 @@ pub fn read_former_machines(
 /// # Errors
 /// When the file could not be written.
 pub fn save_former(store: &dyn Store, machine: &Machine) -> io::Result<()> {
-    store.write(&layout::config_path(&machine.name), &json(&Config { schema: SCHEMA, machine }))
+    store.write(&layout::config_path(&machine.name), &to_json(&Config { schema: SCHEMA, machine }))
 }
 
 /// The last recorded state of a machine.
@@ -185,10 +185,10 @@ impl Exporter {
         let mut out = Vec::new();
         for machine in cluster.machines.values() {
             self.recall(store, machine)?;
-            self.machine(machine, seen, &mut out);
+            self.add_machine_files(machine, seen, &mut out);
         }
-        self.cluster(seen, &mut out);
-        let out = self.changed(store, out)?;
+        self.add_cluster_files(seen, &mut out);
+        let out = self.select_changed(store, out)?;
         if !out.is_empty() {
             store.write_all(&out)?;
         }
@@ -217,11 +217,16 @@ impl Exporter {
     }
 
     /// Adds those files of a machine that may have changed.
-    fn machine(&mut self, machine: &Arc<Machine>, seen: &Observed, out: &mut Vec<(String, Vec<u8>)>) {
+    fn add_machine_files(
+        &mut self,
+        machine: &Arc<Machine>,
+        seen: &Observed,
+        out: &mut Vec<(String, Vec<u8>)>,
+    ) {
         let name = &machine.name;
         let written = self.machines.entry(name.clone()).or_default();
         if !written.machine.as_ref().is_some_and(|before| Arc::ptr_eq(before, machine)) {
-            out.push((layout::config_path(name), json(&Config { schema: SCHEMA, machine: &**machine })));
+            out.push((layout::config_path(name), to_json(&Config { schema: SCHEMA, machine: &**machine })));
             written.machine = Some(machine.clone());
         }
         let wanted = seen.wanted.known().and_then(|systems| systems.get(name));
@@ -234,7 +239,7 @@ impl Exporter {
                 system: &wanted.path,
                 version: wanted.version.as_ref(),
             };
-            let bytes = json(&desired);
+            let bytes = to_json(&desired);
             written.desired_hash = Some(digest::of(&bytes));
             written.system = Some(wanted.path.clone());
             out.push((layout::desired_state_path(name), bytes));
@@ -244,15 +249,15 @@ impl Exporter {
             running.is_some_and(|running| wanted.is_some_and(|wanted| wanted.path == running.path));
         let before = written.state.as_ref().and_then(|state| state.config_hash.clone());
         let hash = if runs_wanted { written.desired_hash.clone() } else { before };
-        let state = state(seen, name, hash);
+        let state = build_state(seen, name, hash);
         if written.state.as_ref() != Some(&state) {
-            out.push((layout::observation_path(name), json(&state)));
+            out.push((layout::observation_path(name), to_json(&state)));
             out.extend(state.config_hash.clone().map(|hash| (layout::config_hash(name), hash.into_bytes())));
             written.state = Some(state);
         }
     }
 
-    fn cluster(&mut self, seen: &Observed, out: &mut Vec<(String, Vec<u8>)>) {
+    fn add_cluster_files(&mut self, seen: &Observed, out: &mut Vec<(String, Vec<u8>)>) {
         let history = &seen.history;
         out.extend(
             history.initialized.map(|at| (layout::INITIALIZED.to_owned(), at.to_string().into_bytes())),
@@ -267,14 +272,14 @@ impl Exporter {
             .collect();
         if !bad.is_empty() || self.files.contains_key(layout::BAD_SYSTEMS) {
             let content = serde_json::json!({ "schema": SCHEMA, "machines": bad });
-            out.push((layout::BAD_SYSTEMS.to_owned(), json(&content)));
+            out.push((layout::BAD_SYSTEMS.to_owned(), to_json(&content)));
         }
         for (machine, history) in &history.machines {
             if let Some(joined) =
                 history.joined.as_ref().filter(|j| self.members.get(machine) != Some(&j.role))
             {
                 let member = Member { schema: SCHEMA, machine: machine.clone(), role: joined.role };
-                out.push((layout::member_path(machine), json(&member)));
+                out.push((layout::member_path(machine), to_json(&member)));
             }
         }
         if let Some(version) = seen.api.known().and_then(|api| api.platforms.get("cozystack")) {
@@ -284,7 +289,7 @@ impl Exporter {
     }
 
     /// The files that differ from what this or an earlier run has written.
-    fn changed(
+    fn select_changed(
         &mut self,
         store: &dyn Store,
         out: Vec<(String, Vec<u8>)>,
@@ -367,7 +372,7 @@ fn forget(
     Ok(())
 }
 
-fn state(seen: &Observed, name: &MachineName, config_hash: Option<String>) -> State {
+fn build_state(seen: &Observed, name: &MachineName, config_hash: Option<String>) -> State {
     static NO_HISTORY: std::sync::LazyLock<MachineHistory> =
         std::sync::LazyLock::new(MachineHistory::default);
     let machine = seen.machines.get(name);
@@ -390,6 +395,6 @@ fn state(seen: &Observed, name: &MachineName, config_hash: Option<String>) -> St
     }
 }
 
-fn json<T: Serialize>(content: &T) -> Vec<u8> {
+fn to_json<T: Serialize>(content: &T) -> Vec<u8> {
     serde_json::to_vec_pretty(content).expect("exports have string keys")
 }

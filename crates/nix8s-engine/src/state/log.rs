@@ -70,7 +70,7 @@ pub fn decode(bytes: &[u8], from: StoreLocation) -> Result<Decoded, Damage> {
         let Some(length) = rest.iter().position(|b| *b == b'\n') else {
             // An incomplete line of a newer version must not be cut off either: it may be complete, and only its
             // newline lost.
-            newer(rest, line)?;
+            refuse_newer_version(rest, line)?;
             decoded.torn = rest.len() as u64;
             break;
         };
@@ -80,7 +80,7 @@ pub fn decode(bytes: &[u8], from: StoreLocation) -> Result<Decoded, Damage> {
             rest = after;
             continue;
         }
-        match one(&text[..length], line) {
+        match parse_event(&text[..length], line) {
             Ok(event) => decoded.events.push(event),
             // File systems may leave zeros where an append was interrupted.
             Err(_) if after.is_empty() && text.contains(&0) => {
@@ -95,8 +95,8 @@ pub fn decode(bytes: &[u8], from: StoreLocation) -> Result<Decoded, Damage> {
     Ok(decoded)
 }
 
-fn one(text: &[u8], line: u64) -> Result<Event, Damage> {
-    newer(text, line)?;
+fn parse_event(text: &[u8], line: u64) -> Result<Event, Damage> {
+    refuse_newer_version(text, line)?;
     let event: Event = serde_json::from_slice(text).map_err(|error| {
         let why = error.to_string();
         // New events do not always come with a new version.
@@ -110,7 +110,7 @@ fn one(text: &[u8], line: u64) -> Result<Event, Damage> {
 }
 
 /// Refuses a line of a later version, even an incomplete one: the version is its first field.
-fn newer(text: &[u8], line: u64) -> Result<(), Damage> {
+fn refuse_newer_version(text: &[u8], line: u64) -> Result<(), Damage> {
     let Some(rest) = text.strip_prefix(b"{\"v\":") else { return Ok(()) };
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let version = std::str::from_utf8(&rest[..digits]).ok().and_then(|digits| digits.parse::<u32>().ok());

@@ -66,7 +66,7 @@ pub fn withdraw_removal(store: &dyn Store, machine: &MachineName) -> io::Result<
 /// # Errors
 /// When it could not be written, or is not a request that users may make.
 pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Result<()> {
-    if let Some(other) = whats.iter().find(|what| !is_ask(what)) {
+    if let Some(other) = whats.iter().find(|what| !is_user_request(what)) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("{other:?} cannot be requested by a user"),
@@ -76,7 +76,7 @@ pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Resu
     store.write(layout::WAKE_ASKED, b"")
 }
 
-fn is_ask(what: &What) -> bool {
+fn is_user_request(what: &What) -> bool {
     matches!(
         what,
         What::Retry { .. }
@@ -88,7 +88,7 @@ fn is_ask(what: &What) -> bool {
 }
 
 /// The requests in order, and the files to remove once they are recorded.
-fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
+fn read_requests(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
     let (mut whats, mut paths) = (Vec::new(), Vec::new());
     for file in store.list(layout::ASKED)? {
         let Some(name) = file.strip_suffix(".json") else { continue };
@@ -100,7 +100,7 @@ fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
         };
         let more: Vec<What> =
             serde_json::from_slice(&bytes).map_err(|error| unreadable(error.to_string()))?;
-        if let Some(other) = more.iter().find(|what| !is_ask(what)) {
+        if let Some(other) = more.iter().find(|what| !is_user_request(what)) {
             return Err(unreadable(format!("{other:?}")));
         }
         whats.extend(more);
@@ -115,10 +115,10 @@ fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
 /// When a marker could not be read.
 pub fn read_pending_events(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<Vec<What>> {
     let mut events = Vec::new();
-    for name in names(store, cluster, history)? {
+    for name in list_candidates(store, cluster, history)? {
         events.extend(read(store, cluster, history, name)?.map(|(what, _)| what));
     }
-    events.extend(asked(store)?.0);
+    events.extend(read_requests(store)?.0);
     Ok(events)
 }
 
@@ -131,7 +131,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
     let mut whats = Vec::new();
     let mut settled = Vec::new();
     let mut rebuilds = Vec::new();
-    for name in names(store, cluster, journal.history())? {
+    for name in list_candidates(store, cluster, journal.history())? {
         if let Some((what, paths)) = read(store, cluster, journal.history(), name)? {
             whats.push(what);
             settled.extend(paths);
@@ -147,7 +147,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
     }
     whats
         .extend(rebuilds.iter().map(|(machine, _)| What::Rebuild { machine: machine.clone(), action: None }));
-    let (asked, taken) = asked(store)?;
+    let (asked, taken) = read_requests(store)?;
     whats.extend(asked);
     settled.extend(taken);
     journal.record(whats)?;
@@ -158,7 +158,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
 }
 
 /// The machines that may have markers: those with a directory.
-fn names<'a>(
+fn list_candidates<'a>(
     store: &dyn Store,
     cluster: &'a Cluster,
     history: &'a History,

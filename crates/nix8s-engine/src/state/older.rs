@@ -19,18 +19,18 @@ const FILES_MAX: usize = 200_000;
 /// When the directory does not exist, or a part of it cannot be read.
 pub fn read_files(dir: &Path) -> io::Result<Files> {
     let mut files = Files::new();
-    below(dir, "", DEPTH_MAX, &mut files)?;
+    collect_files(dir, "", DEPTH_MAX, &mut files)?;
     Ok(files)
 }
 
-fn below(dir: &Path, above: &str, depth: usize, files: &mut Files) -> io::Result<()> {
+fn collect_files(dir: &Path, above: &str, depth: usize, files: &mut Files) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name();
         let path = format!("{above}{}", name.to_string_lossy());
         let kind = entry.file_type()?;
         if kind.is_dir() && depth > 0 {
-            below(&entry.path(), &format!("{path}/"), depth - 1, files)?;
+            collect_files(&entry.path(), &format!("{path}/"), depth - 1, files)?;
         } else if kind.is_file() {
             let is_small = entry.metadata()?.len() <= FILE_MAX;
             let bytes = if is_small { fs::read(entry.path())? } else { Vec::new() };

@@ -33,7 +33,7 @@ const TOKENS: [&str; 2] = ["/var/lib/nix8s/secrets/token", "/var/lib/nix8s/secre
 
 /// Replaces the authorities of this server's cluster. Servers use the new ones after their next start.
 pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
-    names_no_authority(machine)?;
+    ensure_tokens_pin_no_ca(machine)?;
     let directory = Directory::new(machine, DIRECTORY)?;
     let cannot = |what: String| move |error: io::Error| failed(format!("could not {what}")).because(error);
     fs::create_dir_all(directory.at("tls/etcd")).map_err(cannot(format!("create {DIRECTORY}")))?;
@@ -42,7 +42,7 @@ pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeErro
             let path = format!("{TLS}/{name}.{ending}");
             fs::read_to_string(machine.at(&path)).map_err(cannot(format!("read {path}")))
         };
-        let (certificates, key) = next(goal, &read("crt")?, Redacted::new(read("key")?), called)
+        let (certificates, key) = build_next_ca(goal, &read("crt")?, Redacted::new(read("key")?), called)
             .map_err(|error| failed(format!("could not change the CA {name}")).because(error))?;
         for (ending, text) in [("crt", certificates.as_str()), ("key", key.expose())] {
             let at = directory.at(&format!("tls/{name}.{ending}"));
@@ -61,7 +61,7 @@ pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeErro
 
 /// Checks that the tokens do not contain the digest of an authority: machines with such a token would accept no other
 /// authority.
-fn names_no_authority(machine: &Machine) -> Result<(), NodeError> {
+fn ensure_tokens_pin_no_ca(machine: &Machine) -> Result<(), NodeError> {
     let names_one = |path: &&&str| {
         fs::read_to_string(machine.at(path)).is_ok_and(|token| token.trim_start().starts_with("K10"))
     };
@@ -73,7 +73,7 @@ fn names_no_authority(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// The certificates and the key of an authority for this goal.
-fn next(
+fn build_next_ca(
     goal: Goal,
     now: &str,
     key: Redacted,

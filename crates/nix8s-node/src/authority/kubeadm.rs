@@ -128,28 +128,31 @@ pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
 pub fn complete_rotation_files(machine: &Machine) -> Result<(), NodeError> {
     for Authority { file, signs, .. } in AUTHORITIES {
         let trusted = read(machine, &format!("{PKI}/{file}.crt"))?.unwrap_or_default();
-        let Some([own, vouched]) = rotated(&trusted) else { continue };
+        let Some([own, vouched]) = extract_rotated_pair(&trusted) else { continue };
         for name in signs {
-            change(machine, &format!("{PKI}/{name}.crt"), PUBLIC, |text| chained(text, &vouched))?;
+            change(machine, &format!("{PKI}/{name}.crt"), PUBLIC, |text| append_chain(text, &vouched))?;
         }
         if file == "ca" {
             write(machine, SIGNER, PUBLIC, &own)?;
             for name in KUBECONFIGS {
                 let path = format!("/etc/kubernetes/{name}.conf");
-                change(machine, &path, PRIVATE, |text| kubeconfig(text, &trusted, &vouched))?;
+                change(machine, &path, PRIVATE, |text| update_kubeconfig(text, &trusted, &vouched))?;
             }
         }
     }
     let trusted = read(machine, &format!("{PKI}/ca.crt"))?.unwrap_or_default();
-    let (from, to) =
-        if rotated(&trusted).is_some() { (SIGNS_WITH, SIGNS_WITH_ONE) } else { (SIGNS_WITH_ONE, SIGNS_WITH) };
+    let (from, to) = if extract_rotated_pair(&trusted).is_some() {
+        (SIGNS_WITH, SIGNS_WITH_ONE)
+    } else {
+        (SIGNS_WITH_ONE, SIGNS_WITH)
+    };
     change(machine, MANIFEST, PRIVATE, |text| text.replace(from, to))?;
     Ok(())
 }
 
 /// The first two certificates of an authority that was replaced while the former one is trusted as well: its own, and the one
 /// that the former authority signed.
-fn rotated(trusted: &str) -> Option<[String; 2]> {
+fn extract_rotated_pair(trusted: &str) -> Option<[String; 2]> {
     Trust::of(trusted).filter(|trust| trust.former)?;
     let all = Certificate::load_pem_chain(trusted.as_bytes()).ok()?;
     let pem = |one: &Certificate| one.to_pem(LineEnding::LF).ok();
@@ -157,7 +160,7 @@ fn rotated(trusted: &str) -> Option<[String; 2]> {
 }
 
 /// A certificate with the one that proves it to programs that only know the former authority.
-fn chained(certificate: &str, vouched: &str) -> String {
+fn append_chain(certificate: &str, vouched: &str) -> String {
     if certificate.matches("-----BEGIN CERTIFICATE-----").count() == 1 {
         format!("{}\n{vouched}", certificate.trim_end())
     } else {
@@ -166,13 +169,13 @@ fn chained(certificate: &str, vouched: &str) -> String {
 }
 
 /// A kubeconfig that accepts what any of these authorities signed, and has a chained certificate.
-fn kubeconfig(text: &str, trusted: &str, vouched: &str) -> String {
+fn update_kubeconfig(text: &str, trusted: &str, vouched: &str) -> String {
     let changed = |line: &str| {
         let (key, value) = line.split_once(": ")?;
         let value = match key.trim() {
             "certificate-authority-data" => trusted.to_owned(),
             "client-certificate-data" => {
-                chained(&String::from_utf8(BASE64.decode(value.trim()).ok()?).ok()?, vouched)
+                append_chain(&String::from_utf8(BASE64.decode(value.trim()).ok()?).ok()?, vouched)
             }
             _ => return None,
         };

@@ -22,7 +22,7 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
     set_aside(machine, Distribution::K0s)?;
     put_authorities(machine, directory, "/var/lib/k0s/pki")?;
     super::keys::put_unpacked(machine, directory)?;
-    let (name, address) = member(machine)?;
+    let (name, address) = read_etcd_member(machine)?;
     let host = if address.contains(':') { format!("[{address}]") } else { address };
     let url = format!("https://{host}:2380");
     let member = [
@@ -31,14 +31,14 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
         format!("--initial-advertise-peer-urls={url}"),
     ];
     restore_etcd(machine, &directory.at(archive::ETCD), &machine.at("/var/lib/k0s/etcd"), &member)?;
-    go_on(machine)
+    start_with_existing_data(machine)
 }
 
 /// The machine's configuration of k0s, as JSON.
 const CONFIGURATION: &str = "/etc/k0s/k0s.yaml";
 
 /// The name of this machine in etcd, and its address for other members.
-fn member(machine: &Machine) -> Result<(String, String), NodeError> {
+fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
     let unclear = || failed(format!("{CONFIGURATION} does not have this machine's name and address"));
     let text = fs::read_to_string(machine.at(CONFIGURATION)).map_err(|error| unclear().because(error))?;
     let all: serde_json::Value = serde_json::from_str(&text).map_err(|error| unclear().because(error))?;
@@ -48,7 +48,7 @@ fn member(machine: &Machine) -> Result<(String, String), NodeError> {
 }
 
 /// Starts k0s with its existing data, for which it needs no token.
-fn go_on(machine: &Machine) -> Result<(), NodeError> {
+fn start_with_existing_data(machine: &Machine) -> Result<(), NodeError> {
     k0s::keep_existing_data(machine)?;
     machine.run(&["systemctl", "start", "k0s.service"])
 }
@@ -80,6 +80,6 @@ pub fn reset_etcd_membership(machine: &Machine, name: &str) -> Result<(), NodeEr
         (format!("{ETCD}is_alone() {{ {ALONE}; }}{FORGET}"), machine.at("/").display().to_string());
     let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name]);
     // k0s is started again even if that failed.
-    go_on(machine)?;
+    start_with_existing_data(machine)?;
     forgot.map_err(|_| failed("etcd did not restart as a single-member cluster"))
 }

@@ -11,7 +11,7 @@ use nix8s_core::tool::k3s;
 
 use super::BEGINS;
 use super::POLL;
-use super::keep;
+use super::move_aside;
 use super::restore_etcd;
 use crate::archive;
 use crate::backup::Directory;
@@ -33,7 +33,7 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
     fs::remove_dir_all(&restored).map_err(cannot)?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let server = machine.at("/var/lib/rancher/k3s/server");
-    keep(machine, &IDENTITY.map(|name| server.join(name)))?;
+    move_aside(machine, &IDENTITY.map(|name| server.join(name)))?;
     // The data is encrypted with the token of that time. `nix8s restore` delivers the current one afterwards.
     let token =
         fs::read_to_string(directory.at(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
@@ -91,7 +91,7 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
     for _ in 0..ATTEMPTS {
         let _ = fs::remove_file(machine.at(HAS_RESET));
         machine.run(&["systemctl", "start", "--no-block", "k3s.service"])?;
-        has_reset = ends(machine);
+        has_reset = wait_for_reset(machine);
         if has_reset {
             break;
         }
@@ -129,7 +129,7 @@ fn copies_to_bucket(unit: &str) -> Option<String> {
 }
 
 /// Waits until k3s has exited, and returns whether it has reset its cluster.
-fn ends(machine: &Machine) -> bool {
+fn wait_for_reset(machine: &Machine) -> bool {
     let begun = Instant::now();
     while begun.elapsed() < BEGINS {
         std::thread::sleep(POLL);

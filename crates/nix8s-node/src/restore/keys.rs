@@ -28,7 +28,7 @@ pub fn ensure_keys_match(machine: &Machine, files: &Files) -> Result<(), NodeErr
     for (path, then) in files {
         let path = configured.as_ref().unwrap_or(path);
         let now = fs::read_to_string(machine.at(path)).unwrap_or_else(|_| then.clone());
-        if !secrets(then).all(|secret| now.contains(secret)) {
+        if !extract_secrets(then).all(|secret| now.contains(secret)) {
             return Err(failed(format!(
                 "{path} does not have all keys that the backup is encrypted with. Add them from the same file in the backup \
                  (`age -d -i KEY FILE | tar xz`)"
@@ -36,14 +36,16 @@ pub fn ensure_keys_match(machine: &Machine, files: &Files) -> Result<(), NodeErr
         }
         println!(
             "{}",
-            digest::of(secrets(&now).collect::<BTreeSet<_>>().into_iter().collect::<String>().as_bytes())
+            digest::of(
+                extract_secrets(&now).collect::<BTreeSet<_>>().into_iter().collect::<String>().as_bytes()
+            )
         );
     }
     Ok(())
 }
 
 /// The values of `secret` in an EncryptionConfiguration, which may be YAML or JSON.
-fn secrets(text: &str) -> impl Iterator<Item = &str> {
+fn extract_secrets(text: &str) -> impl Iterator<Item = &str> {
     let words = || {
         text.split(|c: char| !c.is_ascii_alphanumeric() && !"+/=".contains(c)).filter(|word| !word.is_empty())
     };

@@ -27,7 +27,7 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
     set_aside(machine, Distribution::Kubeadm)?;
     put_authorities(machine, directory, "/etc/kubernetes/pki")?;
     super::keys::put_unpacked(machine, directory)?;
-    let (name, url) = member(machine)?;
+    let (name, url) = read_etcd_member(machine)?;
     let member = [
         format!("--name={name}"),
         format!("--initial-cluster={name}={url}"),
@@ -48,7 +48,7 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
 const INIT: &str = "/etc/kubernetes/kubeadm.yaml";
 
 /// The name and the peer address that kubeadm gives to etcd for this machine.
-fn member(machine: &Machine) -> Result<(String, String), NodeError> {
+fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
     let unclear = || failed(format!("{INIT} does not have this machine's name and address"));
     let text = fs::read_to_string(machine.at(INIT)).map_err(|error| unclear().because(error))?;
     let documents =
@@ -93,10 +93,10 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
         machine.write(MANIFEST, manifest.as_bytes()).map_err(cannot)?;
         machine.run(&["systemctl", "start", "kubelet.service"])
     };
-    let outcome = begin(&ordered).and_then(|()| waits(machine, ALONE));
+    let outcome = begin(&ordered).and_then(|()| wait_for_etcd(machine, ALONE));
     begin(&usual)?;
     outcome?;
-    waits(machine, ANSWERS)
+    wait_for_etcd(machine, ANSWERS)
 }
 
 /// Stops a pod of the control plane, which stays stopped as long as the kubelet is.
@@ -116,7 +116,7 @@ const FORGET: &str = "- --force-new-cluster";
 const ANSWERS: &str =
     r#"! pgrep -f -- '--force-new-cluste[r]' >/dev/null && etcd_find "$1" && etcd_ctl endpoint health"#;
 
-fn waits(machine: &Machine, until: &str) -> Result<(), NodeError> {
+fn wait_for_etcd(machine: &Machine, until: &str) -> Result<(), NodeError> {
     let script = format!("{ETCD}\nexport ETCDCTL_API=3\n{until}");
     let (begun, root) = (Instant::now(), machine.at("/").display().to_string());
     while begun.elapsed() < BEGINS {

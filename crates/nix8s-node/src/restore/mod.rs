@@ -68,7 +68,7 @@ fn unpacked_size(mut file: &File) -> io::Result<u64> {
 /// Restores etcd's data from a snapshot into a directory. Clients that know later revisions notice that these are gone,
 /// and list everything again instead of continuing with their old state.
 fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[String]) -> Result<(), NodeError> {
-    let status: Value = serde_json::from_str(&status(machine, snapshot)?).unwrap_or_default();
+    let status: Value = serde_json::from_str(&read_snapshot_status(machine, snapshot)?).unwrap_or_default();
     let revision =
         status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
     let bump = nix8s_core::backup::compute_revision_bump(revision, Timestamp::now()).to_string();
@@ -92,7 +92,7 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
 }
 
 /// The revision and the number of keys in a database of etcd, as JSON.
-fn status(machine: &Machine, database: &Path) -> Result<String, NodeError> {
+fn read_snapshot_status(machine: &Machine, database: &Path) -> Result<String, NodeError> {
     let database = database.display().to_string();
     let status = machine.output_of(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
     status.ok_or_else(|| failed("etcdutl could not read etcd's data in the backup"))
@@ -103,7 +103,7 @@ pub fn verify_backup(machine: &Machine) -> Result<(), NodeError> {
     let directory = unpack(machine)?;
     let restored = directory.at("restored");
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
-    print!("{}", status(machine, &restored.join("member/snap/db"))?);
+    print!("{}", read_snapshot_status(machine, &restored.join("member/snap/db"))?);
     Ok(())
 }
 
@@ -145,7 +145,7 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
 
 /// Moves files away that will be replaced: until the cluster works again, they may be the only copy. Each time gets its
 /// own directory, which nix8s never removes.
-fn keep(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
+fn move_aside(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
     let there: Vec<String> =
         paths.iter().filter(|path| path.exists()).map(|path| path.display().to_string()).collect();
     if there.is_empty() {
@@ -179,7 +179,7 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), No
     let data = machine.at(distribution.row().etcd_data).join("member");
     let kept =
         keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::list_data_copies(machine));
-    keep(machine, &kept.collect::<Vec<_>>())?;
+    move_aside(machine, &kept.collect::<Vec<_>>())?;
     kubernetes::clean_for_rejoining(machine, distribution)?;
     if distribution == Distribution::K3s { k3s::undo_killed_reset(machine) } else { Ok(()) }
 }

@@ -47,7 +47,7 @@ pub fn import_template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
         let today = cx.templates.today(&parent).map(str::to_owned);
         cx.draft.put(&["nodes", &name, "extends"], today.unwrap_or(parent));
     }
-    settings(part, &at, cx);
+    import_shared_settings(part, &at, cx);
 }
 
 /// Imports a machine of a provisioner.
@@ -74,7 +74,7 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
             cx.draft.push(&[&at[..], &["nixosModules"]].concat(), module);
         }
     }
-    settings(part, &at, cx);
+    import_shared_settings(part, &at, cx);
     if matches!(kind, "nixos-rebuild" | "manual") && !has_root(cx, &at) {
         let message =
             "the machine's root file system is not configured, and nix8s did not partition its disk";
@@ -141,12 +141,12 @@ pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
 }
 
 /// Imports the settings that templates and members share.
-fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
-    moved(part, MACHINE, at, cx);
+fn import_shared_settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
+    move_settings(part, MACHINE, at, cx);
     add_default_sudo(part, at, cx);
-    moved(&mut part.below(&["extensions"]), EXTENSIONS, at, cx);
-    disko(&mut part.below(&["disko"]), at, cx);
-    nixos(part, "nixos", at, cx);
+    move_settings(&mut part.below(&["extensions"]), EXTENSIONS, at, cx);
+    import_disko(&mut part.below(&["disko"]), at, cx);
+    import_nixos_options(part, "nixos", at, cx);
     for (index, module) in part.items(&["modules"]).into_iter().enumerate() {
         let key = format!("modules[{index}]");
         if module.text().is_some() || read_mark(&module).is_some() {
@@ -156,11 +156,11 @@ fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
             continue;
         }
         part.put_back(&key, module);
-        nixos(part, &key, at, cx);
+        import_nixos_options(part, &key, at, cx);
     }
 }
 
-fn moved(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Import<'_>) {
+fn move_settings(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Import<'_>) {
     for (from, to) in moves {
         if let Some(value) = part.value(from) {
             cx.draft.put(&[at, to].concat(), value);
@@ -169,9 +169,9 @@ fn moved(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Import<'_>) 
 }
 
 /// Imports NixOS options; those of cozystack-bootstrap's own modules become settings.
-fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
-    disko(&mut part.below(&[key, "cozystack", "disko"]), at, cx);
-    moved(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSIONS, at, cx);
+fn import_nixos_options(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
+    import_disko(&mut part.below(&[key, "cozystack", "disko"]), at, cx);
+    move_settings(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSIONS, at, cx);
     // The address under which Kubernetes knows the machine; SSH may use another one.
     if let Some(ip) = part.value(&[key, "cozystack", "node", "ip"]) {
         cx.draft.put(&[at, &["nixos", "nix8s", "node", "ip"]].concat(), ip);
@@ -181,7 +181,7 @@ fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
         let help = format!("move the options to a module under nixosModules that imports {module}");
         part.below(&[key]).leave(&[name], &message, &help);
     }
-    addresses(&mut part.below(&[key, "networking"]));
+    remove_invalid_addresses(&mut part.below(&[key, "networking"]));
     let mut options = part.below(&[key]);
     for option in options.keys().into_iter().filter(|option| option != "cozystack") {
         if let Some(value) = options.value(&[&option]) {
@@ -191,7 +191,7 @@ fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
 }
 
 /// Removes invalid addresses: NixOS would only notice them on the machine.
-fn addresses(networking: &mut Part<'_>) {
+fn remove_invalid_addresses(networking: &mut Part<'_>) {
     for interface in networking.below(&["interfaces"]).keys() {
         for family in ["ipv4", "ipv6"] {
             let at = ["interfaces", &interface, family, "addresses"];
@@ -206,7 +206,7 @@ fn addresses(networking: &mut Part<'_>) {
     }
 }
 
-fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
+fn import_disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let mut put = |path: &[&str], value: Value| cx.draft.put(&[at, path].concat(), value);
     if part.peek(&["rawConfig"]).is_some() {
         if part.peek(&["profile"]).and_then(|profile| profile.text()).as_deref() == Some("custom") {
@@ -237,10 +237,10 @@ fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     if let Some(size) = part.text(&["partitions", "root"]) {
         put(&["install", "rootSize"], if size == "100%" { "rest".into() } else { size.into() });
     }
-    file_system(&mut part.below(&["filesystems", "root"]), &mut put);
+    import_file_system(&mut part.below(&["filesystems", "root"]), &mut put);
 }
 
-fn file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) {
+fn import_file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) {
     let kind = root.text(&["type"]);
     if kind.as_deref() == Some("zfs") {
         put(&["install", "profile"], "zfs".into());

@@ -68,14 +68,14 @@ pub fn import_cluster_config(source: &mut Source, draft: &mut Draft) {
     let inside = source.all().peek(&["clusterConfig"]).is_some();
     let mut all = source.all();
     let mut part = all.below(if inside { &["clusterConfig"] } else { &[] });
-    let cluster = name(&mut part);
+    let cluster = import_name(&mut part);
     let templates = names::collect_key_names(&mut part, &["nodeConfigurations"]);
     let machines = names::collect_machine_names(&mut part);
     let scripts = script::list_script_names(&part);
     let mut cx = Import { draft, cluster, templates, machines, scripts, hooks: 0 };
-    identity(&mut part, &mut cx);
-    availability(&mut part, &mut cx);
-    reconciler(&mut part, &mut cx);
+    import_cluster_settings(&mut part, &mut cx);
+    import_ha(&mut part, &mut cx);
+    import_reconciler(&mut part, &mut cx);
     for key in part.below(&["nodeConfigurations"]).keys() {
         machine::import_template(&mut part.below(&["nodeConfigurations", &key]), &key, &mut cx);
     }
@@ -89,7 +89,7 @@ pub fn import_cluster_config(source: &mut Source, draft: &mut Draft) {
     script::import_bootstrap(&mut part, &mut cx);
 }
 
-fn name(part: &mut Part<'_>) -> String {
+fn import_name(part: &mut Part<'_>) -> String {
     match part.text(&["name"]) {
         Some(name) => {
             let today = names::to_dns_label(&name);
@@ -112,7 +112,7 @@ fn name(part: &mut Part<'_>) -> String {
     }
 }
 
-fn identity(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_cluster_settings(part: &mut Part<'_>, cx: &mut Import<'_>) {
     cx.put(&["distribution"], "kubeadm");
     if part.peek(&["cozystack"]).is_some() {
         let enable = part.flag(&["cozystack", "enable"]).unwrap_or(true);
@@ -133,7 +133,7 @@ fn identity(part: &mut Part<'_>, cx: &mut Import<'_>) {
 }
 
 /// cozystack-bootstrap uses kube-vip as its load balancer.
-fn availability(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_ha(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["ha", "loadBalancer"];
     let enabled = part.flag(&["ha", "enabled"]).or_else(|| part.flag(&["ha", "enable"]));
     if enabled == Some(false) {
@@ -158,7 +158,7 @@ fn availability(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-fn reconciler(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_reconciler(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for key in ["interval", "timeout"] {
         if let Some(value) = seconds(part, &["reconciler", key]) {
             cx.draft.put(&["reconciler", key], value);
@@ -180,12 +180,12 @@ fn reconciler(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(ttl) = seconds(&mut discovery, &["ttl"]) {
         cx.draft.put(&["provisioning", "pxe", "discovery", "ttl"], ttl);
     }
-    rules(&mut discovery, cx);
+    import_discovery_rules(&mut discovery, cx);
 }
 
 /// Imports the rules that choose a template by hardware. Their conditions were nested; here they are in one
 /// map.
-fn rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_discovery_rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["autoConfiguration", "rules"];
     for (index, rule) in discovery.items(AT).into_iter().enumerate() {
         let item = format!("rules[{index}]");

@@ -14,12 +14,12 @@ pub fn import_options(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for at in [&["provisioning"][..], &["cozystack", "provisioning"]] {
         let mut own = part.below(at);
         if own.peek(&[]).is_some() {
-            one(&mut own, cx);
+            import_provisioning(&mut own, cx);
         }
     }
 }
 
-fn one(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_provisioning(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(method) = part.value(&["method"]) {
         cx.put(&["provisioner"], method);
     }
@@ -35,16 +35,16 @@ fn one(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(retries) = part.value(&["healthcheck", "retries"]) {
         cx.put(&["gates", "retries"], retries);
     }
-    parallel(part, cx);
+    import_concurrency(part, cx);
     for (key, when) in [("pre", "pre-provision"), ("post", "post-provision"), ("onError", "on-error")] {
         script::import_hook(part, &["hooks", key], when, &script::Of::Cluster, cx);
     }
     for key in part.below(&["perNode"]).keys() {
-        machine(&mut part.below(&["perNode", &key]), &key, cx);
+        import_machine_options(&mut part.below(&["perNode", &key]), &key, cx);
     }
 }
 
-fn parallel(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_concurrency(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const INSTALL: &[&str] = &["reconciler", "concurrency", "install"];
     let most = part.value(&["parallel", "maxConcurrent"]);
     match part.flag(&["parallel", "enable"]) {
@@ -70,7 +70,7 @@ fn parallel(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-fn machine(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
+fn import_machine_options(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.machines.today(key).map(str::to_owned) else {
         for setting in part.keys() {
             part.leave(

@@ -114,15 +114,15 @@ pub fn import_settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
         }
     }
     match kind {
-        "nixos-anywhere" => nixos_anywhere(part, cx),
-        "pxe" => pxe(part, cx),
-        "nixos-rebuild" => nixos_rebuild(part, cx),
+        "nixos-anywhere" => import_nixos_anywhere(part, cx),
+        "pxe" => import_pxe(part, cx),
+        "nixos-rebuild" => import_nixos_rebuild(part, cx),
         _ => {}
     }
     machine::add_default_sudo(part, &["provisioning", kind], cx);
 }
 
-fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["provisioning", "nixos-anywhere", "kexec"];
     // cozystack-bootstrap names the image as a Nix package, which cannot be imported; a path can.
     let enable = part.flag(&["kexec"]).or_else(|| part.flag(&["kexec", "enable"]));
@@ -137,7 +137,7 @@ fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let managed = ["provisioning", "pxe"];
     for from in [&["server", "dhcp"][..], &["dhcp"]] {
         let mut dhcp = part.below(from);
@@ -191,7 +191,7 @@ fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     part.leave(&["callback", "port"], "machines send their reports to the HTTP port", help);
 }
 
-fn nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
+fn import_nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(sudo) = part.flag(&["useRemoteSudo"]) {
         let word = if sudo { "passwordless" } else { "none" };
         cx.draft.put(&["provisioning", "nixos-rebuild", "ssh", "sudo"], word);

@@ -96,7 +96,7 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, 
         Some(_) => part.items(path),
     };
     for (index, item) in items.iter().enumerate() {
-        let Some((what, body)) = body(part, path, index, item) else { continue };
+        let Some((what, body)) = convert_hook_command(part, path, index, item) else { continue };
         cx.hooks += 1;
         let number = cx.hooks;
         let mut script = json!({ "name": format!("{when}-{number}"), "when": when });
@@ -113,7 +113,12 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, 
 }
 
 /// The command of a hook: a file, a program with arguments, or a bash script.
-fn body(part: &mut Part<'_>, path: &[&str], index: usize, item: &Tree) -> Option<(&'static str, Value)> {
+fn convert_hook_command(
+    part: &mut Part<'_>,
+    path: &[&str],
+    index: usize,
+    item: &Tree,
+) -> Option<(&'static str, Value)> {
     let (last, above) = path.split_last()?;
     let key = format!("{last}[{index}]");
     let key: &str = &key;
@@ -145,15 +150,15 @@ pub fn import_bootstrap(part: &mut Part<'_>, cx: &mut Import<'_>) {
                 cx.draft.put(&["bootstrap", "phases", &phase, key], value);
             }
         }
-        scripts(&mut own, &["bootstrap", "phases", &phase], cx);
+        import_activation_scripts(&mut own, &["bootstrap", "phases", &phase], cx);
     }
-    scripts(&mut part.below(&["bootstrap"]), &["bootstrap"], cx);
+    import_activation_scripts(&mut part.below(&["bootstrap"]), &["bootstrap"], cx);
     for key in part.below(&["bootstrap", "reconcilers"]).keys() {
-        reconciler(&mut part.below(&["bootstrap", "reconcilers", &key]), &key, cx);
+        import_reconciler(&mut part.below(&["bootstrap", "reconcilers", &key]), &key, cx);
     }
 }
 
-fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
+fn import_activation_scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     for name in part.below(&["activationScripts"]).keys() {
         let to = [at, &["activationScripts", &name]].concat();
         let mut own = part.below(&["activationScripts", &name]);
@@ -179,7 +184,7 @@ fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     }
 }
 
-fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
+fn import_reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     if let Some((_, managed)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
         let message = format!("belongs to a reconciler that is built into nix8s ({managed})");
         for setting in part.keys() {

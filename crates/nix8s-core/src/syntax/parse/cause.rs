@@ -112,7 +112,8 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
     if is_flow {
         return None;
     }
-    if let Some((index, key)) = near().find_map(|(index, line)| Some((index, key_without_space(line)?))) {
+    if let Some((index, key)) = near().find_map(|(index, line)| Some((index, find_key_without_space(line)?)))
+    {
         return Some(Cause {
             span: place(index, indentation(lines[index]) + key.chars().count() + 1),
             message: format!("there is no space after `{key}:`"),
@@ -121,7 +122,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
     }
     let above = (0..lines.len().min(last + 1)).rev();
     if let Some((index, column, open)) = above.take(OPEN_MAX).find_map(|index| {
-        let (column, open) = left_open(lines[index])?;
+        let (column, open) = find_unclosed(lines[index])?;
         Some((index, column, open))
     }) {
         let close = match open {
@@ -143,7 +144,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
         });
     }
     let (index, own, adjacent) = near()
-        .find_map(|(index, _)| Some((index, misplaced(&lines, index)?)))
+        .find_map(|(index, _)| Some((index, find_bad_indentation(&lines, index)?)))
         .map(|(index, (own, adjacent))| (index, own, adjacent))?;
     let spaces = |n: usize| if n == 1 { "1 space".to_owned() } else { format!("{n} spaces") };
     Some(Cause {
@@ -161,7 +162,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
 const OPEN_MAX: usize = 3;
 
 /// The key of a line such as `version:"1.34"`, which YAML reads as one text.
-fn key_without_space(line: &str) -> Option<&str> {
+fn find_key_without_space(line: &str) -> Option<&str> {
     let (key, value) = line.trim().trim_start_matches("- ").split_once(':')?;
     let is_key = key.starts_with(|c: char| c.is_ascii_alphabetic())
         && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
@@ -170,7 +171,7 @@ fn key_without_space(line: &str) -> Option<&str> {
 }
 
 /// The column of a quote or bracket that is not closed in its line, and the character.
-fn left_open(line: &str) -> Option<(usize, char)> {
+fn find_unclosed(line: &str) -> Option<(usize, char)> {
     let (mut open, mut before): (Vec<(usize, char)>, char) = (Vec::new(), ' ');
     for (column, c) in line.chars().enumerate() {
         let quote = open.last().map(|(_, open)| *open).filter(|open| *open == '"');
@@ -224,7 +225,7 @@ fn indentation(line: &str) -> usize {
 }
 
 /// For a line with an indentation that matches no open map or list: its indentation, and the nearest that would match.
-fn misplaced(lines: &[&str], index: usize) -> Option<(usize, usize)> {
+fn find_bad_indentation(lines: &[&str], index: usize) -> Option<(usize, usize)> {
     let says = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     let own = indentation(lines.get(index).filter(|line| says(line))?);
     let mut open: Vec<usize> = Vec::new();

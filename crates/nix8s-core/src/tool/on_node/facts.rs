@@ -53,20 +53,20 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
             disks,
         },
         equipment: facts.has("architecture").then(|| Arc::new(parse_equipment(&facts.sections))),
-        mark: match facts.whole("mark") {
+        mark: match facts.section_text("mark") {
             Some(text) => {
                 // An unreadable mark still counts as a mark, so that the machine is not treated as one
                 // without.
                 Some(
                     serde_json::from_str(&text)
-                        .map_err(|error| wrong(format!("the identity mark: {error}")))?,
+                        .map_err(|error| build_probe_error(format!("the identity mark: {error}")))?,
                 )
             }
             None => None,
         },
         copied: copied.collect(),
         boots: facts.lines("boots").find_map(store_path),
-        boot_id: facts.whole("boot-id").filter(|id| !id.is_empty()),
+        boot_id: facts.section_text("boot-id").filter(|id| !id.is_empty()),
         disk_tokens: (facts
             .lines("luks")
             .map(|line| line.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()))
@@ -83,26 +83,28 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
         encrypts: facts.has("encrypts"),
         distribution_state: facts.has("distribution") || facts.has("datastore"),
         // An unreadable record may be the record of an unfinished procedure.
-        procedure: (facts.whole("procedure").map(|text| serde_json::from_str(&text)).transpose())
-            .map_err(|error| wrong(format!("{RECORD_FILE}: {error}")))?,
+        procedure: (facts.section_text("procedure").map(|text| serde_json::from_str(&text)).transpose())
+            .map_err(|error| build_probe_error(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
         shared_record: facts.lines("shared").next().and_then(|line| line.get(..16)).map(str::to_owned),
         secret_files: facts.has("secret-files").then(|| facts.lines("secret-files").collect()),
         stale_units: facts.lines("stale-units").map(str::to_owned).collect(),
-        role: facts.whole("role"),
+        role: facts.section_text("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
         components: facts.lines("components").filter_map(component).last(),
         certificates_end: facts.certificates().filter_map(|pem| certificate::parse_expiry(&pem)).min(),
-        kubelet_end: facts.whole("kubelet-certificate").and_then(|pem| certificate::parse_expiry(&pem)),
-        authority_end: facts.whole("authority").and_then(|pem| certificate::parse_expiry(&pem)),
+        kubelet_end: facts
+            .section_text("kubelet-certificate")
+            .and_then(|pem| certificate::parse_expiry(&pem)),
+        authority_end: facts.section_text("authority").and_then(|pem| certificate::parse_expiry(&pem)),
         trusts_former_authority: facts
-            .whole("authority")
+            .section_text("authority")
             .and_then(|pem| Trust::of(&pem))
             .is_some_and(|trust| trust.former),
         etcd: facts.etcd(),
         etcd_version: facts.etcd_version(),
         etcd_data: facts.etcd_data(),
-        volumes: facts.whole("volumes").map_or(Ok(Vec::new()), |text| drbd::parse_volumes(&text))?,
+        volumes: facts.section_text("volumes").map_or(Ok(Vec::new()), |text| drbd::parse_volumes(&text))?,
         clock: facts.lines("clock").find_map(|line| line.trim().parse().ok()),
         space: facts.lines("space").filter_map(df::parse_line).collect(),
         running,
@@ -114,7 +116,7 @@ fn generation(link: &str) -> Option<u32> {
     link.strip_prefix("system-")?.strip_suffix("-link")?.parse().ok()
 }
 
-fn wrong(why: impl Into<String>) -> NotUnderstood {
+fn build_probe_error(why: impl Into<String>) -> NotUnderstood {
     NotUnderstood { program: "the probe of a machine", why: why.into() }
 }
 
@@ -122,7 +124,7 @@ impl<'a> Facts<'a> {
     fn of(text: &'a str) -> Result<Self, NotUnderstood> {
         let mut lines = text.lines();
         if lines.next() != Some(FIRST) {
-            return Err(wrong(format!("it does not begin with {FIRST:?}")));
+            return Err(build_probe_error(format!("it does not begin with {FIRST:?}")));
         }
         let mut sections: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         let mut section = None;
@@ -138,7 +140,7 @@ impl<'a> Facts<'a> {
         if sections.contains_key("end") {
             Ok(Self { sections })
         } else {
-            Err(wrong("the output is truncated"))
+            Err(build_probe_error("the output is truncated"))
         }
     }
 
@@ -150,7 +152,7 @@ impl<'a> Facts<'a> {
         self.sections.get(section).into_iter().flatten().copied()
     }
 
-    fn whole(&self, section: &str) -> Option<String> {
+    fn section_text(&self, section: &str) -> Option<String> {
         let lines = self.sections.get(section)?;
         Some(lines.join("\n"))
     }
@@ -180,16 +182,16 @@ impl<'a> Facts<'a> {
     fn running(&self) -> Option<System> {
         Some(parse_system(
             store_path(self.lines("running").next()?)?,
-            &self.whole("system").unwrap_or_default(),
+            &self.section_text("system").unwrap_or_default(),
         ))
     }
 
     fn disks(&self) -> Result<Vec<Disk>, NotUnderstood> {
-        let text = self.whole("lsblk").unwrap_or_default();
+        let text = self.section_text("lsblk").unwrap_or_default();
         let devices: BlockDevices = if text.trim().is_empty() {
             BlockDevices::default()
         } else {
-            serde_json::from_str(&text).map_err(|error| wrong(format!("lsblk: {error}")))?
+            serde_json::from_str(&text).map_err(|error| build_probe_error(format!("lsblk: {error}")))?
         };
         let links: Vec<(&str, &str)> = self.lines("links").filter_map(|line| line.split_once(' ')).collect();
         let unread: Vec<&str> = self.lines("unread").collect();
@@ -223,7 +225,7 @@ impl<'a> Facts<'a> {
             #[serde(default)]
             errors: Vec<String>,
         }
-        let status: Status = serde_json::from_str(&self.whole("etcd-status")?).ok()?;
+        let status: Status = serde_json::from_str(&self.section_text("etcd-status")?).ok()?;
         Some(EtcdData {
             size: status.db_size.parse().ok()?,
             used: status.db_size_in_use.parse().ok()?,
@@ -237,7 +239,7 @@ impl<'a> Facts<'a> {
         struct Says {
             etcdserver: String,
         }
-        serde_json::from_str(&self.whole("etcd-version")?).ok().map(|Says { etcdserver }| etcdserver)
+        serde_json::from_str(&self.section_text("etcd-version")?).ok().map(|Says { etcdserver }| etcdserver)
     }
 
     fn etcd(&self) -> Option<Vec<EtcdMember>> {
@@ -259,9 +261,9 @@ impl<'a> Facts<'a> {
             #[serde(default, rename = "isLearner")]
             learner: bool,
         }
-        let k3s = self.whole("etcd-k3s");
+        let k3s = self.section_text("etcd-k3s");
         let is_k3s = k3s.is_some();
-        let list: List = serde_json::from_str(&k3s.or_else(|| self.whole("etcd"))?).ok()?;
+        let list: List = serde_json::from_str(&k3s.or_else(|| self.section_text("etcd"))?).ok()?;
         let member = |member: Member| {
             let id = member.id.parse::<u64>().ok()?;
             let name = if is_k3s { without_suffix(&member.name) } else { &member.name };

@@ -148,7 +148,7 @@ fn text(command: &Command, nix8s: &str) -> String {
     }
     text.push_str(&format!("set -- {}\n", words(command)));
     if command.is_own() {
-        text.push_str(&own(command, nix8s));
+        text.push_str(&render_program_lookup(command, nix8s));
     }
     // If the connection ends at once, setsid has not created the process group yet.
     let seconds = command.timeout.saturating_add(SLACK).as_secs();
@@ -171,7 +171,7 @@ fn words(command: &Command) -> String {
 }
 
 /// nix8s on the machine: the copy with the same version, or the script that replaces it.
-fn own(command: &Command, nix8s: &str) -> String {
+fn render_program_lookup(command: &Command, nix8s: &str) -> String {
     let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
     let otherwise = match command.instead {
         Some(instead) => format!("set -- sh -c {} nix8s", format_shell_line([instead])),

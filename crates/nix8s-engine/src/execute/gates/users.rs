@@ -21,13 +21,15 @@ const NOT_STARTED: [i32; 2] = [126, 127];
 /// Runs every check for a machine, until one does not pass.
 pub(super) async fn until_one_fails(world: &World, machine: &Machine) -> Answer {
     for check in &world.cluster.gates.script {
-        if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = command(world, machine, check).await {
-            return named(&name(check), answer);
+        if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = run_script_check(world, machine, check).await
+        {
+            return prefix_with_check(&name(check), answer);
         }
     }
     for check in &world.cluster.gates.promql {
-        if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = query(world, machine, check).await {
-            return named(&check.query, answer);
+        if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = run_promql_check(world, machine, check).await
+        {
+            return prefix_with_check(&check.query, answer);
         }
     }
     Answer::Yes
@@ -37,15 +39,18 @@ pub(super) async fn until_one_fails(world: &World, machine: &Machine) -> Answer 
 pub(super) async fn run_user_checks(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = Vec::new();
     for check in &world.cluster.gates.script {
-        all.push(HealthCheck { gate: name(check), answer: command(world, machine, check).await });
+        all.push(HealthCheck { gate: name(check), answer: run_script_check(world, machine, check).await });
     }
     for check in &world.cluster.gates.promql {
-        all.push(HealthCheck { gate: check.query.clone(), answer: query(world, machine, check).await });
+        all.push(HealthCheck {
+            gate: check.query.clone(),
+            answer: run_promql_check(world, machine, check).await,
+        });
     }
     all
 }
 
-fn named(check: &str, answer: Answer) -> Answer {
+fn prefix_with_check(check: &str, answer: Answer) -> Answer {
     match answer {
         Answer::Yes => Answer::Yes,
         Answer::No(why) => Answer::No(format!("{check}: {why}")),
@@ -61,7 +66,7 @@ fn name(check: &ScriptGate) -> String {
     }
 }
 
-async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer {
+async fn run_script_check(world: &World, machine: &Machine, check: &ScriptGate) -> Answer {
     let state_dir = world.state_dir();
     let (name, machine) = (Some(&machine.name), Some(machine));
     let about = ScriptContext { cluster: &world.cluster, name, machine, state_dir: &state_dir };
@@ -79,7 +84,7 @@ async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer
     }
 }
 
-async fn query(world: &World, machine: &Machine, check: &PromqlGate) -> Answer {
+async fn run_promql_check(world: &World, machine: &Machine, check: &PromqlGate) -> Answer {
     let check = &match user_secrets::resolve_with(world, &check.url, reference::resolve_url).await {
         Ok(url) => PromqlGate { url: url.expose().to_owned(), ..check.clone() },
         Err(why) => return Answer::NotAsked(why),

@@ -130,7 +130,7 @@ async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Res
                 .await?;
             let ending =
                 group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_added() && stays.is_none());
-            until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
+            wait_until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
             left.extend(deleted.into_iter().flatten());
         }
     }
@@ -138,7 +138,7 @@ async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Res
 }
 
 /// Waits until objects are gone: their finalizers may take a while.
-async fn until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), Failure> {
+async fn wait_until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), Failure> {
     let until = world.ports.clock.now() + SOON;
     loop {
         let listed = Live::of(world, ids.clone()).await;

@@ -68,7 +68,7 @@ pub async fn until_ready(
 ) -> Result<(), Unready> {
     let until = world.ports.clock.now() + limit;
     let mut pause = FIRST;
-    while let Some((why, is_final)) = unready(world, objects).await? {
+    while let Some((why, is_final)) = find_unready_object(world, objects).await? {
         let now = world.ports.clock.now();
         if is_final || now >= until {
             return Err(Unready::Late(why));
@@ -81,7 +81,10 @@ pub async fn until_ready(
 }
 
 /// The first object that is not ready, why, and whether that will not change.
-async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(String, bool)>, Failure> {
+async fn find_unready_object(
+    world: &World,
+    objects: &[&WantedObject],
+) -> Result<Option<(String, bool)>, Failure> {
     let listed = Live::of(world, objects.iter().map(|wanted| &wanted.id).collect()).await;
     let mut all = stream::iter(objects.iter().copied())
         .map(|wanted| async { (&wanted.id, &wanted.object, listed.get(world, &wanted.id).await) })
@@ -92,7 +95,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
                 if let Some(why) = explain_why_not_ready(world, id, &live).await {
                     return Ok(Some((why, has_failed(id, &live))));
                 }
-                if let Some(why) = unserved(world, id, &live).await? {
+                if let Some(why) = find_unserved_kind(world, id, &live).await? {
                     return Ok(Some((why, false)));
                 }
             }
@@ -105,7 +108,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
 
 /// Why a kind of an established definition cannot be used yet. Discovery lists it a moment later (kube-rs/kube#951),
 /// and a definition that gets a new version stays established all the time.
-async fn unserved(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
+async fn find_unserved_kind(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
     for kind in list_defined_kinds(id, live) {
         let answer = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
             Ok(Some(_)) => continue,

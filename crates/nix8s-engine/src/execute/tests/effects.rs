@@ -16,7 +16,7 @@ use nix8s_core::tool::on_node;
 use crate::execute::StepResult;
 use crate::execute::blocked;
 use crate::execute::blocked::ObstacleReporter;
-use crate::execute::effect;
+use crate::execute::run_effect;
 use crate::port::ExecError;
 use crate::port::Pod;
 use crate::port::Store;
@@ -30,7 +30,7 @@ pub(super) async fn run(fakes: &Fakes, distribution: Distribution, it: Effect) -
 async fn carried_out(fakes: &Fakes, distribution: Distribution, it: Effect) -> (StepResult, Vec<String>) {
     let world = fakes.world(cluster(distribution, &["w1"]));
     let (says, mut heard) = blocked::channel();
-    let done = effect(&world, &it, &mut ObstacleReporter::new(0, says)).await;
+    let done = run_effect(&world, &it, &mut ObstacleReporter::new(0, says)).await;
     let mut obstacles = Vec::new();
     while let Ok(held) = heard.try_recv() {
         obstacles.push(held.why);

@@ -13,7 +13,7 @@ use super::effects::failure;
 use super::effects::run;
 use crate::execute::blocked;
 use crate::execute::blocked::ObstacleReporter;
-use crate::execute::effect;
+use crate::execute::run_effect;
 use crate::port::ExecError;
 use crate::port::Store;
 use crate::testing::*;
@@ -71,7 +71,7 @@ async fn an_installer_is_identified_by_the_host_key_that_the_machine_reports() {
         Arc::get_mut(machine).unwrap().ssh.port = 2222;
         let (says, _) = blocked::channel();
         let done =
-            effect(&fakes.world(cluster), &install_over(true), &mut ObstacleReporter::new(0, says)).await;
+            run_effect(&fakes.world(cluster), &install_over(true), &mut ObstacleReporter::new(0, says)).await;
         let reached =
             fakes.exec.reached.lock().unwrap().iter().map(|ssh| (ssh.port, ssh.host_key.clone())).collect();
         (done, reached, fakes.exec.ran("sshd"))

@@ -29,10 +29,10 @@ pub async fn check_kubeconfig(kept: Option<&[u8]>, cluster: &Cluster) -> Result<
     let names =
         |machine: &&Machine| server.is_some() && kubeconfig::choose_server_url(cluster, machine) == server;
     let Some(named) = cluster.managed_control_planes().find(names) else {
-        return Ok(moved(kept, cluster).await);
+        return Ok(check_new_address(kept, cluster).await);
     };
     let Ok(client) = client::from_kubeconfig(kept, None).await else { return Ok(KubeconfigSeen::Stale) };
-    match ask(client).await {
+    match list_one_node(client).await {
         Ok(_) => Ok(KubeconfigSeen::Works),
         Err(why) => match failure::classify_error("list of nodes", &why) {
             KubeError::NotAccepted { .. } | KubeError::Forbidden { .. } => Ok(KubeconfigSeen::Stale),
@@ -50,14 +50,14 @@ pub async fn check_kubeconfig(kept: Option<&[u8]>, cluster: &Cluster) -> Result<
     }
 }
 
-async fn ask(client: Client) -> kube::Result<ObjectList<PartialObjectMeta<Node>>> {
+async fn list_one_node(client: Client) -> kube::Result<ObjectList<PartialObjectMeta<Node>>> {
     Api::all(client).list_metadata(&ListParams::default().limit(1)).await
 }
 
 /// A cluster whose configured address changes is used at the previous address until it answers at the new one.
-async fn moved(kept: &[u8], cluster: &Cluster) -> KubeconfigSeen {
+async fn check_new_address(kept: &[u8], cluster: &Cluster) -> KubeconfigSeen {
     let answers = async |server: Option<&str>| match client::from_kubeconfig(kept, server).await {
-        Ok(client) => ask(client).await.is_ok(),
+        Ok(client) => list_one_node(client).await.is_ok(),
         Err(_) => false,
     };
     let wanted = kubeconfig::list_server_urls(cluster);

@@ -19,7 +19,7 @@ use crate::port::KubeError;
 const NAMESPACE: &str = "kube-system";
 const NAME: &str = "nix8s";
 
-fn failed(why: &Error) -> KubeError {
+fn classify_lease_error(why: &Error) -> KubeError {
     failure::classify_error("the Lease kube-system/nix8s", why)
 }
 
@@ -32,8 +32,8 @@ pub(super) async fn take_lease(
     let api: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
     let mut conflicts = 0;
     loop {
-        let there = api.get_opt(NAME).await.map_err(|why| failed(&why))?;
-        if let Some(other) = there.as_ref().and_then(|lease| other(lease, me, outlived)) {
+        let there = api.get_opt(NAME).await.map_err(|why| classify_lease_error(&why))?;
+        if let Some(other) = there.as_ref().and_then(|lease| find_other_holder(lease, me, outlived)) {
             return Ok(other);
         }
         let last = there.as_ref().and_then(holder);
@@ -42,7 +42,7 @@ pub(super) async fn take_lease(
             Ok(()) => return Ok(Claimed::ByThisRun { after_another }),
             // Another run was faster.
             Err(Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS_MAX => conflicts += 1,
-            Err(why) => return Err(failed(&why)),
+            Err(why) => return Err(classify_lease_error(&why)),
         }
     }
 }
@@ -53,12 +53,12 @@ pub(super) async fn give_back(client: &Client, me: &str) -> Result<(), KubeError
     let is_mine = |lease: &Lease| holder(lease).is_some_and(|(_, id)| id == id_of(me));
     let mut conflicts = 0;
     loop {
-        let there = api.get_opt(NAME).await.map_err(|why| failed(&why))?;
+        let there = api.get_opt(NAME).await.map_err(|why| classify_lease_error(&why))?;
         let Some(lease) = there.filter(is_mine) else { return Ok(()) };
         match write(&api, Some(lease), me, None).await {
             // The last renewal came in between.
             Err(Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS_MAX => conflicts += 1,
-            written => return written.map_err(|why| failed(&why)),
+            written => return written.map_err(|why| classify_lease_error(&why)),
         }
     }
 }
@@ -74,7 +74,7 @@ fn id_of(me: &str) -> &str {
 }
 
 /// Who has the Lease, if that is not `me`.
-fn other(lease: &Lease, me: &str, outlived: Option<&str>) -> Option<Claimed> {
+fn find_other_holder(lease: &Lease, me: &str, outlived: Option<&str>) -> Option<Claimed> {
     let (host, id) = holder(lease)?;
     lease.spec.as_ref()?.renew_time.as_ref()?;
     let version = lease.metadata.resource_version.clone().unwrap_or_default();

@@ -43,7 +43,7 @@ pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), Ku
             .get(name.as_str())
             .await
             .map_err(|why| failure::classify_error(&node::describe_node(name), &why))?;
-        match removal(&node::read_annotations(&found)) {
+        match read_removal_state(&node::read_annotations(&found)) {
             Removal::Done => return Ok(()),
             Removal::Asked => {}
             Removal::NotAsked => {
@@ -58,7 +58,7 @@ pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), Ku
 
 /// Earlier releases of k3s keep the request after they have answered it; newer ones (v1.35.1) remove it (`sync` in
 /// pkg/etcd/member_controller.go). So only the answer counts.
-fn removal(annotations: &BTreeMap<String, String>) -> Removal {
+fn read_removal_state(annotations: &BTreeMap<String, String>) -> Removal {
     let asked = annotations.get(REMOVE).is_some_and(|value| value == "true");
     match annotations.get(REMOVED).filter(|member| !member.is_empty()) {
         Some(removed) if annotations.get(MEMBER).is_none_or(|member| member == removed) => Removal::Done,
@@ -86,7 +86,7 @@ mod tests {
         ] {
             let annotations =
                 annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-            assert_eq!(removal(&annotations), expected, "{annotations:?}");
+            assert_eq!(read_removal_state(&annotations), expected, "{annotations:?}");
         }
     }
 }

@@ -30,20 +30,21 @@ pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<Evicted, KubeError>
         return Ok(Evicted::Gone);
     }
     let api: Api<v1::Pod> = Api::namespaced(client.clone(), &pod.namespace);
-    let asked = api.create_subresource("eviction", &pod.name, &PostParams::default(), &body(pod)).await;
-    answer(pod, asked)
+    let asked =
+        api.create_subresource("eviction", &pod.name, &PostParams::default(), &build_eviction(pod)).await;
+    classify_answer(pod, asked)
 }
 
 /// The Eviction object. Without an apiVersion, every API server reads it as its own: policy/v1, or policy/v1beta1
 /// before 1.22. The type in the kube crate names the options in a way that API servers ignore (`delete_options`).
-fn body(pod: &Pod) -> Value {
+fn build_eviction(pod: &Pod) -> Value {
     json!({
         "metadata": { "namespace": pod.namespace, "name": pod.name },
         "deleteOptions": { "preconditions": { "uid": pod.uid } },
     })
 }
 
-fn answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError> {
+fn classify_answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError> {
     let status = match asked {
         Ok(_) => return Ok(Evicted::Going),
         Err(Error::Api(status)) => status,
@@ -60,14 +61,14 @@ fn answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError>
         403 if cause(NAMESPACE_ENDS).is_some() => Ok(Evicted::Gone),
         // Any other 429 means that the API server is overloaded.
         429 => match cause(BUDGET) {
-            Some(message) => Ok(Evicted::Held { budget: budget(&message) }),
-            None => Err(refused(pod, &status)),
+            Some(message) => Ok(Evicted::Held { budget: extract_budget_name(&message) }),
+            None => Err(classify_refusal(pod, &status)),
         },
-        _ => Err(refused(pod, &status)),
+        _ => Err(classify_refusal(pod, &status)),
     }
 }
 
-fn refused(pod: &Pod, status: &Status) -> KubeError {
+fn classify_refusal(pod: &Pod, status: &Status) -> KubeError {
     failure::classify_error(
         &format!("pod {}/{}", pod.namespace, pod.name),
         &Error::Api(Box::new(status.clone())),
@@ -76,7 +77,7 @@ fn refused(pod: &Pod, status: &Status) -> KubeError {
 
 /// The budget's name in a message such as `The disruption budget web needs 2 healthy pods and has 2 currently`; if
 /// there is none, the whole message.
-fn budget(message: &str) -> String {
+fn extract_budget_name(message: &str) -> String {
     let name = message.strip_prefix("The disruption budget ").and_then(|rest| rest.split(' ').next());
     name.unwrap_or(message).to_owned()
 }

@@ -33,11 +33,11 @@ pub async fn patch_node_metadata(
     name: &MachineName,
     patch: &MetadataPatch,
 ) -> Result<(), KubeError> {
-    node::update_node(client, name, |node| removal(node, patch)).await?;
+    node::update_node(client, name, |node| build_removal_patch(node, patch)).await?;
     let api: Api<Node> = Api::all(client.clone());
     let failed = |why: &Error| failure::classify_error(&node::describe_node(name), why);
     let node = api.get(name.as_str()).await.map_err(|why| failed(&why))?;
-    let Some(applied) = applied(&node, patch) else { return Ok(()) };
+    let Some(applied) = build_apply_patch(&node, patch) else { return Ok(()) };
     let applied = Patch::Apply(&applied);
     let parameters = PatchParams::apply(FIELD_MANAGER);
     match api.patch(name.as_str(), &parameters, &applied).await {
@@ -53,7 +53,7 @@ pub async fn patch_node_metadata(
 /// The patch that removes labels and annotations, and sets the complete list of taints. Taints cannot be applied with
 /// nix8s as their owner: the API server merges them as one list, which Kubernetes changes too. `None` if nothing
 /// changes.
-fn removal(node: &Node, patch: &MetadataPatch) -> Option<Value> {
+fn build_removal_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     let gone = |there: Option<&BTreeMap<String, String>>, changes: &BTreeMap<String, Option<String>>| {
         let keys = changes.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key);
         let keys = keys.filter(|key| there.is_some_and(|there| there.contains_key(*key)));
@@ -82,11 +82,11 @@ fn taints(node: &Node, patch: &MetadataPatch) -> Option<Vec<Value>> {
     let stay = node::read_taints(node)
         .iter()
         .filter(|taint| !patch.remove_taints.contains(&node::format_taint(taint)));
-    Some(stay.map(|taint| json!(taint)).chain(added.into_iter().map(|text| parsed(text))).collect())
+    Some(stay.map(|taint| json!(taint)).chain(added.into_iter().map(|text| parse_taint(text))).collect())
 }
 
 /// Parses a taint in kubectl's notation.
-fn parsed(text: &str) -> Value {
+fn parse_taint(text: &str) -> Value {
     let (before, effect) = text.rsplit_once(':').unwrap_or((text, ""));
     match before.split_once('=') {
         Some((key, value)) => json!({ "key": key, "value": value, "effect": effect }),
@@ -97,7 +97,7 @@ fn parsed(text: &str) -> Value {
 /// All labels and annotations that nix8s manages after a change, for a server-side apply: the API server removes those
 /// that are left out. `None` if the change does not set any. The uid prevents a node that was deleted meanwhile from
 /// being created again.
-fn applied(node: &Node, patch: &MetadataPatch) -> Option<Value> {
+fn build_apply_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     let is_set = |changes: &BTreeMap<String, Option<String>>| changes.values().any(Option::is_some);
     if !is_set(&patch.labels) && !is_set(&patch.annotations) {
         return None;
@@ -185,7 +185,7 @@ mod tests {
             remove_taints: BTreeSet::from(["ours:NoSchedule".to_owned()]),
         };
         assert_eq!(
-            removal(&node(), &patch).unwrap(),
+            build_removal_patch(&node(), &patch).unwrap(),
             json!({
                 "metadata": { "labels": { "old": null }, "annotations": {} },
                 "spec": { "taints": [
@@ -194,7 +194,7 @@ mod tests {
                 ] },
             })
         );
-        assert_eq!(removal(&node(), &MetadataPatch::default()), None);
+        assert_eq!(build_removal_patch(&node(), &MetadataPatch::default()), None);
     }
 
     #[test]
@@ -205,11 +205,11 @@ mod tests {
             annotations: BTreeMap::from([note(managed)]),
             ..MetadataPatch::default()
         };
-        let applied = applied(&node(), &patch).unwrap();
+        let applied = build_apply_patch(&node(), &patch).unwrap();
         assert_eq!(applied["metadata"]["labels"], json!({ "new": "2", "tier": "a" }));
         assert_eq!(applied["metadata"]["annotations"], json!({ MANAGED_ANNOTATION: managed }));
         assert_eq!(applied["metadata"]["uid"], "1");
-        assert_eq!(super::applied(&node(), &MetadataPatch::default()), None);
+        assert_eq!(super::build_apply_patch(&node(), &MetadataPatch::default()), None);
     }
 
     #[test]

@@ -131,7 +131,7 @@ impl Api {
     }
 
     /// The nodes from the first other control plane that answers; later requests go to it.
-    async fn nodes_elsewhere(&self) -> Option<BTreeMap<MachineName, NodeSeen>> {
+    async fn list_nodes_via_fallback(&self) -> Option<BTreeMap<MachineName, NodeSeen>> {
         let text = self.store.read(KUBECONFIG).ok()??;
         let ask = async |server: &String| {
             let client = client::from_kubeconfig(&text, Some(server)).await.ok()?;
@@ -150,7 +150,7 @@ impl Kube for Api {
     async fn inspect(&self) -> Result<ApiSeen, KubeError> {
         let nodes = match node::list_nodes(&self.client().await?).await {
             // An error can also come from an API server that has lost its etcd, so the others are tried as well.
-            Err(why) if self.is_served_elsewhere() => self.nodes_elsewhere().await.ok_or(why)?,
+            Err(why) if self.is_served_elsewhere() => self.list_nodes_via_fallback().await.ok_or(why)?,
             answer => answer?,
         };
         // Versions of k3s and k0s contain their names.
@@ -211,7 +211,7 @@ impl Kube for Api {
             Err(why @ (KubeError::Unreachable | KubeError::NotReached { .. }))
                 if self.is_served_elsewhere() =>
             {
-                self.nodes_elsewhere().await.ok_or(why)?;
+                self.list_nodes_via_fallback().await.ok_or(why)?;
                 claim::take_lease(&self.client().await?, me, outlived).await
             }
             answer => answer,

@@ -35,7 +35,7 @@ pub type Served = (ApiResource, Scope);
 
 impl super::Api {
     /// The API resource of a kind; cached until a list shows that the kind is gone.
-    async fn served(&self, kind: &ObjectKind) -> Result<Option<Served>, KubeError> {
+    async fn discover_kind(&self, kind: &ObjectKind) -> Result<Option<Served>, KubeError> {
         if let Some(served) = self.kinds().get(kind) {
             return Ok(Some(served.clone()));
         }
@@ -48,19 +48,19 @@ impl super::Api {
             }
             Err(Error::Discovery(_)) => return Ok(None),
             Err(Error::Api(status)) if status.code == 404 => return Ok(None),
-            Err(why) => return Err(failure::classify_error(&called(kind), &why)),
+            Err(why) => return Err(failure::classify_error(&describe_kind(kind), &why)),
         };
         self.kinds().insert(kind.clone(), served.clone());
         Ok(Some(served))
     }
 
-    async fn of_kind(
+    async fn build_api(
         &self,
         kind: &ObjectKind,
         namespace: Option<&str>,
     ) -> Result<Api<DynamicObject>, KubeError> {
-        let served = self.served(kind).await?;
-        let (resource, _) = served.ok_or_else(|| KubeError::NotFound { what: called(kind) })?;
+        let served = self.discover_kind(kind).await?;
+        let (resource, _) = served.ok_or_else(|| KubeError::NotFound { what: describe_kind(kind) })?;
         let client: Client = self.client().await?;
         Ok(match namespace {
             Some(namespace) => Api::namespaced_with(client, namespace, &resource),
@@ -69,7 +69,7 @@ impl super::Api {
     }
 
     /// Calls `each` for the items of a list, page by page. A kind that is not found has been deleted since it was cached.
-    async fn pages<T: Clone, Page: Future<Output = Result<ObjectList<T>, Error>>>(
+    async fn list_in_pages<T: Clone, Page: Future<Output = Result<ObjectList<T>, Error>>>(
         &self,
         kind: &ObjectKind,
         labels: &str,
@@ -78,7 +78,8 @@ impl super::Api {
     ) -> Result<(), KubeError> {
         let mut page = ListParams::default().limit(PAGE).labels(labels);
         loop {
-            let list = ask(page.clone()).await.map_err(|why| failure::classify_error(&called(kind), &why));
+            let list =
+                ask(page.clone()).await.map_err(|why| failure::classify_error(&describe_kind(kind), &why));
             if let Err(KubeError::NotFound { .. }) = list {
                 self.kinds().remove(kind);
             }
@@ -92,7 +93,7 @@ impl super::Api {
     }
 }
 
-fn called(kind: &ObjectKind) -> String {
+fn describe_kind(kind: &ObjectKind) -> String {
     format!("kind {} of {}", kind.kind, kind.api_version)
 }
 
@@ -103,7 +104,7 @@ fn as_json(object: &DynamicObject) -> Value {
 #[async_trait]
 impl Objects for super::Api {
     async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
-        Ok(self.served(kind).await?.map(|(_, scope)| scope))
+        Ok(self.discover_kind(kind).await?.map(|(_, scope)| scope))
     }
 
     async fn list_metadata(
@@ -112,11 +113,11 @@ impl Objects for super::Api {
         namespace: Option<&str>,
         labels: &str,
     ) -> Result<Vec<Value>, KubeError> {
-        let api = &self.of_kind(kind, namespace).await?;
+        let api = &self.build_api(kind, namespace).await?;
         let mut all = Vec::new();
         let each =
             |object: PartialObjectMeta<DynamicObject>| all.push(json!({ "metadata": object.metadata }));
-        self.pages(kind, labels, |page| async move { api.list_metadata(&page).await }, each).await?;
+        self.list_in_pages(kind, labels, |page| async move { api.list_metadata(&page).await }, each).await?;
         Ok(all)
     }
 
@@ -126,7 +127,7 @@ impl Objects for super::Api {
         namespace: Option<&str>,
         labels: &str,
     ) -> Result<Vec<Value>, KubeError> {
-        let api = &self.of_kind(kind, namespace).await?;
+        let api = &self.build_api(kind, namespace).await?;
         let mut all = Vec::new();
         let each = |item: DynamicObject| {
             // The items of a list do not repeat their kind, unless it is a custom resource.
@@ -135,7 +136,7 @@ impl Objects for super::Api {
             object["kind"] = kind.kind.as_str().into();
             all.push(object);
         };
-        self.pages(kind, labels, |page| async move { api.list(&page).await }, each).await?;
+        self.list_in_pages(kind, labels, |page| async move { api.list(&page).await }, each).await?;
         Ok(all)
     }
 
@@ -144,7 +145,7 @@ impl Objects for super::Api {
     }
 
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {
-        let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
+        let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
         let found =
             api.get_opt(&id.name).await.map_err(|why| failure::classify_error(&id.to_string(), &why))?;
         Ok(found.as_ref().map(as_json))
@@ -152,7 +153,7 @@ impl Objects for super::Api {
 
     async fn apply(&self, object: &Value, how: ApplyOptions) -> Result<Value, KubeError> {
         let id = ObjectId::of(object).map_err(|why| KubeError::Refused { message: why.to_string() })?;
-        let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
+        let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
         let parameters = PatchParams {
             dry_run: how.is_dry_run,
             force: how.takes_over,
@@ -164,7 +165,7 @@ impl Objects for super::Api {
     }
 
     async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError> {
-        let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
+        let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
         let version = &live["metadata"]["resourceVersion"];
         let change = json!({ "metadata": { "managedFields": owners, "resourceVersion": version } });
         let changed = api.patch(&id.name, &PatchParams::default(), &Patch::Merge(&change)).await;
@@ -172,7 +173,7 @@ impl Objects for super::Api {
     }
 
     async fn delete(&self, id: &ObjectId, uid: &str) -> Result<(), KubeError> {
-        let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
+        let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
         let parameters = DeleteParams {
             preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None }),
             propagation_policy: Some(PropagationPolicy::Background),

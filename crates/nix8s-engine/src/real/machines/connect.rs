@@ -31,7 +31,7 @@ use tokio::time::Instant;
 
 use super::Machines;
 use super::Target;
-use super::cannot;
+use super::build_start_failure;
 use crate::port::ExecError;
 use crate::real::input::Input;
 use crate::real::process::Ended;
@@ -159,7 +159,7 @@ impl Default for Server {
 
 impl Server {
     /// The server accepts fewer connections than assumed: this slot is not used again, unless it is the last.
-    fn narrow(&self, turn: SemaphorePermit<'_>) {
+    fn drop_slot(&self, turn: SemaphorePermit<'_>) {
         let less = |room: usize| (room > 1).then(|| room - 1);
         if self.room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok() {
             turn.forget();
@@ -197,11 +197,11 @@ impl Machines {
             let key = if logs_in { self.deploy_key(&link).await } else { None };
             let argv = match self.line(target, connection, key) {
                 Ok(argv) => argv,
-                Err(error) => return Some(Ok(cannot("write known_hosts", &error))),
+                Err(error) => return Some(Ok(build_start_failure("write known_hosts", &error))),
             };
             if connection == Connection::Shared {
                 if link.is_doubtful.swap(false, Ordering::Relaxed) {
-                    self.leave(&argv).await;
+                    self.close_connection(&argv).await;
                 }
                 link.line.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&argv);
             }
@@ -209,7 +209,7 @@ impl Machines {
             let mut command = make(argv);
             match self.passwords.environment(target.name, target.ssh) {
                 Ok(variables) => command.environment.extend(variables),
-                Err(error) => return Some(Ok(cannot("pass the password to OpenSSH", &error))),
+                Err(error) => return Some(Ok(build_start_failure("pass the password to OpenSSH", &error))),
             }
             let mut running = std::pin::pin!(self.here.feed(&command, input, &mut *stop));
             let ended = match tokio::time::timeout(CONNECT_TIMEOUT, &mut running).await {
@@ -237,13 +237,13 @@ impl Machines {
             }
             match why {
                 Why::Closed | Why::ClosedUnseen if tries < TRIES => {}
-                _ => return Some(Err(unreached(why, message, &output))),
+                _ => return Some(Err(convert_connection_error(why, message, &output))),
             }
             if why == Why::ClosedUnseen {
                 // ssh shows the whole error only if the connection is not shared.
                 connection = Connection::New;
             } else if let Some(turn) = turn {
-                server.narrow(turn);
+                server.drop_slot(turn);
             }
             // Clients that were refused at the same time should not all retry at the same time.
             let spread = target.name.as_str().bytes().map(u64::from).sum::<u64>() % 250;
@@ -273,7 +273,7 @@ impl Machines {
     }
 
     /// Closes the shared connection: the next command opens a new one.
-    async fn leave(&self, argv: &[String]) {
+    async fn close_connection(&self, argv: &[String]) {
         let mut argv = argv.to_vec();
         argv.splice(1..1, CLOSE.map(str::to_owned));
         let exit = Command::here(argv, SHORT);
@@ -284,7 +284,7 @@ impl Machines {
 }
 
 /// The reason for a failed connection.
-fn unreached(why: Why, message: String, output: &Output) -> ExecError {
+fn convert_connection_error(why: Why, message: String, output: &Output) -> ExecError {
     let fingerprint = || ssh::known_hosts::find_fingerprint(output).unwrap_or_else(|| "another".to_owned());
     match why {
         Why::Refused => ExecError::Refused,

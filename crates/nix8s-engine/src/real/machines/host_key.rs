@@ -24,12 +24,12 @@ impl Machines {
     /// The host key that a machine shows.
     pub(super) async fn shown(&self, target: &Target<'_>) -> Option<String> {
         let file = Private::new().ok()?;
-        let found = self.keys(target, known_hosts::KINDS[0], &file.path().join("keys")).await;
+        let found = self.fetch_host_key(target, known_hosts::KINDS[0], &file.path().join("keys")).await;
         found.map(|(fingerprint, _)| fingerprint)
     }
 
     /// A machine's host key of one kind: its fingerprint, and its lines for `known_hosts`.
-    async fn keys(&self, target: &Target<'_>, kind: &str, file: &Path) -> Option<(String, String)> {
+    async fn fetch_host_key(&self, target: &Target<'_>, kind: &str, file: &Path) -> Option<(String, String)> {
         let at = file.display().to_string();
         let errand = Errand {
             connection: Connection::New,
@@ -58,18 +58,19 @@ impl Machines {
         let mut shows = None;
         for kind in known_hosts::KINDS {
             let file = Private::new()?;
-            let Some((found, lines)) = self.keys(&target, kind, &file.path().join("keys")).await else {
+            let Some((found, lines)) = self.fetch_host_key(&target, kind, &file.path().join("keys")).await
+            else {
                 continue;
             };
             if found == fingerprint {
-                return self.take_down(&target, &lines).await;
+                return self.record_host_key(&target, &lines).await;
             }
             shows.get_or_insert(found);
         }
         Err(shows.map_or(NotAccepted::Silent, |fingerprint| NotAccepted::Other { fingerprint }))
     }
 
-    async fn take_down(&self, target: &Target<'_>, lines: &str) -> Result<(), NotAccepted> {
+    async fn record_host_key(&self, target: &Target<'_>, lines: &str) -> Result<(), NotAccepted> {
         let path = self.ways.known_hosts()?;
         let _held = path.parent().map(file::lock_directory).transpose()?;
         if path.exists() {
