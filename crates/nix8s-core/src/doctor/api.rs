@@ -25,33 +25,36 @@ const CERTIFICATE_S: i64 = 30 * 24 * 3600;
 
 /// The names to resolve and the ports to try from this computer.
 pub fn list_endpoints_to_try(cluster: &Cluster) -> Knocks {
-    let vip = vip(cluster);
-    let ports = cluster.managed_control_planes().filter_map(own).chain(vip).collect();
-    let names = worked_on(cluster).flat_map(|machine| names(machine)).map(str::to_owned).collect();
+    let vip = format_vip_endpoint(cluster);
+    let ports = cluster.managed_control_planes().filter_map(format_machine_endpoint).chain(vip).collect();
+    let names = list_managed_machines(cluster)
+        .flat_map(|machine| find_host_name(machine))
+        .map(str::to_owned)
+        .collect();
     Knocks { names, ports }
 }
 
-fn worked_on(cluster: &Cluster) -> impl Iterator<Item = &Machine> {
+fn list_managed_machines(cluster: &Cluster) -> impl Iterator<Item = &Machine> {
     cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip)
 }
 
 /// The virtual address of the API, which survives the loss of a control plane.
-fn vip(cluster: &Cluster) -> Option<String> {
-    cluster.ha.public_ip.or(cluster.ha.vip).map(|vip| at(&vip.to_string(), cluster.ha.port))
+fn format_vip_endpoint(cluster: &Cluster) -> Option<String> {
+    cluster.ha.public_ip.or(cluster.ha.vip).map(|vip| format_endpoint(&vip.to_string(), cluster.ha.port))
 }
 
-fn own(machine: &Machine) -> Option<String> {
+fn format_machine_endpoint(machine: &Machine) -> Option<String> {
     let address =
         machine.public_ip.or(machine.ip).map(|ip| ip.to_string()).or_else(|| machine.ssh.host.clone());
-    address.map(|address| at(&address, API_PORT))
+    address.map(|address| format_endpoint(&address, API_PORT))
 }
 
-fn at(host: &str, port: u16) -> String {
+fn format_endpoint(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// The host name of a machine, or of its jump host if it has one. Names behind a jump host are resolved there.
-fn names(machine: &Machine) -> Option<&str> {
+fn find_host_name(machine: &Machine) -> Option<&str> {
     let host = match &machine.ssh.jump {
         None => machine.ssh.host.as_deref()?,
         Some(jump) => {
@@ -67,8 +70,10 @@ pub fn check_api_access(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     match &facts.knocked {
         Ok(knocked) => {
-            findings.extend(worked_on(cluster).filter_map(|machine| dns(machine, facts, knocked)));
-            findings.extend(ports(cluster, facts, knocked));
+            findings.extend(
+                list_managed_machines(cluster).filter_map(|machine| examine_dns(machine, facts, knocked)),
+            );
+            findings.extend(examine_ports(cluster, facts, knocked));
         }
         Err(why) => findings.push(Finding::warning(
             Check::Port,
@@ -76,7 +81,7 @@ pub fn check_api_access(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
             "`nix8s doctor` again.",
         )),
     }
-    findings.extend(kubeconfig(cluster, facts));
+    findings.extend(examine_kubeconfig(cluster, facts));
     findings
 }
 
@@ -84,8 +89,8 @@ fn answers(facts: &Facts, name: &MachineName) -> bool {
     facts.machines.get(name).is_some_and(|probed| probed.seen.reach == Reach::Answered)
 }
 
-fn dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Option<Finding> {
-    let name = names(machine)?;
+fn examine_dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Option<Finding> {
+    let name = find_host_name(machine)?;
     let addresses = knocked.names.get(name)?;
     let finding = if !addresses.is_empty() {
         Finding::ok(Check::Dns, format!("{name} is {}", listed(addresses)))
@@ -107,13 +112,15 @@ fn should_listen(facts: &Facts, machine: &Machine) -> bool {
     probe.is_some_and(|probe| probe.kubelet)
 }
 
-fn ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Finding> {
+fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Finding> {
     let door = |place: String| knocked.ports.get(&place).map(|door| (place, *door));
     let own: Vec<(&Machine, String, PortState)> = cluster
         .managed_control_planes()
-        .filter_map(|machine| door(own(machine)?).map(|(place, door)| (machine, place, door)))
+        .filter_map(|machine| {
+            door(format_machine_endpoint(machine)?).map(|(place, door)| (machine, place, door))
+        })
         .collect();
-    let vip = vip(cluster).and_then(door);
+    let vip = format_vip_endpoint(cluster).and_then(door);
     let all =
         own.iter().map(|(_, place, door)| (place, *door)).chain(vip.iter().map(|(place, d)| (place, *d)));
     let open: BTreeSet<&String> =
@@ -135,7 +142,7 @@ fn ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Findin
     let mut shut = Vec::new();
     for (machine, place, door) in own.iter().filter(|(machine, ..)| should_listen(facts, machine)) {
         let advice = "Check its API server (`nix8s logs`), and whether a firewall blocks the port.";
-        shut.extend(closed(place, *door, advice).map(|finding| finding.of(&machine.name)));
+        shut.extend(report_closed_port(place, *door, advice).map(|finding| finding.of(&machine.name)));
     }
     // If no control plane answers, the virtual address cannot answer either.
     if let Some((place, door)) = vip.as_ref().filter(|_| !open.is_empty()) {
@@ -145,7 +152,7 @@ fn ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Findin
                 "Check which control plane has the address (`ip address` there), and whether this computer is on its network."
             }
         };
-        shut.extend(closed(place, *door, advice));
+        shut.extend(report_closed_port(place, *door, advice));
     }
     let first = if !open.is_empty() {
         Some(Finding::ok(Check::Port, format!("the API server can be reached at {}", listed(&open))))
@@ -161,7 +168,7 @@ fn ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Findin
     first.into_iter().chain(shut).collect()
 }
 
-fn closed(place: &str, door: PortState, advice: &str) -> Option<Finding> {
+fn report_closed_port(place: &str, door: PortState, advice: &str) -> Option<Finding> {
     let text = match door {
         PortState::Open => return None,
         PortState::Silent => format!("the API server does not answer at {place}"),
@@ -170,7 +177,7 @@ fn closed(place: &str, door: PortState, advice: &str) -> Option<Finding> {
     Some(Finding::problem(Check::Port, text, advice))
 }
 
-fn kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+fn examine_kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let has_begun = facts.has_begun(cluster);
     let fetch = format!("`nix8s kubeconfig {}` fetches one.", cluster.name);
     match &facts.kubeconfig {
@@ -190,7 +197,7 @@ fn kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
             );
             vec![Finding::problem(Check::Kubeconfig, text, help)]
         }
-        Ok(KubeconfigSeen::Works) => vec![certificate(cluster, facts, &fetch)],
+        Ok(KubeconfigSeen::Works) => vec![examine_client_certificate(cluster, facts, &fetch)],
         Err(_) if !has_begun => Vec::new(),
         Err(why) => vec![Finding::problem(
             Check::Kubeconfig,
@@ -200,7 +207,7 @@ fn kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     }
 }
 
-fn certificate(cluster: &Cluster, facts: &Facts, fetch: &str) -> Finding {
+fn examine_client_certificate(cluster: &Cluster, facts: &Facts, fetch: &str) -> Finding {
     let Some(ends) = facts.certificate else { return Finding::ok(Check::Kubeconfig, "the kubeconfig works") };
     let left = ends.as_second() - facts.at.as_second();
     let date = ends.strftime("%Y-%m-%d");

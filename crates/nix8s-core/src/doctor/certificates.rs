@@ -15,12 +15,16 @@ pub fn check_expiry(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let probes =
         || facts.machines.iter().filter_map(|(name, probed)| Some((name, probed.seen.probe.as_ref()?)));
     let first = probes().filter_map(|(name, probe)| Some((probe.first_expiry(facts.at)?, name))).min();
-    let first = first.map(|(end, name)| certificate(name, end, facts.at));
+    let first = first.map(|(end, name)| examine_certificate(name, end, facts.at));
     let signer = probes().filter_map(|(_, probe)| probe.authority_end).min();
     let former = probes()
         .any(|(_, probe)| probe.trusts_former_authority)
         .then(|| warn_about_former_authority(cluster));
-    first.into_iter().chain(signer.map(|end| authority(cluster, end, facts.at))).chain(former).collect()
+    first
+        .into_iter()
+        .chain(signer.map(|end| examine_authority(cluster, end, facts.at)))
+        .chain(former)
+        .collect()
 }
 
 fn warn_about_former_authority(cluster: &Cluster) -> Finding {
@@ -30,7 +34,7 @@ fn warn_about_former_authority(cluster: &Cluster) -> Finding {
     Finding::warning(Check::Certificates, text, advice)
 }
 
-fn certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding {
+fn examine_certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding {
     let (check, advice) = (Check::Certificates, "`nix8s apply` renews them, one machine at a time.");
     let date = end.strftime("%Y-%m-%d");
     if end <= now {
@@ -40,7 +44,7 @@ fn certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding
     if end < now + RENEWAL { Finding::warning(check, text, advice) } else { Finding::ok(check, text) }
 }
 
-fn authority(cluster: &Cluster, end: Timestamp, now: Timestamp) -> Finding {
+fn examine_authority(cluster: &Cluster, end: Timestamp, now: Timestamp) -> Finding {
     let (check, date) = (Check::Certificates, end.strftime("%Y-%m-%d"));
     let by_hand = "https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/";
     if end <= now {

@@ -64,18 +64,19 @@ const SKEW_PROBLEM_S: i64 = 60;
 /// Checks one machine. One that does not answer has no clock and no disks to check.
 pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
     let machine = cluster.machines.get(name).map(AsRef::as_ref);
-    let mut findings = vec![ssh(name, machine, probed)];
+    let mut findings = vec![examine_ssh(name, machine, probed)];
     if let Some(probe) = &probed.seen.probe {
-        findings.extend(clock(name, probe, probed.between));
-        findings.extend(space(name, probe));
+        findings.extend(examine_clock(name, probe, probed.between));
+        findings.extend(examine_disk_space(name, probe));
     }
     findings.into_iter().map(|finding| finding.of(name)).collect()
 }
 
-fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Finding {
+fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Finding {
     let problem = |text: String, advice: String| Finding::problem(Check::Ssh, text, advice);
     let Some(machine) = machine else {
-        let text = format!("{name} is no longer in the configuration, and {}", answers(&probed.seen.reach));
+        let text =
+            format!("{name} is no longer in the configuration, and {}", describe_reach(&probed.seen.reach));
         return match probed.seen.reach {
             Reach::Answered => Finding::ok(Check::Ssh, text),
             _ => {
@@ -90,7 +91,7 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
     let observation = format!("`nix8s ssh {name}` shows what OpenSSH says.");
     match &probed.seen.reach {
         Reach::Answered => {
-            let runs = probed.seen.probe.as_ref().map(|probe| runs(&probe.os)).unwrap_or_default();
+            let runs = probed.seen.probe.as_ref().map(|probe| describe_os(&probe.os)).unwrap_or_default();
             Finding::ok(Check::Ssh, format!("{name} answers at {at}{runs}"))
         }
         Reach::Locked => problem(
@@ -147,7 +148,7 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
     }
 }
 
-fn answers(reach: &Reach) -> &'static str {
+fn describe_reach(reach: &Reach) -> &'static str {
     match reach {
         Reach::Answered => "answers",
         Reach::Unknown
@@ -160,7 +161,7 @@ fn answers(reach: &Reach) -> &'static str {
     }
 }
 
-fn runs(os: &Os) -> String {
+fn describe_os(os: &Os) -> String {
     match os {
         Os::NixOs { release } => format!(" (NixOS {release})"),
         Os::Installer => " (an installer)".to_owned(),
@@ -170,7 +171,11 @@ fn runs(os: &Os) -> String {
 
 /// The clock reported a whole second, at some moment between question and answer. Only a difference that is
 /// certain in spite of both is reported.
-fn clock(name: &MachineName, probe: &Probe, (asked, answered): (Timestamp, Timestamp)) -> Option<Finding> {
+fn examine_clock(
+    name: &MachineName,
+    probe: &Probe,
+    (asked, answered): (Timestamp, Timestamp),
+) -> Option<Finding> {
     let shown = probe.clock?;
     let ahead = shown.saturating_sub(answered.as_second());
     // That second may be almost over when the question arrives.
@@ -189,7 +194,7 @@ fn clock(name: &MachineName, probe: &Probe, (asked, answered): (Timestamp, Times
 }
 
 /// Checks disk space. Installers, and systems that will be erased, are not checked.
-fn space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
+fn examine_disk_space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
     if !matches!(probe.os, Os::NixOs { .. }) {
         return Vec::new();
     }

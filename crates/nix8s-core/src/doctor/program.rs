@@ -202,10 +202,10 @@ pub fn list_needed_programs(cluster: &Cluster, in_git: bool) -> BTreeSet<Program
 
 /// The findings about all programs that were checked.
 pub fn check_programs(facts: &Facts) -> Vec<Finding> {
-    facts.programs.iter().map(|(program, seen)| one(&program.row(), seen)).collect()
+    facts.programs.iter().map(|(program, seen)| examine_program(&program.row(), seen)).collect()
 }
 
-fn one(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
+fn examine_program(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
     let ProgramRow { name, argv, least, purpose, advice } = row;
     match (seen, least) {
         (ProgramSeen::Missing, _) => {

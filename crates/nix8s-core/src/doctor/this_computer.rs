@@ -32,13 +32,13 @@ const ELSEWHERE: Room = Room {
 
 /// Checks everything on this computer except programs.
 pub fn check_this_computer(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let mut findings = vec![state(facts)];
-    findings.extend(space(facts));
-    findings.extend(secrets(cluster, facts));
+    let mut findings = vec![examine_state(facts)];
+    findings.extend(examine_disk_space(facts));
+    findings.extend(examine_secrets(cluster, facts));
     findings
 }
 
-fn state(facts: &Facts) -> Finding {
+fn examine_state(facts: &Facts) -> Finding {
     let state = &facts.state;
     let path = &state.path;
     match state {
@@ -61,7 +61,7 @@ fn state(facts: &Facts) -> Finding {
     }
 }
 
-fn space(facts: &Facts) -> Vec<Finding> {
+fn examine_disk_space(facts: &Facts) -> Vec<Finding> {
     let wanted = |path: &str| if path == NIX.path { &NIX } else { &ELSEWHERE };
     let missing: Vec<Finding> =
         facts.space.iter().filter_map(|space| room(space, wanted(&space.path))).collect();
@@ -72,7 +72,7 @@ fn space(facts: &Facts) -> Vec<Finding> {
     vec![Finding::ok(Check::Space, format!("there is enough disk space on this computer: {}", listed(free)))]
 }
 
-fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let wanted = list_wanted(cluster);
     let there = match &facts.secrets {
         Ok(there) => there,

@@ -52,7 +52,7 @@ const MACHINE: &[(&[&str], &[&str])] =
 pub fn rewrite_document(document: &mut Tree, report: &mut Report) {
     let root = &Path::Root;
     for template in below(document, "nodes") {
-        machine(&mut template.tree, &root.key("nodes").key(&template.key), report);
+        rewrite_machine(&mut template.tree, &root.key("nodes").key(&template.key), report);
     }
     for cluster in below(document, "clusters") {
         rewrite_cluster(&mut cluster.tree, &root.key("clusters").key(&cluster.key), report);
@@ -73,7 +73,7 @@ fn child<'t>(tree: &'t mut Tree, key: &str) -> Option<&'t mut Tree> {
 fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
     let haproxy = cluster.at(&["ha", "haproxy", "enable"]).and_then(Tree::truth) == Some(true);
     for (from, to) in CLUSTER {
-        shift(cluster, from, to, path, report);
+        move_value(cluster, from, to, path, report);
     }
     let mode = |word: &str, span| Entry {
         key: "mode".into(),
@@ -82,27 +82,34 @@ fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
     };
     let removed = child(cluster, "ha").and_then(|ha| ha.take("haproxy"));
     if let Some(entry) = removed.filter(|_| haproxy) {
-        put(cluster, &["ha", "haproxy"], &["ha", "mode"], mode("haproxy", entry.key_span), path, report);
+        insert_entry(
+            cluster,
+            &["ha", "haproxy"],
+            &["ha", "mode"],
+            mode("haproxy", entry.key_span),
+            path,
+            report,
+        );
     }
     let enable = child(cluster, "ha").and_then(|ha| ha.take("enable"));
     if let Some(entry) = enable.filter(|entry| entry.tree.truth() == Some(false)) {
-        put(cluster, &["ha", "enable"], &["ha", "mode"], mode("none", entry.key_span), path, report);
+        insert_entry(cluster, &["ha", "enable"], &["ha", "mode"], mode("none", entry.key_span), path, report);
     }
     let members = path.key("members");
     for member in below(cluster, "members") {
         let path = members.key(&member.key);
-        machine(&mut member.tree, &path, report);
+        rewrite_machine(&mut member.tree, &path, report);
         if let Some(inline) = child(&mut member.tree, "node") {
-            machine(inline, &path.key("node"), report);
+            rewrite_machine(inline, &path.key("node"), report);
         }
     }
 }
 
 /// A template, an inline template or a member.
-fn machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
+fn rewrite_machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
     for (from, to) in MACHINE {
         expand_null_parent(tree, from, to);
-        shift(tree, from, to, path, report);
+        move_value(tree, from, to, path, report);
     }
     if let Some(role) = child(tree, "role") {
         match role.text().as_deref() {
@@ -128,7 +135,7 @@ fn machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
         {
             keys.push(vendor);
         }
-        put(tree, &["extensions", "nvidia"], &["extensions", "gpu"], entry, path, report);
+        insert_entry(tree, &["extensions", "nvidia"], &["extensions", "gpu"], entry, path, report);
     }
 }
 
@@ -151,7 +158,7 @@ fn expand_null_parent(tree: &mut Tree, from: &[&str], to: &[&str]) {
 }
 
 fn rewrite_provisioning(provisioning: &mut Tree, path: &Path<'_>, report: &mut Report) {
-    shift(provisioning, &["pxe", "server", "dhcp"], &["pxe", "dhcp"], path, report);
+    move_value(provisioning, &["pxe", "server", "dhcp"], &["pxe", "dhcp"], path, report);
     // A `pxe` map is on by default; `enable: false` removes it.
     let enable = child(provisioning, "pxe").and_then(|pxe| pxe.take("enable"));
     if enable.is_some_and(|entry| entry.tree.truth() == Some(false)) {
@@ -165,7 +172,7 @@ fn rewrite_provisioning(provisioning: &mut Tree, path: &Path<'_>, report: &mut R
     let remote = child(provisioning, "nixos-anywhere").and_then(|kind| kind.take("buildOnRemote"));
     if let Some(mut entry) = remote {
         entry.tree.value = text(if entry.tree.truth() == Some(true) { "remote" } else { "local" });
-        put(
+        insert_entry(
             provisioning,
             &["nixos-anywhere", "buildOnRemote"],
             &["nixos-anywhere", "build"],
@@ -181,7 +188,7 @@ fn text(word: &str) -> Value {
 }
 
 /// Moves the value of one path to another. With an empty target path, removes the map if nothing is left in it.
-fn shift(tree: &mut Tree, from: &[&str], to: &[&str], path: &Path<'_>, report: &mut Report) {
+fn move_value(tree: &mut Tree, from: &[&str], to: &[&str], path: &Path<'_>, report: &mut Report) {
     let (last, parents) = from.split_last().expect("paths in the tables are not empty");
     let parent = parents.iter().try_fold(&mut *tree, |tree, key| child(tree, key));
     let Some(parent) = parent else { return };
@@ -192,12 +199,19 @@ fn shift(tree: &mut Tree, from: &[&str], to: &[&str], path: &Path<'_>, report: &
             parent.take(last);
         }
     } else if let Some(entry) = parent.take(last) {
-        put(tree, from, to, entry, path, report);
+        insert_entry(tree, from, to, entry, path, report);
     }
 }
 
 /// Puts an entry at its current path, unless that has a value already.
-fn put(tree: &mut Tree, from: &[&str], to: &[&str], mut entry: Entry, path: &Path<'_>, report: &mut Report) {
+fn insert_entry(
+    tree: &mut Tree,
+    from: &[&str],
+    to: &[&str],
+    mut entry: Entry,
+    path: &Path<'_>,
+    report: &mut Report,
+) {
     let (last, parents) = to.split_last().expect("paths in the tables are not empty");
     let mut at = tree;
     for key in parents {
@@ -213,7 +227,7 @@ fn put(tree: &mut Tree, from: &[&str], to: &[&str], mut entry: Entry, path: &Pat
         at = child(at, key).expect("it was there or has just been put there");
     }
     if let Some(now) = at.get(last) {
-        return twice(&entry, [from, to], now.span, path, report);
+        return warn_about_both_spellings(&entry, [from, to], now.span, path, report);
     }
     at.take(last);
     entry.key = Arc::from(*last);
@@ -222,7 +236,13 @@ fn put(tree: &mut Tree, from: &[&str], to: &[&str], mut entry: Entry, path: &Pat
     }
 }
 
-fn twice(entry: &Entry, [from, to]: [&[&str]; 2], now: Span, path: &Path<'_>, report: &mut Report) {
+fn warn_about_both_spellings(
+    entry: &Entry,
+    [from, to]: [&[&str]; 2],
+    now: Span,
+    path: &Path<'_>,
+    report: &mut Report,
+) {
     let to = to.join(".");
     let message = format!(
         "is an older spelling of {to}, which is also given {} and takes precedence",

@@ -32,7 +32,7 @@ pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &F
         let Some(tree) = document.at(&["clusters", name.as_str()]) else { continue };
         let mut shown = redacted(tree, &super::schema::cluster::CLUSTER);
         super::hide::redact_cluster(&mut shown);
-        switch_on(&mut shown, &["cozystack", "linstor", "localStorage", "metallb", "monitoring"]);
+        add_enable_flags(&mut shown, &["cozystack", "linstor", "localStorage", "metallb", "monitoring"]);
         overlay(&mut shown, cluster_defaults(cluster));
         let mut members = Map::new();
         for machine in cluster.machines.values() {
@@ -41,7 +41,7 @@ pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &F
             let mut shown =
                 settings.map_or_else(|| json!({}), |settings| json::convert_without_nulls(&settings));
             for (above, features) in FEATURES {
-                shown.get_mut(above).into_iter().for_each(|above| switch_on(above, features));
+                shown.get_mut(above).into_iter().for_each(|above| add_enable_flags(above, features));
             }
             overlay(&mut shown, machine_defaults(machine, member));
             // The address is from a template that several members use, so it identifies none of them (N8S-0100).
@@ -64,7 +64,7 @@ const FEATURES: [(&str, &[&str]); 2] =
     [("extensions", &["drbd", "gpu", "zfs", "monitoring", "storage"]), ("install", &["encryption"])];
 
 /// Adds `enable: true` to features that are configured without it.
-fn switch_on(shown: &mut Json, features: &[&str]) {
+fn add_enable_flags(shown: &mut Json, features: &[&str]) {
     for feature in features {
         if let Some(Json::Object(configured)) = shown.get_mut(feature)
             && !configured.is_empty()
@@ -84,7 +84,7 @@ const NOT_OF_SYSTEMS: [&[&str]; 3] = [
 /// The part of a [`build_resolved_document`] document that the NixOS systems of a cluster are built from, without secrets.
 pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     let mut all = resolved.clone();
-    without_marks(&mut all);
+    remove_marks(&mut all);
     let drop = |from: &mut Json, keys: &[&str]| {
         if let Json::Object(entries) = from {
             entries.retain(|key, _| !keys.contains(&key.as_str()));
@@ -112,15 +112,15 @@ pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     all
 }
 
-fn without_marks(shown: &mut Json) {
+fn remove_marks(shown: &mut Json) {
     match shown {
         Json::Object(entries) => {
             entries.retain(|_, value| value.as_str() != Some(MARK));
-            entries.values_mut().for_each(without_marks);
+            entries.values_mut().for_each(remove_marks);
         }
         Json::Array(items) => {
             items.retain(|item| item.as_str() != Some(MARK));
-            items.iter_mut().for_each(without_marks);
+            items.iter_mut().for_each(remove_marks);
         }
         Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => {}
     }

@@ -14,12 +14,12 @@ pub fn redact_cluster(cluster: &mut Value) {
         let all = value.pointer_mut(path).and_then(Value::as_object_mut);
         all.into_iter().flatten().filter_map(|(_, item)| item.get_mut(key)).for_each(hide);
     };
-    below(cluster, "/manifests/resources", "content", objects);
+    below(cluster, "/manifests/resources", "content", redact_secret_objects);
     below(cluster, "/helm/charts", "values", |value| {
-        objects(value);
-        values(value);
+        redact_secret_objects(value);
+        redact_secret_values(value);
     });
-    cluster.pointer_mut("/cozystack/values").into_iter().for_each(values);
+    cluster.pointer_mut("/cozystack/values").into_iter().for_each(redact_secret_values);
 }
 
 /// Replaces every credential in any part of a document, and returns the paths of the changed values.
@@ -74,26 +74,26 @@ fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &s
 const SECRET_DATA: &str = "data of a Secret: credentials";
 
 /// Redacts the data of Secrets at any depth: in lists of objects, in a `List`, or among the values of a chart.
-fn objects(content: &mut Value) {
+fn redact_secret_objects(content: &mut Value) {
     match content {
-        Value::Array(items) => items.iter_mut().for_each(objects),
+        Value::Array(items) => items.iter_mut().for_each(redact_secret_objects),
         Value::String(text) if text.contains("kind") && text.contains("Secret") => *text = MARK.to_owned(),
         Value::Object(object) if object.get("kind").is_some_and(|kind| kind == "Secret") => {
             for key in ["data", "stringData"] {
-                object.get_mut(key).into_iter().for_each(all);
+                object.get_mut(key).into_iter().for_each(redact_all);
             }
         }
-        Value::Object(object) => object.values_mut().for_each(objects),
+        Value::Object(object) => object.values_mut().for_each(redact_secret_objects),
         _ => {}
     }
 }
 
-fn values(value: &mut Value) {
+fn redact_secret_values(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(values),
+        Value::Array(items) => items.iter_mut().for_each(redact_secret_values),
         Value::Object(map) => {
             for (key, value) in map {
-                if is_secret(key) { all(value) } else { values(value) }
+                if is_secret(key) { redact_all(value) } else { redact_secret_values(value) }
             }
         }
         _ => {}
@@ -101,10 +101,10 @@ fn values(value: &mut Value) {
 }
 
 /// Redacts all values and keeps their keys.
-fn all(value: &mut Value) {
+fn redact_all(value: &mut Value) {
     match value {
-        Value::Object(map) => map.values_mut().for_each(all),
-        Value::Array(items) => items.iter_mut().for_each(all),
+        Value::Object(map) => map.values_mut().for_each(redact_all),
+        Value::Array(items) => items.iter_mut().for_each(redact_all),
         Value::Null | Value::Bool(_) => {}
         Value::Number(_) | Value::String(_) => *value = MARK.into(),
     }

@@ -21,7 +21,7 @@ pub fn is_kubernetes_manifest(source: &Source) -> bool {
         At::Key(key) => [key.as_str(), ""],
     };
     let kind = place.iter().filter(|key| !key.is_empty()).try_fold(&DOCUMENT, |kind, key| kind.below(key));
-    let keys = keys(&decode_lossy(&source.bytes));
+    let keys = list_top_level_keys(&decode_lossy(&source.bytes));
     let has = |key: &str| keys.contains(key);
     has("apiVersion") && has("kind") && kind.is_some_and(|kind| !is_managed(kind, &keys))
 }
@@ -35,7 +35,7 @@ fn is_managed(kind: &Kind, keys: &BTreeSet<String>) -> bool {
 }
 
 /// The top-level keys of all YAML documents in a file. Works line by line, because Helm templates are not valid YAML.
-fn keys(text: &str) -> BTreeSet<String> {
+fn list_top_level_keys(text: &str) -> BTreeSet<String> {
     if !text.contains("apiVersion") {
         return BTreeSet::new();
     }

@@ -44,7 +44,7 @@ pub fn merge_trees(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
         };
         match &tree.value {
             Value::Null => {}
-            Value::Map(_) => lay(&mut document, tree, &Path::Root, &Together::Document, report),
+            Value::Map(_) => merge_entries(&mut document, tree, &Path::Root, &Together::Document, report),
             _ => {
                 let message =
                     format!("must be a map with nodes, clusters and provisioning, not {}", tree.kind());
@@ -99,7 +99,7 @@ impl Together {
     }
 }
 
-fn lay(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &mut Report) {
+fn merge_entries(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &mut Report) {
     let Value::Map(new) = from.value else { return };
     let Some(entries) = into.entries_mut() else { return };
     if entries.is_empty() {
@@ -117,7 +117,7 @@ fn lay(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &m
         let path = &path.key(&entry.key);
         let maps = matches!((&entries[at].tree.value, &entry.tree.value), (Value::Map(_), Value::Map(_)));
         if let Some(below) = here.below(&entry.key).filter(|_| maps) {
-            lay(&mut entries[at].tree, entry.tree, path, &below, report);
+            merge_entries(&mut entries[at].tree, entry.tree, path, &below, report);
         } else {
             let first = report.show(entries[at].key_span);
             let message = format!("{} is given here and {first}", quote_for_message(&entry.key));

@@ -87,7 +87,7 @@ pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> L
 }
 
 fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Report)) -> Loaded {
-    let (document, mut report) = read(sources);
+    let (document, mut report) = read_document(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     check(&document, &templates, &mut report);
@@ -97,8 +97,8 @@ fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Repor
 }
 
 /// Merges, checks and rewrites the document: the result has no deprecated keys.
-fn read(sources: &[Source]) -> (Tree, Report) {
-    let mut report = Report::on(sources.iter().map(file).collect());
+fn read_document(sources: &[Source]) -> (Tree, Report) {
+    let mut report = Report::on(sources.iter().map(choose_file_name).collect());
     let mut parts = Vec::new();
     if sources.len() > usize::from(u16::MAX) {
         let message = format!("there are {} sources; the limit is {}", sources.len(), u16::MAX);
@@ -133,7 +133,7 @@ fn read(sources: &[Source]) -> (Tree, Report) {
 }
 
 /// The file to name in messages; `None` for the output of Nix, which the user cannot open.
-fn file(source: &Source) -> Option<String> {
+fn choose_file_name(source: &Source) -> Option<String> {
     match source.at {
         At::Flake | At::Derived(_) => None,
         At::Document | At::Node(_) | At::Cluster(_) | At::Key(_) => Some(source.name.clone()),
@@ -154,7 +154,7 @@ pub fn load_resolved_document(sources: &[Source]) -> (Option<serde_json::Value>,
 
 /// The resolved document with the credentials that users have written into NixOS options and flags, which the systems need.
 pub fn resolve_sources(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
-    let (document, mut report) = read(sources);
+    let (document, mut report) = read_document(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     let shown = report.is_clean().then(|| document::build_resolved_document(&document, &templates, &fleet));
@@ -170,7 +170,7 @@ pub fn load_systems_document(sources: &[Source], cluster: &str) -> Option<serde_
 /// The document as it was written, merged from all sources and with current keys. `None` when there is at least one
 /// error.
 pub fn load_written_document(sources: &[Source]) -> (Option<source_document::Written>, Vec<Diagnostic>) {
-    let (document, mut report) = read(sources);
+    let (document, mut report) = read_document(sources);
     let templates = Templates::of(&document, &mut report);
     drop(build::build_fleet(&document, &templates, &mut report));
     let written = report.is_clean().then(|| source_document::build_written_document(&document));
@@ -180,7 +180,7 @@ pub fn load_written_document(sources: &[Source]) -> (Option<source_document::Wri
 /// The settings of every member, with those of its template and without defaults: `clusters.<name>.<member>`.
 /// `tests/resolve/` has the expected results for Rust and Nix.
 pub fn load_resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnostic>) {
-    let (document, mut report) = read(sources);
+    let (document, mut report) = read_document(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     drop(fleet);

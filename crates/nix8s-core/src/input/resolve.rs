@@ -72,7 +72,7 @@ impl Templates {
             if let Some(parent) = entry.tree.get("extends").and_then(Tree::text) {
                 at = own.get(&*parent).copied();
                 if at.is_none() {
-                    unknown_parent(entry, &parent, own, report);
+                    report_unknown_parent(entry, &parent, own, report);
                 }
             }
         }
@@ -108,7 +108,7 @@ impl Templates {
                     Some(known) => (**known).clone(),
                     None => {
                         let span = node.get("extends").map_or(node.span, |tree| tree.span);
-                        self.unknown(span, name, &path.key("node").key("extends"), report);
+                        self.report_unknown_template(span, name, &path.key("node").key("extends"), report);
                         Tree::empty(node.span)
                     }
                 },
@@ -119,11 +119,17 @@ impl Templates {
         if let Some(known) = self.get(&name) {
             return Some(Arc::clone(known));
         }
-        self.unknown(node.span, &name, &path.key("node"), report);
+        self.report_unknown_template(node.span, &name, &path.key("node"), report);
         None
     }
 
-    fn unknown(&self, span: crate::syntax::tree::Span, name: &str, path: &Path<'_>, report: &mut Report) {
+    fn report_unknown_template(
+        &self,
+        span: crate::syntax::tree::Span,
+        name: &str,
+        path: &Path<'_>,
+        report: &mut Report,
+    ) {
         let message = format!("there is no template {} in nodes", quote_for_message(name));
         let help = suggest_name(name, self.names());
         report.error(Problem { code: code::UNKNOWN_TEMPLATE, span, path, message, help });
@@ -153,7 +159,7 @@ fn report_cycle(chain: &[&Entry], report: &mut Report) {
     });
 }
 
-fn unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entry>, report: &mut Report) {
+fn report_unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entry>, report: &mut Report) {
     let message = format!("extends {}, which is not in nodes", quote_for_message(parent));
     let help = suggest_name(parent, own.keys().copied().filter(|name| *name != &*entry.key));
     let span = entry.tree.get("extends").map_or(entry.key_span, |tree| tree.span);
@@ -178,7 +184,7 @@ pub fn merge_machine(above: &Tree, below: &Tree) -> Tree {
     };
     let mut entries: Vec<Entry> = above.entries().iter().filter(|e| !dropped(&e.key)).cloned().collect();
     for entry in below.entries().iter().filter(|entry| &*entry.key != "extends") {
-        lay(&mut entries, entry, Lists::of(&entry.key));
+        merge_entry(&mut entries, entry, Lists::of(&entry.key));
     }
     Tree { value: Value::Map(entries), span: below.span }
 }
@@ -196,7 +202,7 @@ impl Lists {
     }
 }
 
-fn lay(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
+fn merge_entry(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
     let at = entries.iter().position(|above| above.key == entry.key);
     match (at, &entry.tree.value) {
         (Some(at), Value::Null) => {
@@ -222,7 +228,7 @@ fn lay(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
 fn merge_maps(above: &Tree, below: &Tree) -> Tree {
     let mut entries = above.entries().to_vec();
     for entry in below.entries() {
-        lay(&mut entries, entry, Lists::Replace);
+        merge_entry(&mut entries, entry, Lists::Replace);
     }
     Tree { value: Value::Map(entries), span: below.span }
 }

@@ -23,11 +23,11 @@ pub struct Written {
 /// The written form of a checked document.
 pub fn build_written_document(document: &Tree) -> Written {
     let mut secrets = Vec::new();
-    let document = plain(document, Some(&DOCUMENT), &Path::Root, &mut secrets);
+    let document = convert_to_json(document, Some(&DOCUMENT), &Path::Root, &mut secrets);
     Written { document, secrets }
 }
 
-fn plain(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<String>) -> Json {
+fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<String>) -> Json {
     match &tree.value {
         Value::Null => Json::Null,
         Value::Bool(truth) => (*truth).into(),
@@ -39,7 +39,7 @@ fn plain(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<St
         Value::Text(text) => (**text).into(),
         Value::List(items) => {
             let kind = kind.and_then(Kind::item);
-            let one = |(index, item)| plain(item, kind, &path.item(index), secrets);
+            let one = |(index, item)| convert_to_json(item, kind, &path.item(index), secrets);
             Json::Array(items.iter().enumerate().map(one).collect())
         }
         Value::Map(entries) => {
@@ -54,7 +54,7 @@ fn plain(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<St
                     continue;
                 }
                 let below = kind.and_then(|kind| kind.below(&entry.key));
-                map.insert(entry.key.to_string(), plain(&entry.tree, below, &path, secrets));
+                map.insert(entry.key.to_string(), convert_to_json(&entry.tree, below, &path, secrets));
             }
             Json::Object(map)
         }

@@ -133,7 +133,7 @@ fn describe_changes(live: &Value, after: &Value, removed: BTreeMap<Vec<Part>, &V
     let change = |(path, (from, to)): (Vec<Part>, (Option<&Value>, Option<&Value>))| {
         let hides = (is_secret && path.first() != Some(&Part::Key("metadata".to_owned())))
             || path.iter().any(names_secret);
-        let show = |value: &Value| if hides { HIDDEN.to_owned() } else { shown(value) };
+        let show = |value: &Value| if hides { HIDDEN.to_owned() } else { format_value(value) };
         FieldChange {
             path: format_path(&path),
             from: from.map(show),
@@ -158,21 +158,21 @@ fn names_secret(part: &Part) -> bool {
     }
 }
 
-fn shown(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     let text = value.to_string();
     let text = replace_ranges(&text, &find_credentials("", &text), HIDDEN).into_owned();
     if text.chars().count() <= SHOWN {
         return text;
     }
     let what = match value {
-        Value::Object(map) => return format!("{{{}}}", keys(map)),
+        Value::Object(map) => return format!("{{{}}}", format_keys(map)),
         Value::Array(items) => return format!("a list of {}", items.len()),
         _ => text,
     };
     what.chars().take(SHOWN - 1).chain(['…']).collect()
 }
 
-fn keys(map: &Map<String, Value>) -> String {
+fn format_keys(map: &Map<String, Value>) -> String {
     let all = map.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
     if all.chars().count() <= SHOWN { all } else { format!("{} keys", map.len()) }
 }

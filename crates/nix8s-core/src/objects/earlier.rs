@@ -29,7 +29,7 @@ pub fn extract_applied_fields(live: &Value) -> Option<Value> {
         entries.iter().find(|entry| entry["manager"] == manager.as_str() && entry["operation"] == "Apply")
     };
     let managed = find_entry(FieldManager::Nix8s).or_else(|| find_entry(FieldManager::Helm))?;
-    let mut object = part(&managed["fieldsV1"], live);
+    let mut object = extract_fields(&managed["fieldsV1"], live);
     object["apiVersion"] = managed["apiVersion"].clone();
     object["kind"] = live["kind"].clone();
     if object["metadata"].is_null() {
@@ -44,7 +44,7 @@ pub fn extract_applied_fields(live: &Value) -> Option<Value> {
 }
 
 /// The part of a value that a set of fields names.
-fn part(fields: &Value, live: &Value) -> Value {
+fn extract_fields(fields: &Value, live: &Value) -> Value {
     let names = fields.as_object().filter(|names| !names.is_empty());
     let Some(names) = names else {
         // It is owned as a whole.
@@ -54,7 +54,7 @@ fn part(fields: &Value, live: &Value) -> Value {
         Value::Object(map) => {
             let owned = names.iter().filter_map(|(name, below)| {
                 let name = name.strip_prefix("f:")?;
-                Some((name.to_owned(), part(below, map.get(name)?)))
+                Some((name.to_owned(), extract_fields(below, map.get(name)?)))
             });
             Value::Object(owned.collect::<Map<_, _>>())
         }
@@ -62,7 +62,9 @@ fn part(fields: &Value, live: &Value) -> Value {
             let mut owned: Vec<(usize, Value)> = Vec::new();
             for (name, below) in names {
                 if let Some(keys) = name.strip_prefix("k:").and_then(|keys| serde_json::from_str(keys).ok()) {
-                    owned.extend(find_item_index(live, &keys).map(|at| (at, part(below, &items[at]))));
+                    owned.extend(
+                        find_item_index(live, &keys).map(|at| (at, extract_fields(below, &items[at]))),
+                    );
                 } else if let Some(value) = name.strip_prefix("v:") {
                     let value: Option<Value> = serde_json::from_str(value).ok();
                     owned.extend(

@@ -15,12 +15,12 @@ pub fn format_pod_selector(workload: &Value) -> Option<String> {
 /// What is wrong with the newest of these pods that has a problem.
 pub fn find_pod_problem(pods: &[Value]) -> Option<String> {
     let staying = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
-    let troubled = staying.filter_map(|pod| Some((&pod["metadata"], of_pod(&pod["status"])?)));
+    let troubled = staying.filter_map(|pod| Some((&pod["metadata"], diagnose_pod(&pod["status"])?)));
     let (metadata, why) = troubled.max_by_key(|(metadata, _)| text(&metadata["creationTimestamp"]))?;
     Some(format!("pod {}: {why}", text(&metadata["name"])))
 }
 
-fn of_pod(status: &Value) -> Option<String> {
+fn diagnose_pod(status: &Value) -> Option<String> {
     let items = |key: &str| status[key].as_array().into_iter().flatten();
     let is_unplaced =
         |condition: &&Value| condition["type"] == "PodScheduled" && condition["status"] == "False";
@@ -29,13 +29,18 @@ fn of_pod(status: &Value) -> Option<String> {
     }
     let is_unready =
         |container: &&Value| container["ready"] != true && container["state"]["running"].is_object();
-    items("initContainerStatuses").chain(items("containerStatuses")).find_map(of_container).or_else(|| {
-        let container = items("containerStatuses").find(is_unready)?;
-        Some(format!("its container {} is running, but fails its readiness probe", text(&container["name"])))
-    })
+    items("initContainerStatuses").chain(items("containerStatuses")).find_map(diagnose_container).or_else(
+        || {
+            let container = items("containerStatuses").find(is_unready)?;
+            Some(format!(
+                "its container {} is running, but fails its readiness probe",
+                text(&container["name"])
+            ))
+        },
+    )
 }
 
-fn of_container(container: &Value) -> Option<String> {
+fn diagnose_container(container: &Value) -> Option<String> {
     if container["ready"] == true {
         return None;
     }

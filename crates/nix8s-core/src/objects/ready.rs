@@ -29,7 +29,7 @@ pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
 /// Whether a Job or a Pod has failed for good.
 pub fn has_failed(id: &ObjectId, live: &Value) -> bool {
     let status = &live["status"];
-    (id.kind.is("batch", "Job") && holds(status, "Failed"))
+    (id.kind.is("batch", "Job") && is_condition_true(status, "Failed"))
         || (id.kind.is("", "Pod") && status["phase"] == "Failed")
 }
 
@@ -55,7 +55,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
             let updated = number(&status["updatedReplicas"]);
             let old = (number(&status["replicas"]) - updated).max(0);
             enough(updated.min(number(&status["availableReplicas"]) - old).max(0), wants).map(|text| {
-                match failed(status) {
+                match find_rollout_failure(status) {
                     Some(why) => format!("{text}: {why}"),
                     None => text,
                 }
@@ -81,18 +81,18 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
             let ready = number(&status["updatedNumberScheduled"]).min(number(&status["numberAvailable"]));
             enough(ready, number(&status["desiredNumberScheduled"]))
         }
-        ("batch", "Job") => match condition(status, "Failed") {
+        ("batch", "Job") => match find_condition(status, "Failed") {
             Some(failed) if failed["status"] == "True" => Some(format!("it failed: {}", message_of(failed))),
-            _ => (!holds(status, "Complete")).then(|| "it has not finished yet".to_owned()),
+            _ => (!is_condition_true(status, "Complete")).then(|| "it has not finished yet".to_owned()),
         },
         ("apiextensions.k8s.io", "CustomResourceDefinition") => {
-            (!holds(status, "Established")).then(|| "it is not established".to_owned())
+            (!is_condition_true(status, "Established")).then(|| "it is not established".to_owned())
         }
         // Only pods that are hooks get here: they are ready when they have finished.
         ("", "Pod") => (status["phase"] != "Succeeded").then(|| "it has not finished yet".to_owned()),
         ("", _) => None,
         // The condition that most controllers set on custom resources.
-        _ => match condition(status, "Ready") {
+        _ => match find_condition(status, "Ready") {
             Some(ready) if ready["status"] != "True" => {
                 Some(format!("it is not Ready: {}", message_of(ready)))
             }
@@ -101,17 +101,18 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
     }
 }
 
-fn condition<'v>(status: &'v Value, kind: &str) -> Option<&'v Value> {
+fn find_condition<'v>(status: &'v Value, kind: &str) -> Option<&'v Value> {
     status["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
-fn holds(status: &Value, kind: &str) -> bool {
-    condition(status, kind).is_some_and(|condition| condition["status"] == "True")
+fn is_condition_true(status: &Value, kind: &str) -> bool {
+    find_condition(status, kind).is_some_and(|condition| condition["status"] == "True")
 }
 
-fn failed(status: &Value) -> Option<String> {
-    let progressing = condition(status, "Progressing").filter(|condition| condition["status"] == "False");
-    progressing.or_else(|| condition(status, "ReplicaFailure")).map(message_of)
+fn find_rollout_failure(status: &Value) -> Option<String> {
+    let progressing =
+        find_condition(status, "Progressing").filter(|condition| condition["status"] == "False");
+    progressing.or_else(|| find_condition(status, "ReplicaFailure")).map(message_of)
 }
 
 fn message_of(condition: &Value) -> String {

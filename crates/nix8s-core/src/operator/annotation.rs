@@ -36,7 +36,7 @@ pub fn remove_used_words(
     let all: BTreeSet<&str> = list_words(annotations).collect();
     before.retain(|word, _| all.contains(word.as_str()));
     for word in &all {
-        before.entry((*word).to_owned()).or_insert_with(|| done(word, history));
+        before.entry((*word).to_owned()).or_insert_with(|| count_occurrences(word, history));
     }
     let open: Vec<&str> = all.into_iter().filter(|word| !is_used(word, before[*word], history)).collect();
     BTreeMap::from([(ANNOTATION.to_owned(), open.join(","))])
@@ -44,11 +44,11 @@ pub fn remove_used_words(
 
 /// Whether what an approval names has happened since it is there.
 pub fn is_used(word: &str, before: u32, history: &History) -> bool {
-    done(word, history) > before
+    count_occurrences(word, history) > before
 }
 
 /// How often what a word names has happened.
-fn done(word: &str, history: &History) -> u32 {
+fn count_occurrences(word: &str, history: &History) -> u32 {
     let Some((what, name)) = word.split_once('/') else { return 0 };
     let transition = match what {
         "remove" | "lost" => Transition::Delete,
@@ -63,8 +63,10 @@ fn done(word: &str, history: &History) -> u32 {
 /// Adds what the annotation approves to a approval; returns the words that are no approvals.
 pub fn grant_approvals(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
     let mut unknown = Vec::new();
-    for word in list_words(annotations).filter(|word| gone(word).is_none() && !word.starts_with(DESTROY)) {
-        let Some((risk, machine, scope)) = read(word) else {
+    for word in list_words(annotations)
+        .filter(|word| parse_lost_machine(word).is_none() && !word.starts_with(DESTROY))
+    {
+        let Some((risk, machine, scope)) = parse_approval(word) else {
             unknown.push(word.to_owned());
             continue;
         };
@@ -124,10 +126,10 @@ pub fn find_missing_destroy_approval(cluster: &KubernetesCluster) -> Option<Stri
 
 /// Machines that the annotation declares to be gone for good: `lost/w3`. Nothing on them is touched.
 pub fn list_lost_machines(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
-    list_words(annotations).filter_map(gone).collect()
+    list_words(annotations).filter_map(parse_lost_machine).collect()
 }
 
-fn gone(word: &str) -> Option<MachineName> {
+fn parse_lost_machine(word: &str) -> Option<MachineName> {
     word.strip_prefix("lost/")?.parse().ok()
 }
 
@@ -137,7 +139,7 @@ pub fn list_words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item 
     text.split([',', ' ', '\n', '\t']).filter(|word| !word.is_empty())
 }
 
-fn read(word: &str) -> Option<(Risk, MachineName, Option<EraseScope>)> {
+fn parse_approval(word: &str) -> Option<(Risk, MachineName, Option<EraseScope>)> {
     let (what, name) = word.split_once('/')?;
     let (risk, scope) = match what {
         "interrupt" => (Risk::Interrupts, None),

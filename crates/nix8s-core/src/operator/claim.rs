@@ -129,7 +129,7 @@ impl View<'_> {
     }
 
     /// Why the cluster cannot get this machine.
-    fn refuses(&self, name: &str) -> Option<String> {
+    fn find_obstacle(&self, name: &str) -> Option<String> {
         let Some(machine) = self.machines.get(name) else {
             return Some(format!("there is no Machine {name}"));
         };
@@ -162,20 +162,20 @@ impl View<'_> {
             && !machine.is_paused()
             && (!machine.status.has_configuration || self.has_lately(machine))
             && !self.owners.contains_key(name)
-            && self.refuses(name).is_none()
+            && self.find_obstacle(name).is_none()
     }
 }
 
 fn choose(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
-    if wanted.named.is_empty() { by_count(wanted, view) } else { by_name(wanted, view) }
+    if wanted.named.is_empty() { choose_by_count(wanted, view) } else { choose_by_name(wanted, view) }
 }
 
-fn by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
+fn choose_by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     let mut chosen = Chosen::default();
     let mut seen = BTreeSet::new();
     for name in wanted.named.iter().filter(|name| seen.insert(*name)) {
         let is_kept = wanted.before.contains(name) && view.has(name);
-        match view.refuses(name).filter(|_| !is_kept) {
+        match view.find_obstacle(name).filter(|_| !is_kept) {
             None => chosen.machines.push(name.clone()),
             Some(why) => chosen.lacks.push(why),
         }
@@ -188,11 +188,13 @@ fn by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     chosen
 }
 
-fn by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
+fn choose_by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     // Those that came last leave first, and those whose Machine is being deleted.
     let is_deleted = |name: &String| view.machines.get(name).is_some_and(Machine::is_leaving);
     let stay = |name: &&String| {
-        !wanted.others.contains(name) && !is_deleted(name) && (view.has(name) || view.refuses(name).is_none())
+        !wanted.others.contains(name)
+            && !is_deleted(name)
+            && (view.has(name) || view.find_obstacle(name).is_none())
     };
     let mut machines: Vec<String> = wanted.before.iter().filter(stay).take(wanted.count).cloned().collect();
     if machines.len() == wanted.count {

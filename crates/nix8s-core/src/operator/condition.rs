@@ -91,7 +91,7 @@ pub fn update_conditions(
             kind: kind.to_owned(),
             status,
             reason: reason.to_owned(),
-            message: short(message),
+            message: truncate_message(message),
             last_transition_time: since,
             observed_generation: generation,
         };
@@ -109,7 +109,7 @@ pub fn truncate_to_seconds(at: Timestamp) -> Timestamp {
 }
 
 /// Cuts a message to what a condition may hold.
-fn short(message: String) -> String {
+fn truncate_message(message: String) -> String {
     const LENGTH_MAX: usize = 2000;
     match message.char_indices().nth(LENGTH_MAX) {
         Some((end, _)) => format!("{}…", &message[..end]),

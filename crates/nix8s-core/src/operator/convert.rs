@@ -146,7 +146,7 @@ pub(super) fn validate_document(mut document: Value, name: &str) -> Result<Value
     let bytes = document.to_string().into_bytes();
     let loaded = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
     let problems = loaded.diagnostics.iter().filter(|problem| problem.severity == Severity::Error);
-    let mut refusals: Vec<Refusal> = problems.map(|problem| of(problem, name)).collect();
+    let mut refusals: Vec<Refusal> = problems.map(|problem| convert_to_refusal(problem, name)).collect();
     let made = loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values());
     refusals.extend(
         made.flat_map(|cluster| pod::check_forbidden_settings(cluster))
@@ -181,7 +181,9 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
         // A mistake in one machine must not keep the others from being looked at.
         if refusals.is_empty() && has_settings {
             refusals.extend(
-                validate_document(looked_at(&json!({ name: member })), INVENTORY).err().unwrap_or_default(),
+                validate_document(build_inventory_document(&json!({ name: member })), INVENTORY)
+                    .err()
+                    .unwrap_or_default(),
             );
         }
         if refusals.is_empty() {
@@ -191,10 +193,10 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
             left_out.insert(name.clone(), own.collect());
         }
     }
-    (looked_at(&members.into()), left_out)
+    (build_inventory_document(&members.into()), left_out)
 }
 
-fn looked_at(members: &Value) -> Value {
+fn build_inventory_document(members: &Value) -> Value {
     json!({ "clusters": { INVENTORY: { "members": members } }, "provisioning": { "manual": {} } })
 }
 
@@ -344,7 +346,7 @@ pub(super) fn set_default_disk(member: &mut Map<String, Value>, machine: &Machin
 pub const SYSTEM_DISK: &str = "systemDisk";
 
 /// A problem of the document as one of the field that it comes from.
-fn of(problem: &Diagnostic, cluster: &str) -> Refusal {
+fn convert_to_refusal(problem: &Diagnostic, cluster: &str) -> Refusal {
     const FIELDS: &[(&str, &str)] = &[
         ("ip", "spec.ipAddress"),
         ("name", "metadata.name"),
@@ -363,19 +365,19 @@ fn of(problem: &Diagnostic, cluster: &str) -> Refusal {
     };
     let Some(rest) = below(&problem.path, &format!("clusters.{cluster}")) else {
         return Refusal::own(
-            joined("spec.configuration", &problem.path),
+            join_path("spec.configuration", &problem.path),
             message.replace("clusters.NAME.", "cluster."),
         );
     };
     let Some(member) = below(&rest, "members").filter(|member| !member.is_empty()) else {
-        return Refusal::own(joined("spec.configuration.cluster", &rest), message);
+        return Refusal::own(join_path("spec.configuration.cluster", &rest), message);
     };
     let (name, key) = member.split_once('.').unwrap_or((&member, ""));
     let field = FIELDS.iter().find(|(from, _)| *from == key).map(|(_, field)| (*field).to_owned());
-    let path = field.unwrap_or_else(|| joined("spec.configuration", key));
+    let path = field.unwrap_or_else(|| join_path("spec.configuration", key));
     Refusal { object: Some(format!("Machine {name}")), path, message }
 }
 
-fn joined(path: &str, key: &str) -> String {
+fn join_path(path: &str, key: &str) -> String {
     if key.is_empty() { path.to_owned() } else { format!("{path}.{key}") }
 }

@@ -68,7 +68,7 @@ pub fn build_resources(
     let name = cluster.name.as_str();
     let mut spec = match to.repository {
         Some(repository) => repository.clone(),
-        None => json!({ "configuration": configuration(document, name)? }),
+        None => json!({ "configuration": extract_configuration(document, name)? }),
     };
     let mut all: Vec<&Machine> = cluster.machines.values().map(AsRef::as_ref).collect();
     all.sort_by_key(|machine| machine.name != cluster.ha.first_server);
@@ -78,19 +78,19 @@ pub fn build_resources(
     spec["controlPlane"] = json!({ "machines": control_planes });
     spec["dataPlane"] = json!({ "machines": workers });
     let machine = |machine: &&Machine| {
-        object(Kind::Machine, machine.name.as_str(), to.namespace, &reached(cluster, machine, to))
+        object(Kind::Machine, machine.name.as_str(), to.namespace, &build_machine_spec(cluster, machine, to))
     };
     let described = Described {
         machines: all.iter().map(machine).collect(),
         cluster: object(Kind::KubernetesCluster, name, to.namespace, &spec),
         status: json!({ "selectedControlPlaneMachines": control_planes, "selectedDataPlaneMachines": workers }),
     };
-    let differences = differences(&described, cluster, to.repository.map(|_| document.clone()));
+    let differences = list_differences(&described, cluster, to.repository.map(|_| document.clone()));
     if differences.is_empty() { Ok(described) } else { Err(Unfit::Differs(differences)) }
 }
 
 /// The configuration of one cluster, as `spec.configuration` has it.
-fn configuration(document: &Value, name: &str) -> Result<Value, Unfit> {
+fn extract_configuration(document: &Value, name: &str) -> Result<Value, Unfit> {
     let mut configuration = document.clone();
     let clusters = configuration.as_object_mut().and_then(|all| all.remove("clusters")).unwrap_or_default();
     let mut settings = clusters[name].clone();
@@ -123,7 +123,7 @@ fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
 }
 
 /// The spec of a Machine: how it is reached, wherever the configuration says that.
-fn reached(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value {
+fn build_machine_spec(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value {
     let mut spec = json!({ "sshUser": machine.ssh.user, "sshKeySecretRef": { "name": format_key_secret_name(cluster) } });
     let mut ssh = Map::new();
     match (machine.ip, &machine.ssh.host) {
@@ -142,7 +142,7 @@ fn reached(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value 
 }
 
 /// How the cluster that the operator makes of the resources differs from this one, apart from how it logs in and keeps secrets.
-fn differences(described: &Described, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
+fn list_differences(described: &Described, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
     let machines =
         described.machines.iter().filter_map(|it| serde_json::from_value::<super::Machine>(it.clone()).ok());
     let machines = machines.map(|machine| (machine.metadata.name.clone(), machine)).collect();

@@ -22,18 +22,18 @@ pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
             || ["path:", "file:"].iter().any(|scheme| file.contains(scheme))
             || file.split('/').any(|part| part == "..")
     };
-    let outside = files(cluster).into_iter().filter(is_outside);
+    let outside = list_local_paths(cluster).into_iter().filter(is_outside);
     let outside = outside.map(|file| format!("{file} is not in the project directory"));
-    commands(cluster)
+    list_local_commands(cluster)
         .into_iter()
         .map(runs)
         .chain(outside)
-        .chain(lost_backups(cluster).map(str::to_owned))
+        .chain(check_backup_survival(cluster).map(str::to_owned))
         .collect()
 }
 
 /// Why backups would not outlast the pod, or the cluster's object.
-fn lost_backups(cluster: &Cluster) -> Option<&'static str> {
+fn check_backup_survival(cluster: &Cluster) -> Option<&'static str> {
     let (backup, is_local) = (&cluster.backup, |to: &Destination| matches!(to, Destination::Directory(_)));
     if backup.is_on && (backup.to.is_empty() || backup.to.iter().any(is_local)) {
         return Some(
@@ -45,7 +45,7 @@ fn lost_backups(cluster: &Cluster) -> Option<&'static str> {
 }
 
 /// The names of what runs commands on the computer of nix8s.
-fn commands(cluster: &Cluster) -> BTreeSet<&str> {
+fn list_local_commands(cluster: &Cluster) -> BTreeSet<&str> {
     let Bootstrap { scripts, reconcilers, phases } = &cluster.bootstrap;
     let local = scripts.iter().filter(|script| script.place == RunsOn::Local).map(|script| &script.name);
     let conditions = phases.iter().filter(|phase| phase.condition.is_some()).map(|phase| &phase.name);
@@ -66,11 +66,11 @@ fn commands(cluster: &Cluster) -> BTreeSet<&str> {
 }
 
 /// The files and directories of that computer that are read or written.
-fn files(cluster: &Cluster) -> BTreeSet<&String> {
+fn list_local_paths(cluster: &Cluster) -> BTreeSet<&String> {
     let machines = cluster.machines.values();
     let keys =
         machines.flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key]);
-    let objects = cluster.objects.iter().flat_map(sources);
+    let objects = cluster.objects.iter().flat_map(list_source_paths);
     keys.chain([&cluster.anywhere.image, &cluster.flake])
         .flatten()
         .chain([&cluster.secrets.file])
@@ -79,7 +79,7 @@ fn files(cluster: &Cluster) -> BTreeSet<&String> {
         .collect()
 }
 
-fn sources(set: &ObjectSet) -> Vec<&String> {
+fn list_source_paths(set: &ObjectSet) -> Vec<&String> {
     match &set.source {
         ObjectSource::File(path) | ObjectSource::Directory(path) | ObjectSource::Kustomization(path) => {
             vec![path]

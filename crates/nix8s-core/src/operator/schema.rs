@@ -109,24 +109,30 @@ pub fn build_crd(kind: Kind) -> Value {
                 "storage": true,
                 "subresources": { "status": {} },
                 "additionalPrinterColumns": columns,
-                "schema": { "openAPIV3Schema": whole(kind) },
+                "schema": { "openAPIV3Schema": build_object_schema(kind) },
             }],
         },
     })
 }
 
 /// The schema of an object.
-fn whole(kind: Kind) -> Value {
+fn build_object_schema(kind: Kind) -> Value {
     let (mut spec, status, rules) = match kind {
-        Kind::Machine => (of::<MachineSpec>(), of::<MachineStatus>(), MACHINE),
-        Kind::NixosConfiguration => {
-            (of::<NixosConfigurationSpec>(), of::<NixosConfigurationStatus>(), CONFIGURATION)
-        }
-        Kind::KubernetesCluster => (of::<KubernetesClusterSpec>(), of::<KubernetesClusterStatus>(), CLUSTER),
+        Kind::Machine => (generate_schema::<MachineSpec>(), generate_schema::<MachineStatus>(), MACHINE),
+        Kind::NixosConfiguration => (
+            generate_schema::<NixosConfigurationSpec>(),
+            generate_schema::<NixosConfigurationStatus>(),
+            CONFIGURATION,
+        ),
+        Kind::KubernetesCluster => (
+            generate_schema::<KubernetesClusterSpec>(),
+            generate_schema::<KubernetesClusterStatus>(),
+            CLUSTER,
+        ),
     };
-    rule(&mut spec, rules);
+    add_rules(&mut spec, rules);
     if let Some(file) = spec.pointer_mut("/properties/additionalFiles/items") {
-        rule(file, FILE);
+        add_rules(file, FILE);
     }
     json!({
         "type": "object",
@@ -141,25 +147,25 @@ fn whole(kind: Kind) -> Value {
     })
 }
 
-fn rule(schema: &mut Value, rules: &[Rule]) {
+fn add_rules(schema: &mut Value, rules: &[Rule]) {
     let rules: Vec<Value> =
         rules.iter().map(|Rule(rule, message)| json!({ "rule": rule, "message": message })).collect();
     schema["x-kubernetes-validations"] = rules.into();
 }
 
-fn of<T: JsonSchema>() -> Value {
+fn generate_schema<T: JsonSchema>() -> Value {
     let settings = SchemaSettings::draft07().with(|settings| {
         settings.inline_subschemas = true;
         settings.meta_schema = None;
     });
     let mut schema = settings.into_generator().into_root_schema_for::<T>().to_value();
-    structural(&mut schema);
+    make_structural(&mut schema);
     schema
 }
 
 /// Makes a JSON Schema one that the API server takes (a structural schema): one type for each value, no references, no
 /// alternatives of schemas.
-fn structural(schema: &mut Value) {
+fn make_structural(schema: &mut Value) {
     let Value::Object(map) = schema else { return };
     // Defaults of Rust; the API server would write them into every object.
     map.remove("default");
@@ -178,7 +184,7 @@ fn structural(schema: &mut Value) {
             // The field says more than its type.
             key != "description"
         }));
-        return structural(schema);
+        return make_structural(schema);
     }
     if let Some(Value::Array(choices)) = map.remove("oneOf") {
         let names: Vec<Value> = choices.iter().map(|choice| choice["const"].clone()).collect();
@@ -192,16 +198,16 @@ fn structural(schema: &mut Value) {
         map.insert("format".to_owned(), "int32".into());
     }
     for key in ["items", "additionalProperties"] {
-        map.get_mut(key).into_iter().for_each(structural);
+        map.get_mut(key).into_iter().for_each(make_structural);
     }
     if let Some(Value::Object(properties)) = map.get_mut("properties") {
-        properties.values_mut().for_each(structural);
+        properties.values_mut().for_each(make_structural);
     }
 }
 
 /// Whether a value is a structural schema, as far as that can be checked without an API server.
 #[cfg(test)]
-fn complaints(schema: &serde_json::Map<String, Value>, path: &str, all: &mut Vec<String>) {
+fn collect_violations(schema: &serde_json::Map<String, Value>, path: &str, all: &mut Vec<String>) {
     const KNOWN: &[&str] = &[
         "type",
         "description",
@@ -232,7 +238,7 @@ fn complaints(schema: &serde_json::Map<String, Value>, path: &str, all: &mut Vec
     let below = below.into_iter().flatten().map(|(key, value)| (key.as_str(), value));
     for (key, value) in below.chain(items) {
         if let Some(map) = value.as_object() {
-            complaints(map, &format!("{path}.{key}"), all);
+            collect_violations(map, &format!("{path}.{key}"), all);
         }
     }
 }
@@ -245,7 +251,7 @@ mod tests {
     fn every_schema_is_structural() {
         let mut all = Vec::new();
         for kind in Kind::ALL {
-            complaints(whole(kind).as_object().unwrap(), kind.row().kind, &mut all);
+            collect_violations(build_object_schema(kind).as_object().unwrap(), kind.row().kind, &mut all);
         }
         assert_eq!(all, Vec::<String>::new());
     }
@@ -253,7 +259,7 @@ mod tests {
     #[test]
     fn every_phase_is_in_the_schema() {
         use super::super::kubernetes_cluster::Phase;
-        let schema = whole(Kind::KubernetesCluster);
+        let schema = build_object_schema(Kind::KubernetesCluster);
         let phases = schema.pointer("/properties/status/properties/phase/enum").unwrap();
         let all: Vec<&str> = Phase::ALL.into_iter().map(Phase::as_str).collect();
         assert_eq!(*phases, json!(all));

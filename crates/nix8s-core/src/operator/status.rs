@@ -106,9 +106,9 @@ pub fn build_cluster_status(
             vec!["the KubernetesCluster is deleted, and taking the cluster down removes its data".to_owned()];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
     }
-    status.phase = phase(cluster, &status, seen);
+    status.phase = assess_phase(cluster, &status, seen);
     status.conditions =
-        update_conditions(&before.conditions, findings(cluster, claim, &status, seen), generation, now);
+        update_conditions(&before.conditions, list_findings(cluster, claim, &status, seen), generation, now);
     status
 }
 
@@ -161,7 +161,11 @@ pub(super) fn is_settled(seen: &ClusterSeen) -> bool {
     seen.plan.as_ref().is_some_and(|plan| plan.steps.is_empty() && !open(plan))
 }
 
-fn phase(cluster: &KubernetesCluster, status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Option<Phase> {
+fn assess_phase(
+    cluster: &KubernetesCluster,
+    status: &KubernetesClusterStatus,
+    seen: &ClusterSeen,
+) -> Option<Phase> {
     let before = cluster.status.phase;
     let has_given_up = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause == Cause::GivenUp);
     Some(if cluster.is_leaving() {
@@ -195,7 +199,7 @@ fn phase(cluster: &KubernetesCluster, status: &KubernetesClusterStatus, seen: &C
     })
 }
 
-fn findings(
+fn list_findings(
     cluster: &KubernetesCluster,
     claim: &Claim,
     status: &KubernetesClusterStatus,
@@ -209,25 +213,25 @@ fn findings(
         ("NotDeleting", "")
     };
     let [control, data] = [
-        role("ControlPlaneReady", &claim.control_planes, status.control_plane.as_ref(), seen),
-        role("DataPlaneReady", &claim.workers, status.data_plane.as_ref(), seen),
+        assess_role("ControlPlaneReady", &claim.control_planes, status.control_plane.as_ref(), seen),
+        assess_role("DataPlaneReady", &claim.workers, status.data_plane.as_ref(), seen),
     ];
     let mut all = vec![
-        ready(cluster, status, seen, [&control, &data]),
-        available(status, seen),
+        assess_readiness(cluster, status, seen, [&control, &data]),
+        assess_availability(status, seen),
         control,
         data,
-        up_to_date(seen),
-        rolling_out(seen),
-        paused(cluster, seen),
+        assess_up_to_date(seen),
+        assess_rollout(seen),
+        assess_pause(cluster, seen),
         procedure::assess_procedure(cluster, seen),
         Finding::new("Deleting", cluster.is_leaving(), leaves.0, leaves.1),
     ];
-    all.extend(scaling(claim, seen));
+    all.extend(assess_scaling(claim, seen));
     all
 }
 
-fn paused(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
+fn assess_pause(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
     if !cluster.spec.paused && !cluster.is_paused() {
         return Finding::new("Paused", false, "NotPaused", "");
     }
@@ -241,7 +245,7 @@ fn paused(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
     Finding::new("Paused", true, "Paused", message)
 }
 
-fn ready(
+fn assess_readiness(
     cluster: &KubernetesCluster,
     status: &KubernetesClusterStatus,
     seen: &ClusterSeen,
@@ -312,7 +316,12 @@ pub(super) fn describe_progress(plan: &PlanStatus) -> (&'static str, String) {
     }
 }
 
-fn role(kind: &'static str, chosen: &Chosen, machines: Option<&Machines>, seen: &ClusterSeen) -> Finding {
+fn assess_role(
+    kind: &'static str,
+    chosen: &Chosen,
+    machines: Option<&Machines>,
+    seen: &ClusterSeen,
+) -> Finding {
     if !chosen.lacks.is_empty() {
         return Finding::new(kind, false, "WaitingForMachines", chosen.lacks.join("; "));
     }
@@ -327,7 +336,7 @@ fn role(kind: &'static str, chosen: &Chosen, machines: Option<&Machines>, seen: 
 }
 
 /// Whether the API can answer: most control planes are ready.
-fn available(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
+fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
     let Some(control) = status.control_plane.as_ref().filter(|_| seen.plan.is_some()) else {
         return Finding::new("Available", Truth::Unknown, "NotCheckedYet", "");
     };
@@ -348,7 +357,7 @@ fn available(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
     )
 }
 
-fn up_to_date(seen: &ClusterSeen) -> Finding {
+fn assess_up_to_date(seen: &ClusterSeen) -> Finding {
     let Some(plan) = &seen.plan else { return Finding::new("UpToDate", Truth::Unknown, "NotCheckedYet", "") };
     if is_settled(seen) {
         return match &seen.outage {
@@ -362,7 +371,7 @@ fn up_to_date(seen: &ClusterSeen) -> Finding {
 }
 
 /// Whether members are getting another system.
-fn rolling_out(seen: &ClusterSeen) -> Finding {
+fn assess_rollout(seen: &ClusterSeen) -> Finding {
     let Some(plan) = &seen.plan else {
         return Finding::new("RollingOut", Truth::Unknown, "NotCheckedYet", "");
     };
@@ -378,7 +387,7 @@ fn rolling_out(seen: &ClusterSeen) -> Finding {
 }
 
 /// Whether machines are joining or leaving.
-fn scaling(claim: &Claim, seen: &ClusterSeen) -> [Finding; 2] {
+fn assess_scaling(claim: &Claim, seen: &ClusterSeen) -> [Finding; 2] {
     if seen.plan.is_none() {
         return ["ScalingUp", "ScalingDown"]
             .map(|kind| Finding::new(kind, Truth::Unknown, "NotCheckedYet", ""));
@@ -442,7 +451,8 @@ mod tests {
     fn a_cluster_is_paused_only_when_its_steps_have_ended() {
         let mut prod = KubernetesCluster::default();
         prod.spec.paused = true;
-        let of = |is_running| paused(&prod, &ClusterSeen { is_running, ..ClusterSeen::default() }).status;
+        let of =
+            |is_running| assess_pause(&prod, &ClusterSeen { is_running, ..ClusterSeen::default() }).status;
         assert_eq!([of(true), of(false)], [Truth::False, Truth::True]);
     }
 

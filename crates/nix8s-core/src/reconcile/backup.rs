@@ -20,30 +20,30 @@ const FRESH: SignedDuration = SignedDuration::from_hours(1);
 /// Plans a backup if the newest one is older than `backup.schedule` allows, or else a check if `backup.check`
 /// asks for one.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    make(cx, out);
-    check(cx, out);
+    plan_scheduled_backup(cx, out);
+    plan_scheduled_check(cx, out);
 }
 
-fn make(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_scheduled_backup(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(every) = cx.cluster.backup.schedule else { return };
     let every = SignedDuration::try_from(every).unwrap_or(SignedDuration::MAX);
     match cx.seen.backup.made {
         Some(last) if cx.now.duration_since(last) < every => {}
         Some(last) => {
-            take(
+            plan_backup(
                 cx,
                 Purpose::BackupIsOld { age: Age { seconds: cx.now.duration_since(last).as_secs() } },
                 out,
             );
         }
         None => {
-            take(cx, Purpose::NoBackup, out);
+            plan_backup(cx, Purpose::NoBackup, out);
         }
     }
 }
 
 /// A backup that is being made now is checked once it exists.
-fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(every) = cx.cluster.backup.check else { return };
     if cx.seen.backup.made.is_none() || out.has(EffectKind::BackUp) || cx.via(None).is_none() {
         return;
@@ -60,7 +60,9 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. One place
 /// is enough here: the control plane may have failed.
 pub(super) fn plan_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
-    cx.cluster.backup.is_on && fresh(cx).is_none() && take(cx, Purpose::BackupBeforeRemoval, out)
+    cx.cluster.backup.is_on
+        && find_recent_backup(cx).is_none()
+        && plan_backup(cx, Purpose::BackupBeforeRemoval, out)
 }
 
 /// Plans a backup before a shutdown, and returns whether the shutdown has to wait. A failed backup is not retried, because the power
@@ -69,8 +71,8 @@ pub(super) fn plan_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'
     let has_failed = cx.seen.history.failures.contains_key(&EffectKind::BackUp);
     cx.cluster.backup.is_on
         && !has_failed
-        && fresh(cx).is_none()
-        && take(cx, Purpose::BackupBeforeShutdown, out)
+        && find_recent_backup(cx).is_none()
+        && plan_backup(cx, Purpose::BackupBeforeShutdown, out)
 }
 
 /// Plans a backup before the first control plane gets a version, unless there is a recent one of the cluster as it is. Returns whether the
@@ -83,18 +85,19 @@ pub(super) fn plan_before_upgrade(cx: &PlanContext<'_>, to: &Version, out: &mut 
     });
     let updates = cx.control_planes().filter_map(|view| view.history.transitions.get(&Transition::Update));
     let updated = updates.map(|updates| updates.last).max();
-    let is_there = fresh(cx).is_some_and(|made| Some(made) >= updated) && !cx.seen.backup.is_incomplete;
-    cx.cluster.backup.is_on && !has_begun && !is_there && take(cx, Purpose::BackupBeforeUpgrade, out)
+    let is_there =
+        find_recent_backup(cx).is_some_and(|made| Some(made) >= updated) && !cx.seen.backup.is_incomplete;
+    cx.cluster.backup.is_on && !has_begun && !is_there && plan_backup(cx, Purpose::BackupBeforeUpgrade, out)
 }
 
 /// When the newest backup was made, if that was recently.
-fn fresh(cx: &PlanContext<'_>) -> Option<Timestamp> {
+fn find_recent_backup(cx: &PlanContext<'_>) -> Option<Timestamp> {
     cx.seen.backup.made.filter(|last| cx.now.duration_since(*last) < FRESH)
 }
 
 /// Plans a backup, if there is a control plane to take it from. If it failed recently, the steps after it
 /// wait, too.
-fn take(cx: &PlanContext<'_>, reason: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
+fn plan_backup(cx: &PlanContext<'_>, reason: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
     let Some(via) = cx.via(None) else { return false };
     out.step(Risk::None, Effect::BackUp { via: via.name.clone() }, reason);
     true

@@ -25,18 +25,18 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if cx.cluster.control_planes().next().is_none() || cx.is_left_alone() {
         return;
     }
-    if let Some(reason) = taken_down_in_part(cx) {
+    if let Some(reason) = explain_interrupted_destroy(cx) {
         return out.wait(None, reason);
     }
     if cx.views.values().any(|view| view.probe.is_some_and(|probe| probe.trusts_former_authority)) {
         out.wait(None, Reason::FormerAuthorityIsTrusted { cluster: cx.cluster.name.to_string() });
     }
-    match exists(cx) {
-        Exists::Yes => join(cx, out),
-        Exists::No => initialise(cx, out),
+    match detect_cluster(cx) {
+        Exists::Yes => plan_joins(cx, out),
+        Exists::No => plan_initialisation(cx, out),
         Exists::LeftOut(first) => out.wait(Some(first), Reason::WouldBegin { name: first.clone() }),
         Exists::Waiting(reason) => {
-            if let Some(reason) = lost_majority(cx).or_else(|| majority_without_data(cx)) {
+            if let Some(reason) = explain_lost_quorum(cx).or_else(|| explain_lost_data(cx)) {
                 return out.wait(None, reason);
             }
             // Without a kubeconfig, the API server has not been asked yet. It is suspect only if no kubeconfig can be fetched.
@@ -45,7 +45,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             if !matches!(reason, Reason::NoKubeconfig { .. })
                 || failures.any(|failed| failed.contains_key(&EffectKind::FetchKubeconfig))
             {
-                restart_first(cx, out);
+                plan_restart_of_data_holders(cx, out);
             }
             out.wait(None, reason);
         }
@@ -62,7 +62,7 @@ enum Exists<'a> {
 }
 
 /// Looks for a cluster in all facts. It does not exist only if every control plane reported that.
-fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
+fn detect_cluster<'a>(cx: &Machines<'a>) -> Exists<'a> {
     if cx.api.is_some() {
         return Exists::Yes;
     }
@@ -92,7 +92,7 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
             _ => Reason::ApiIsSilent { holders },
         });
     }
-    let first = elected(cx);
+    let first = choose_first_server(cx);
     if !cx.is_named(first) && history.initialized.is_none() {
         return Exists::LeftOut(first);
     }
@@ -111,7 +111,7 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
     if Rule::InitialisedOnce.forbids(history.has_had_data) {
         return Exists::Waiting(Reason::NoDataIsLeft { cluster: cx.cluster.name.to_string() });
     }
-    let members = members_of_another_beginning(cx, first);
+    let members = list_members_of_unknown_origin(cx, first);
     if Rule::InitialisedOnce.forbids(!members.is_empty()) {
         let (members, cluster) = (List::of(members), cx.cluster.name.to_string());
         return Exists::Waiting(Reason::MembersOfUnknownBeginning { members, cluster });
@@ -123,7 +123,7 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
 /// planes may be running under names that are no longer configured. The first server is not counted, because it
 /// may have leftovers of a failed initialisation. If it was installed before this history began, it is one of those
 /// control planes, and its data is gone.
-fn members_of_another_beginning<'a>(cx: &Machines<'a>, first: &MachineName) -> Vec<&'a MachineName> {
+fn list_members_of_unknown_origin<'a>(cx: &Machines<'a>, first: &MachineName) -> Vec<&'a MachineName> {
     let history = &cx.seen.history;
     let is_member = |view: &&MachineView<'_>| {
         let has_kubernetes = view.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state);
@@ -138,7 +138,7 @@ fn members_of_another_beginning<'a>(cx: &Machines<'a>, first: &MachineName) -> V
 
 /// `nix8s destroy` was interrupted and the API server no longer answers: the user wanted the cluster gone, so
 /// it is neither initialised again nor repaired.
-fn taken_down_in_part(cx: &Machines<'_>) -> Option<Reason> {
+fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
     let is_left = |view: &&MachineView<'_>| view.history.joined.is_some() && !view.history.lost;
     let left: Vec<&MachineName> = cx.views.values().filter(is_left).map(|view| view.name).collect();
     let began = cx.seen.history.destroyed.is_some_and(|machines| machines > 0);
@@ -149,7 +149,7 @@ fn taken_down_in_part(cx: &Machines<'_>) -> Option<Reason> {
 }
 
 /// What to do if the user has declared most members of etcd lost: the others do not recover automatically.
-fn lost_majority(cx: &Machines<'_>) -> Option<Reason> {
+fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
     let (lost, left): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.history.lost);
     let holder = left.iter().find(|view| view.probe.is_some_and(|probe| probe.datastore))?;
@@ -168,7 +168,7 @@ fn lost_majority(cx: &Machines<'_>) -> Option<Reason> {
 }
 
 /// What to do if most members of etcd answer, but have lost their data. One that was cleaned to join again has no state at all.
-fn majority_without_data(cx: &Machines<'_>) -> Option<Reason> {
+fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
     let has_none = |probe: &Probe| probe.data_lost || (!probe.datastore && probe.distribution_state);
     let members = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (empty, left): (Vec<&MachineView<'_>>, Vec<_>) =
@@ -183,7 +183,7 @@ fn majority_without_data(cx: &Machines<'_>) -> Option<Reason> {
 }
 
 /// A control plane that has the data and does not serve the API is restarted, never initialised again.
-fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);
         if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_named(view.name) {
@@ -200,14 +200,14 @@ fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// The machine that would initialise a cluster that does not exist yet, if `--node` leaves it out.
 pub(super) fn find_excluded_first_server<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
-    match exists(cx) {
+    match detect_cluster(cx) {
         Exists::LeftOut(first) => Some(first),
         Exists::Yes | Exists::No | Exists::Waiting(..) => None,
     }
 }
 
-fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let first = elected(cx);
+fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let first = choose_first_server(cx);
     if cx.seen.history.first_server.as_ref() != Some(first) {
         out.step(Risk::None, Effect::ElectFirstServer { machine: first.clone() }, Purpose::OneBegins);
         return;
@@ -233,13 +233,13 @@ fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// The first server: the one elected before, as long as it is configured as a control plane; else the configured
 /// one.
-fn elected<'a>(cx: &Machines<'a>) -> &'a MachineName {
+fn choose_first_server<'a>(cx: &Machines<'a>) -> &'a MachineName {
     let stored = cx.first_server();
     let still = cx.cluster.machines.get(stored).is_some_and(|m| m.role == Role::ControlPlane);
     if still { stored } else { &cx.cluster.ha.first_server }
 }
 
-fn join(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let waiting: Vec<&MachineView<'_>> = cx
         .views
         .values()
@@ -267,12 +267,12 @@ fn join(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
         match find_blocker(cx, Some(view.name), EffectKind::Join) {
             Some(refusal) => out.refuse(Some(view.name), refusal),
-            None => out.wait(Some(view.name), why_not(cx, view, next.map(|(j, _)| j), changing)),
+            None => out.wait(Some(view.name), explain_blocked_join(cx, view, next.map(|(j, _)| j), changing)),
         }
     }
 }
 
-fn why_not(
+fn explain_blocked_join(
     cx: &Machines<'_>,
     view: &MachineView<'_>,
     next: Option<&MachineView<'_>>,

@@ -25,16 +25,16 @@ pub(super) fn plan(cx: &Machines<'_>) -> Plan {
     let (control_planes, workers): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         cx.views.values().partition(|view| view.probe.is_some_and(|probe| probe.datastore));
     for view in workers {
-        machine(cx, view, &[], &mut steps, &mut waits);
+        plan_machine_cleanup(cx, view, &[], &mut steps, &mut waits);
     }
     let after: Vec<String> = steps.iter().map(|step| step.id.clone()).collect();
     for view in control_planes {
-        machine(cx, view, &after, &mut steps, &mut waits);
+        plan_machine_cleanup(cx, view, &after, &mut steps, &mut waits);
     }
     Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps, waits }
 }
 
-fn machine(
+fn plan_machine_cleanup(
     cx: &Machines<'_>,
     view: &MachineView<'_>,
     after: &[String],
@@ -42,7 +42,7 @@ fn machine(
     waits: &mut Vec<Wait>,
 ) {
     let wait = |refusal: Refusal| Wait::new(Some(view.name.clone()), refusal.reason, refusal.until);
-    if let Some(reason) = out_of_reach(cx, view) {
+    if let Some(reason) = explain_unknown_state(cx, view) {
         waits.push(wait(reason.into()));
         return;
     }
@@ -66,7 +66,7 @@ fn machine(
 }
 
 /// Why it cannot be ruled out that a machine still has parts of the cluster.
-fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
     if view.history.lost {
         return None;

@@ -64,12 +64,12 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
     }
     for round in 0..ROUNDS_MAX {
         for step in if round == 0 { &plan.steps } else { &steps[last..] } {
-            expect(cluster, &mut seen, &step.effect, now);
+            assume_effect(cluster, &mut seen, &step.effect, now);
             seen_steps.insert(step.effect.key());
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
-        if approval.task.is_none() && seen.history.hold.is_none() && evaluate_next(cluster, &mut seen) {
+        if approval.task.is_none() && seen.history.hold.is_none() && assume_next_version(cluster, &mut seen) {
             seen_steps.clear();
         }
         let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);
@@ -87,7 +87,7 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
 
 /// Once all machines have a minor release, systems of the next one are wanted. They have not been evaluated
 /// yet: their paths are invented, and never leave the forecast. Returns whether the version has changed.
-fn evaluate_next(cluster: &Cluster, seen: &mut Observed) -> bool {
+fn assume_next_version(cluster: &Cluster, seen: &mut Observed) -> bool {
     let next = super::choose_next_version(cluster, &seen.api);
     if next == seen.wanted_version {
         return false;
@@ -103,7 +103,7 @@ fn evaluate_next(cluster: &Cluster, seen: &mut Observed) -> bool {
     true
 }
 
-fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestamp) {
+fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestamp) {
     seen.history.expect(effect, now);
     // The run's limit on affected machines was applied before; the forecast shows what happens after
     // approval.
@@ -135,19 +135,21 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
             seen.created.applied = Some(digest.clone());
             seen.created.planned = None;
             for change in changes.iter().filter(|change| change.does == ResourceAction::Create) {
-                change.machine.iter().for_each(|machine| starts(seen, machine));
+                change.machine.iter().for_each(|machine| assume_vm_started(seen, machine));
             }
         }
         Effect::StartMachine { machine, .. } => {
             if !seen.created.machines.contains_key(machine) {
-                starts(seen, machine);
+                assume_vm_started(seen, machine);
             }
             seen.created.lima.get_or_insert_default().insert(machine.clone(), VmState::Runs);
         }
         Effect::DeleteMachine { machine } => drop(seen.created.machines.remove(machine)),
-        Effect::Install { machine, installation, .. } => installed(cluster, seen, machine, installation),
+        Effect::Install { machine, installation, .. } => {
+            assume_installed(cluster, seen, machine, installation)
+        }
         Effect::Adopt { machine, installation, .. } => {
-            let mark = mark(cluster, machine, installation);
+            let mark = build_mark(cluster, machine, installation);
             change_probe(seen, machine, |probe| probe.mark = Some(mark));
         }
         Effect::WriteMembership { machine, digest, server } => {
@@ -159,9 +161,9 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         }
         Effect::Init { machine } => {
             seen.api = Known::Known(ApiSeen::default());
-            becomes_node(cluster, seen, machine, Role::ControlPlane);
+            assume_joined(cluster, seen, machine, Role::ControlPlane);
         }
-        Effect::Join { machine, role, .. } => becomes_node(cluster, seen, machine, *role),
+        Effect::Join { machine, role, .. } => assume_joined(cluster, seen, machine, *role),
         Effect::Copy { machine, system, .. } | Effect::Build { machine, system, remote: true, .. } => {
             change_probe(seen, machine, |probe| {
                 probe.copied.insert(system.clone());
@@ -177,7 +179,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         }
         Effect::Switch { machine, system, action, .. } => {
             if *action != Action::Boot {
-                switched(seen, machine, system);
+                assume_switched(seen, machine, system);
             }
             if *action != Action::Test {
                 change_probe(seen, machine, |probe| probe.boots = Some(system.clone()));
@@ -189,7 +191,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         }),
         Effect::Rollback { machine, to: _ } => change_probe(seen, machine, |probe| probe.running = None),
         Effect::WriteSecretFiles { machine, digest } => {
-            change_probe(seen, machine, |probe| expect_secret_files(cluster, machine, digest.clone(), probe));
+            change_probe(seen, machine, |probe| assume_secret_files(cluster, machine, digest.clone(), probe));
         }
         Effect::RestartUnits { machine, .. } => {
             change_probe(seen, machine, |probe| probe.stale_units.clear());
@@ -202,7 +204,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
                 });
             }
         }
-        Effect::LeaveEtcd { machine, .. } => left_etcd(seen, machine),
+        Effect::LeaveEtcd { machine, .. } => assume_left_etcd(seen, machine),
         Effect::Clean { machine, .. } => change_probe(seen, machine, |probe| {
             probe.kubelet = false;
             (probe.datastore, probe.sqlite) = (false, false);
@@ -214,7 +216,9 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
                 api.nodes.remove(machine);
             }
         }
-        Effect::SetMetadata { machine, patch } => change_node(seen, machine, |node| patched(node, patch)),
+        Effect::SetMetadata { machine, patch } => {
+            change_node(seen, machine, |node| apply_metadata_patch(node, patch))
+        }
         Effect::FetchKubeconfig { .. } => seen.kubeconfig = Known::Known(KubeconfigSeen::Works),
         Effect::InstallPlatform { platform, version } => {
             if let Known::Known(api) = &mut seen.api {
@@ -266,7 +270,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
 }
 
 /// A new virtual machine answers, with the system of its image.
-fn starts(seen: &mut Observed, machine: &MachineName) {
+fn assume_vm_started(seen: &mut Observed, machine: &MachineName) {
     let ip = Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     seen.created
         .machines
@@ -276,7 +280,7 @@ fn starts(seen: &mut Observed, machine: &MachineName) {
     seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) });
 }
 
-fn mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> Mark {
+fn build_mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> Mark {
     Mark {
         cluster: cluster.name.to_string(),
         machine: machine.to_string(),
@@ -286,7 +290,7 @@ fn mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> Mark {
 }
 
 /// Only the machine knows which of its files differ, so the forecast lists every restart that may follow.
-fn expect_secret_files(cluster: &Cluster, machine: &MachineName, digest: Option<String>, probe: &mut Probe) {
+fn assume_secret_files(cluster: &Cluster, machine: &MachineName, digest: Option<String>, probe: &mut Probe) {
     let files = cluster.secrets.files.iter().filter(|file| probe.kubelet && file.machines.contains(machine));
     let units: BTreeSet<String> =
         files.flat_map(|file| &file.units).chain(&probe.stale_units).cloned().collect();
@@ -307,7 +311,7 @@ fn change_node(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(&
     }
 }
 
-fn wanted(seen: &Observed, machine: &MachineName) -> Option<System> {
+fn find_wanted_system(seen: &Observed, machine: &MachineName) -> Option<System> {
     seen.wanted.known()?.get(machine).cloned()
 }
 
@@ -317,27 +321,27 @@ fn has_booted(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
     let Some(Provisioned { installation, uuid, at: _ }) = history else { return };
     let macs = cluster.machines.get(machine).and_then(|machine| machine.mac).into_iter().collect();
     let hardware = Hardware { uuid: uuid.unwrap_or_default(), macs, disks: Vec::new() };
-    runs(cluster, seen, machine, &installation, hardware);
+    assume_running(cluster, seen, machine, &installation, hardware);
 }
 
-fn installed(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, installation: &str) {
+fn assume_installed(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, installation: &str) {
     let probe = seen.machines.get(machine).and_then(|machine| machine.probe.as_ref());
     if let Some(hardware) = probe.map(|probe| probe.hardware.clone()) {
-        runs(cluster, seen, machine, installation, hardware);
+        assume_running(cluster, seen, machine, installation, hardware);
     }
 }
 
 /// A machine runs the system that it was installed with.
-fn runs(
+fn assume_running(
     cluster: &Cluster,
     seen: &mut Observed,
     machine: &MachineName,
     installation: &str,
     hardware: Hardware,
 ) {
-    let system = wanted(seen, machine);
+    let system = find_wanted_system(seen, machine);
     let probe = Probe {
-        mark: Some(mark(cluster, machine, installation)),
+        mark: Some(build_mark(cluster, machine, installation)),
         copied: system.iter().map(|s| s.path.clone()).collect(),
         running: system,
         ..Probe::bare(Os::NixOs { release: cluster.version.to_string() }, hardware)
@@ -345,8 +349,9 @@ fn runs(
     seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) });
 }
 
-fn becomes_node(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, role: Role) {
-    let version = wanted(seen, machine).and_then(|s| s.version).unwrap_or_else(|| cluster.version.clone());
+fn assume_joined(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, role: Role) {
+    let version =
+        find_wanted_system(seen, machine).and_then(|s| s.version).unwrap_or_else(|| cluster.version.clone());
     // A node is not Ready before its pod network is installed.
     let lacks_network = cluster.network.cni_set.as_ref().is_some_and(|set| {
         let is_there = |api: &ApiSeen| api.objects.get(set).is_some_and(|seen| seen.settled);
@@ -387,8 +392,8 @@ fn becomes_node(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, r
     });
 }
 
-fn switched(seen: &mut Observed, machine: &MachineName, path: &StorePath) {
-    let system = wanted(seen, machine).filter(|s| s.path == *path);
+fn assume_switched(seen: &mut Observed, machine: &MachineName, path: &StorePath) {
+    let system = find_wanted_system(seen, machine).filter(|s| s.path == *path);
     if let Some(version) = system.as_ref().and_then(|s| s.version.clone()) {
         change_node(seen, machine, |node| node.version = version);
     }
@@ -399,7 +404,7 @@ fn switched(seen: &mut Observed, machine: &MachineName, path: &StorePath) {
     });
 }
 
-fn left_etcd(seen: &mut Observed, machine: &MachineName) {
+fn assume_left_etcd(seen: &mut Observed, machine: &MachineName) {
     for probe in seen.machines.values_mut().filter_map(|m| m.probe.as_mut()) {
         if let Some(members) = &mut probe.etcd {
             members.retain(|m| m.name != machine.as_str());
@@ -407,7 +412,7 @@ fn left_etcd(seen: &mut Observed, machine: &MachineName) {
     }
 }
 
-fn patched(node: &mut NodeSeen, patch: &MetadataPatch) {
+fn apply_metadata_patch(node: &mut NodeSeen, patch: &MetadataPatch) {
     let MetadataPatch { labels, annotations, add_taints, remove_taints } = patch;
     for (map, changes) in [(&mut node.labels, labels), (&mut node.annotations, annotations)] {
         for (key, value) in changes {

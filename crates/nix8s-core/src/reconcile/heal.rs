@@ -90,7 +90,7 @@ pub fn plan(
     if let Some(reason) = check_disk_space(view) {
         return out.wait(Some(name), reason);
     }
-    match heal(view, since, cx.now) {
+    match decide_healing(view, since, cx.now) {
         Heal::Restart => {
             if let Some(reason) = restarts::check_etcd_quorum(cx, view) {
                 out.wait(Some(name), reason);
@@ -123,7 +123,7 @@ pub fn plan(
 }
 
 /// What to do now about a machine that has not been Ready since `since`.
-fn heal(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
+fn decide_healing(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
     let next = match &view.history.restarts {
         None => since.checked_add(restarts::GRACE).unwrap_or(now),
         Some(restarts) => restarts.last + restarts::SETTLE,

@@ -68,14 +68,14 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             continue;
         }
         match view.situation {
-            Situation::Provision(scope) => provision(cx, view, machine, scope, out),
-            Situation::Adopt => adopt(cx, view, out),
+            Situation::Provision(scope) => plan_installation(cx, view, machine, scope, out),
+            Situation::Adopt => plan_adoption(cx, view, out),
             _ => {}
         }
     }
 }
 
-fn provision(
+fn plan_installation(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
     machine: &Machine,
@@ -83,7 +83,7 @@ fn provision(
     out: &mut PlanBuilder<'_, '_>,
 ) {
     let name = view.name;
-    if let Some(reason) = cannot_be_installed(cx, view, machine) {
+    if let Some(reason) = find_installation_obstacle(cx, view, machine) {
         return out.wait(Some(name), reason);
     }
     let (Some(wanted), Some(probe)) = (view.wanted, view.probe) else {
@@ -124,7 +124,7 @@ fn provision(
         // The same id again: if this attempt is interrupted as well, the mark is still recognised.
         installation: match &probe.mark {
             Some(mark) if again => mark.installation.clone(),
-            _ => installation(cx, view),
+            _ => derive_installation_id(cx, view),
         },
         hardware: probe.hardware.clone(),
         again,
@@ -136,7 +136,11 @@ fn provision(
 }
 
 /// Why a machine cannot be installed, regardless of what is on its disks.
-fn cannot_be_installed(cx: &PlanContext<'_>, view: &MachineView<'_>, machine: &Machine) -> Option<Reason> {
+fn find_installation_obstacle(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    machine: &Machine,
+) -> Option<Reason> {
     let name = view.name.clone();
     if !machine.install {
         return Some(Reason::IsInstalledByHand { name });
@@ -160,7 +164,7 @@ fn cannot_be_installed(cx: &PlanContext<'_>, view: &MachineView<'_>, machine: &M
     (!cx.is_named(view.name)).then_some(Reason::WouldBeInstalled { name })
 }
 
-fn adopt(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_adoption(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     if !cx.is_named(name) {
         return out.wait(Some(name), Reason::WouldBeTakenOver { name: name.clone() });
@@ -168,14 +172,14 @@ fn adopt(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     let Some(probe) = view.probe else { return };
     let installation = match &view.history.provisioned {
         Some(provisioned) => provisioned.installation.clone(),
-        None => installation(cx, view),
+        None => derive_installation_id(cx, view),
     };
     let effect = Effect::Adopt { machine: name.clone(), installation, hardware: probe.hardware.clone() };
     out.step(Risk::None, effect, Purpose::IsNixOs { os: view.os() });
 }
 
 /// The id of an installation: unique for every installation of every machine, without a random number.
-fn installation(cx: &PlanContext<'_>, view: &MachineView<'_>) -> String {
+fn derive_installation_id(cx: &PlanContext<'_>, view: &MachineView<'_>) -> String {
     let text = format!("{}/{}/{}/{}", cx.cluster.name, view.name, view.history.installs, cx.now);
     digest::of(text.as_bytes())
 }

@@ -52,7 +52,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             );
         }
         let digest = wanted.get_or_insert_with(|| crate::membership::render(cx.cluster, cx.api).digest);
-        let server = rejoins(cx, view);
+        let server = find_new_join_target(cx, view);
         let reason = match (&probe.membership, server) {
             (None, _) => Purpose::NoMembershipData,
             // Without the API server it is unknown which members have not left yet.
@@ -69,7 +69,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// The control plane that the role file of another one should name, and does not. k3s uses the file if it has
 /// no data: that of the first server says that it initialises a cluster, and the others name the server
 /// through which they joined, which may have left since.
-fn rejoins<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machine> {
+fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machine> {
     let votes = |view: &MachineView<'_>| cx.member(view.name).is_some_and(|member| !member.learner);
     let probe = view.probe.filter(|_| cx.cluster.distribution == Distribution::K3s && votes(view))?;
     // Writing the file would start a k3s that is not running.

@@ -42,9 +42,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
         let note = match last.take() {
             Some((wanted, note)) if Arc::ptr_eq(wanted, &machine.node) => note,
-            _ => noted(&machine.node),
+            _ => format_managed_annotation(&machine.node),
         };
-        let mut patch = patch(&machine.node, &note, node);
+        let mut patch = compute_patch(&machine.node, &note, node);
         if !has_workers
             && node.labels.contains_key(NOT_BALANCED)
             && !machine.node.labels.contains_key(NOT_BALANCED)
@@ -57,14 +57,14 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
                 out.wait(Some(view.name), Reason::HasSomethingToDo { name: view.name.clone() });
                 continue;
             }
-            let reason = describe(&patch);
+            let reason = describe_patch(&patch);
             out.step(Risk::None, Effect::SetMetadata { machine: view.name.clone(), patch }, reason);
         }
     }
 }
 
 /// What is noted on a Node about these settings.
-fn noted(wanted: &NodeMeta) -> String {
+fn format_managed_annotation(wanted: &NodeMeta) -> String {
     let managed = Managed {
         labels: wanted.labels.keys().cloned().collect(),
         annotations: wanted.annotations.keys().cloned().collect(),
@@ -74,7 +74,7 @@ fn noted(wanted: &NodeMeta) -> String {
 }
 
 /// The changes that a Node needs, if it needs any. `note` is what will be noted on it.
-fn patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch> {
+fn compute_patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch> {
     let is_noted = node.annotations.get(MANAGED_ANNOTATION).is_some_and(|there| there == note);
     let has = |wanted: &BTreeMap<String, String>, there: &BTreeMap<String, String>| {
         wanted.iter().all(|(key, value)| there.get(key) == Some(value))
@@ -88,8 +88,8 @@ fn patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch
     }
     let before = Managed::of(&node.annotations);
     let mut patch = MetadataPatch {
-        labels: changes(&wanted.labels, &node.labels, &before.labels),
-        annotations: changes(&wanted.annotations, &node.annotations, &before.annotations),
+        labels: diff_map(&wanted.labels, &node.labels, &before.labels),
+        annotations: diff_map(&wanted.annotations, &node.annotations, &before.annotations),
         add_taints: wanted.taints.difference(&node.taints).cloned().collect(),
         remove_taints: before
             .taints
@@ -107,7 +107,7 @@ fn patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch
     (patch != MetadataPatch::default()).then_some(patch)
 }
 
-fn changes(
+fn diff_map(
     wanted: &BTreeMap<String, String>,
     seen: &BTreeMap<String, String>,
     managed: &BTreeSet<String>,
@@ -118,7 +118,7 @@ fn changes(
     set.chain(unset.map(|k| (k.clone(), None))).collect()
 }
 
-fn describe(patch: &MetadataPatch) -> Purpose {
+fn describe_patch(patch: &MetadataPatch) -> Purpose {
     let keys = patch.labels.keys().chain(patch.annotations.keys()).filter(|k| *k != MANAGED_ANNOTATION);
     let taints = patch.add_taints.iter().chain(&patch.remove_taints);
     let keys = List::of(keys.chain(taints));

@@ -71,7 +71,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if is_too_early(cx, api, out) {
         return out.wait_each(Reason::ObjectsComeLast);
     }
-    if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| connects_no_pods(api)) {
+    if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| lacks_pod_network(api)) {
         let count = all.len();
         all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, method, .. } if order.depends_on(network, set) || *method == ApplyMethod::Foundation));
         if all.len() < count {
@@ -79,7 +79,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
     }
     for (risk, effect, purpose) in all {
-        match failed_before(cx, &effect).or_else(|| require_approval(cx, risk, &effect)) {
+        match check_earlier_failures(cx, &effect).or_else(|| require_approval(cx, risk, &effect)) {
             Some(Refusal { reason, until: None }) => out.wait_each(reason),
             Some(refusal) => out.refuse(None, refusal),
             None => {
@@ -127,7 +127,7 @@ fn assess_set<'s>(
     let (risk, effect, _) = plan_changes(cx, api, set, seen);
     let needs_user =
         !seen.problems.is_empty() || (is_blocked(seen) && !awaits_platform) || !cx.approval.allows(risk);
-    Some(PendingSet { set, seen, is_stuck: needs_user || failed_before(cx, &effect).is_some() })
+    Some(PendingSet { set, seen, is_stuck: needs_user || check_earlier_failures(cx, &effect).is_some() })
 }
 
 fn is_blocked(seen: &SetSeen) -> bool {
@@ -253,7 +253,7 @@ fn is_too_early(cx: &PlanContext<'_>, api: &ApiSeen, out: &PlanBuilder<'_, '_>) 
 }
 
 /// Whether only the pods of the pod network itself can run yet.
-fn connects_no_pods(api: &ApiSeen) -> bool {
+fn lacks_pod_network(api: &ApiSeen) -> bool {
     api.nodes.values().any(|node| node.lacks_network) && !api.nodes.values().any(|node| node.ready)
 }
 
@@ -271,7 +271,7 @@ fn is_about_to_join(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// Why a set is not retried now. Changed content is tried at once.
-fn failed_before(cx: &PlanContext<'_>, effect: &Effect) -> Option<Refusal> {
+fn check_earlier_failures(cx: &PlanContext<'_>, effect: &Effect) -> Option<Refusal> {
     let (set, digest) = match effect {
         Effect::ApplyObjects { set, digest, .. } => (set, digest.as_str()),
         Effect::DeleteObjects { set, .. } => (set, ""),

@@ -21,9 +21,9 @@ use crate::plan::rule::Rule;
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         if view.situation == Situation::Leave {
-            leave(cx, view, out);
+            plan_removal(cx, view, out);
         } else if cx.disruptions.granted.get(view.name) == Some(&Disruption::Leave) {
-            come_back_later(cx, view, out);
+            plan_temporary_removal(cx, view, out);
         } else if view.situation == Situation::WithoutData && !cx.disruptions.refused.contains_key(view.name)
         {
             let reason = Reason::MayRecover { name: view.name.clone(), why: Purpose::EtcdDataIsGone };
@@ -42,9 +42,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
-    if let Some(reason) = cannot_leave(cx, view) {
+    if let Some(reason) = find_removal_obstacle(cx, view) {
         return out.wait(Some(name), reason);
     }
     if view.has_unconfirmed_switch() {
@@ -59,7 +59,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         true => Purpose::MarkedForRemoval,
         false => Purpose::NotConfigured,
     };
-    let Some(mut links) = depart(cx, view, why, out) else { return };
+    let Some(mut links) = list_removal_steps(cx, view, why, out) else { return };
     let leaves_etcd = links.iter().any(|(effect, _)| matches!(effect, Effect::LeaveEtcd { .. }));
     if leaves_etcd && super::backup::plan_before_removal(cx, out) {
         return;
@@ -70,7 +70,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
 }
 
 /// Why a machine cannot be removed in the regular way.
-fn cannot_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
     let answers = matches!(view.reach, Reach::Answered);
     // Nothing is changed on a lost machine, even if another one answers at its address now.
@@ -98,19 +98,19 @@ fn cannot_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
 
 /// Removes a member that will join again: with another role, after its disk was erased, or because its etcd data is
 /// gone.
-fn come_back_later(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_temporary_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (why, risk) = match view.situation {
         Situation::WithoutData => (Purpose::EtcdDataIsGone, Risk::Interrupts),
         _ if view.changes_role() => (Purpose::GetsAnotherRole, Risk::Removes),
         _ => (Purpose::IsErasedAfterwards, Risk::Removes),
     };
-    if let Some(links) = depart(cx, view, why, out).filter(|links| !links.is_empty()) {
+    if let Some(links) = list_removal_steps(cx, view, why, out).filter(|links| !links.is_empty()) {
         out.chain(risk, links);
     }
 }
 
 /// The steps that remove a member. `None` if it has to wait, which has been reported.
-fn depart(
+fn list_removal_steps(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
     why: Purpose,

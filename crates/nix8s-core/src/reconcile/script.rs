@@ -33,27 +33,27 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if cx.cluster.bootstrap.scripts.is_empty() {
         return;
     }
-    hooks(cx, out);
-    phases(cx, out);
+    plan_standalone_hooks(cx, out);
+    plan_phase_scripts(cx, out);
 }
 
 /// Plans the hooks that do not belong to a planned step, and reports those that failed.
-fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_standalone_hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let mut due = hook::list_overdue_hooks(cx, view);
         due.extend(find_creation(cx, view, out));
         due.retain(|due| is_its_phase(cx, &due.script.when));
-        due.extend(on_error(cx, view, out));
+        due.extend(list_error_hooks(cx, view, out));
         out.scripts(
             due.into_iter()
                 .map(|due| (bootstrap::plan_script(due.script, due.machine, &due.key), Vec::new()))
                 .collect(),
         );
-        if let Some((script, about)) = hook::find_failed_hook(cx, view, held_by(cx, view))
+        if let Some((script, about)) = hook::find_failed_hook(cx, view, list_blocking_moments(cx, view))
             && let Some(failed) =
                 cx.seen.history.script(&script.name, about).and_then(|history| history.failed.as_ref())
         {
-            say_failed(cx, script, about, failed, out);
+            report_failure(cx, script, about, failed, out);
         }
     }
     let mut links = Vec::new();
@@ -72,7 +72,7 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let is_later = history.and_then(|history| history.done.as_ref()).is_none_or(|done| done.at < at);
         let key = at.to_string();
         if let Some(failed) = find_failure(history, script, &key) {
-            say_failed(cx, script, None, failed, out);
+            report_failure(cx, script, None, failed, out);
         } else if is_later && bootstrap::find_skipped_host(cx, script).is_none() {
             links.push((bootstrap::plan_script(script, None, &key), Vec::new()));
         }
@@ -93,7 +93,7 @@ fn is_its_phase(cx: &PlanContext<'_>, when: &Moment) -> bool {
 
 /// The hooks whose failure matters to a machine now: those for interruptions count only while it is about to
 /// be interrupted.
-fn held_by(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
+fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
     use Moment::After;
     use Moment::Before;
     const ALL: &[Moment] = &[
@@ -126,7 +126,7 @@ fn find_creation<'a>(
     let history = cx.seen.history.script(&script.name, Some(view.name));
     let key = format!("{} {}", view.history.happened(Transition::Delete), script.digest);
     if let Some(failed) = find_failure(history, script, &key) {
-        say_failed(cx, script, Some(view.name), failed, out);
+        report_failure(cx, script, Some(view.name), failed, out);
         return None;
     }
     if bootstrap::is_done(history, &key) {
@@ -142,14 +142,18 @@ fn find_creation<'a>(
 }
 
 /// Hooks of a machine that run because a step failed on it; reports those that failed themselves.
-fn on_error<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>, out: &mut PlanBuilder<'_, '_>) -> Vec<Due<'a>> {
+fn list_error_hooks<'a>(
+    cx: &PlanContext<'a>,
+    view: &MachineView<'a>,
+    out: &mut PlanBuilder<'_, '_>,
+) -> Vec<Due<'a>> {
     let Some(errors) = view.history.errors else { return Vec::new() };
     let key = errors.count.to_string();
     let mine = hook::list_hooks(cx, Moment::OnError).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
         let history = cx.seen.history.script(&script.name, Some(view.name));
         let failed = find_failure(history, script, &key);
-        failed.into_iter().for_each(|failed| say_failed(cx, script, Some(view.name), failed, out));
+        failed.into_iter().for_each(|failed| report_failure(cx, script, Some(view.name), failed, out));
         let open = !bootstrap::is_done(history, &key) && failed.is_none();
         open && hook::was_configured_at(cx, script, errors.last) && bootstrap::can_run(cx, script, view)
     });
@@ -172,11 +176,11 @@ fn is_going_on(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'
             phase_name::KUBERNETES
         }
     };
-    planned.iter().any(|kind| out.has(*kind)) || on_the_way(cx, phase::look_up_order(cx, order))
+    planned.iter().any(|kind| out.has(*kind)) || has_pending_work(cx, phase::look_up_order(cx, order))
 }
 
 /// Plans the scripts of the first unfinished phase, once everything else in it is done.
-fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_phase_scripts(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for script in &cx.cluster.bootstrap.scripts {
         if let (Moment::Phase { .. }, Scope::Cluster, Some(on)) =
             (&script.when, script.scope, bootstrap::find_skipped_host(cx, script))
@@ -199,7 +203,7 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (at, phase) = (first.order, first.phase);
     let busy = match &cx.approval.phase {
         Some(_) => out.has_phase(at..=at),
-        None => out.has_phase(0..=at) || on_the_way(cx, at),
+        None => out.has_phase(0..=at) || has_pending_work(cx, at),
     };
     let mut links: Vec<(PlannedEffect, Vec<StepId>)> = Vec::new();
     let mut planned: Vec<(&str, StepId)> = Vec::new();
@@ -207,7 +211,7 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for task in tasks.iter().filter(|task| task.order == at && !phase::is_over(cx, task)) {
         let history = cx.seen.history.script(&task.script.name, task.machine);
         if let Some(failed) = find_failure(history, task.script, &task.key) {
-            say_failed(cx, task.script, task.machine, failed, out);
+            report_failure(cx, task.script, task.machine, failed, out);
             stopped.insert((task.machine, &task.script.name));
             continue;
         }
@@ -234,7 +238,7 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 }
 
 /// Whether nix8s itself still has work in the phases up to this order, now or later.
-fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
+fn has_pending_work(cx: &PlanContext<'_>, at: u32) -> bool {
     if cx.views.values().any(|view| phase::will_become_ready(cx, at, view)) {
         return true;
     }
@@ -243,7 +247,7 @@ fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
         None => cx.disruptions.granted.contains_key(view.name),
     };
     if at >= phase::look_up_order(cx, phase_name::KUBERNETES)
-        && cx.views.values().any(|view| rolls(view) || settles(cx, view))
+        && cx.views.values().any(|view| rolls(view) || is_settling(cx, view))
     {
         return true;
     }
@@ -258,7 +262,7 @@ fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
 
 /// Whether a member is about to become Ready on a system that passed its health checks: a new member has done
 /// neither.
-fn settles(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+fn is_settling(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let (Some(node), Some(running)) = (view.node_seen(), view.running()) else { return false };
     if view.machine.is_none_or(|machine| machine.skip) || !cx.is_named(view.name) {
         return false;
@@ -273,7 +277,7 @@ fn settles(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// Reports that a script failed and what to do about it.
-fn say_failed(
+fn report_failure(
     cx: &PlanContext<'_>,
     script: &Script,
     machine: Option<&MachineName>,

@@ -10,10 +10,10 @@ use crate::plan::rule::Rule;
 
 /// Plans upgrades of the machines that may be interrupted now.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if let Some(reason) = backwards(cx) {
+    if let Some(reason) = check_downgrade(cx) {
         out.wait(None, reason);
     }
-    say_what_follows(cx, out);
+    report_intermediate_versions(cx, out);
     for view in cx.views.values() {
         let (Some(Disruption::Version), Some(wanted)) = (cx.disruptions.granted.get(view.name), view.wanted)
         else {
@@ -31,7 +31,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 }
 
 /// Reports machines that have finished one of several upgrades and wait for the others.
-fn say_what_follows(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (step, end) = (&cx.seen.wanted_version, &cx.cluster.version);
     if step == end || cx.seen.history.hold.is_some() {
         return;
@@ -51,7 +51,7 @@ fn say_what_follows(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 }
 
 /// The data of etcd cannot be downgraded to an earlier minor release.
-fn backwards(cx: &Machines<'_>) -> Option<Reason> {
+fn check_downgrade(cx: &Machines<'_>) -> Option<Reason> {
     let members =
         cx.cluster.machines.keys().filter_map(|name| cx.of(name)).filter(|view| view.node_seen().is_some());
     // kubeadm upgrades the components before the kubelet.

@@ -20,9 +20,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let Some(machine) = view.machine else { continue };
         match view.situation {
-            Situation::Orphan if cx.is_named(view.name) => clean(cx, view, out),
-            Situation::Emptied if cx.is_named(view.name) => forget_node(cx, view, out),
-            Situation::Join if machine.role == Role::Worker => join(cx, view, out),
+            Situation::Orphan if cx.is_named(view.name) => plan_cleanup(cx, view, out),
+            Situation::Emptied if cx.is_named(view.name) => plan_node_deletion(cx, view, out),
+            Situation::Join if machine.role == Role::Worker => plan_join(cx, view, out),
             _ => {}
         }
     }
@@ -30,7 +30,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// Deletes the Node of a machine that has lost its Kubernetes state or its place in etcd. It joins as a new
 /// one, which k3s refuses while the old Node exists.
-fn forget_node(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_node_deletion(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (name, Some(node)) = (view.name, view.node_seen()) else { return };
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
     if node.ready && !holds_data {
@@ -48,7 +48,7 @@ fn forget_node(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuild
 }
 
 /// Removes leftovers of an earlier membership, unless they are the cluster's own data.
-fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     let Some(probe) = view.probe else { return };
     if cx.member(name).is_some() {
@@ -85,7 +85,7 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     out.step(Risk::Interrupts, effect, Purpose::LeftoversOfMembership);
 }
 
-fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     if !joining::is_ready_to_join(view) || joining::awaits_secret_files(cx, view) {
         return;

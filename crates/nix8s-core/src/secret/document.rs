@@ -59,7 +59,7 @@ pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted 
     }
     if !kept.user.is_empty() {
         out.push_str("user:\n");
-        kept.user.iter().for_each(|(name, value)| text(&mut out, "", &quoted(name), value));
+        kept.user.iter().for_each(|(name, value)| write_text(&mut out, "", &quoted(name), value));
     }
     let mut section = None;
     for (secret, value) in &kept.values {
@@ -77,12 +77,12 @@ pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted 
         if let Some(machine) = secret.machine() {
             let _ = writeln!(out, "{indent}{}:", quoted(machine.as_str()));
         }
-        text(&mut out, indent, "value", &value.text);
+        write_text(&mut out, indent, "value", &value.text);
         if let Some(made) = value.made {
             let _ = writeln!(out, "{indent}  made: {made:.0}");
         }
         if let Some(before) = &value.before {
-            text(&mut out, indent, "before", before);
+            write_text(&mut out, indent, "before", before);
         }
     }
     Redacted::new(std::mem::take(&mut *out))
@@ -102,7 +102,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Writes strings with several lines as literal blocks, others in quotes.
-fn text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
+fn write_text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
     let text = text.expose();
     let is_block = text.ends_with('\n')
         && !text.ends_with("\n\n")
@@ -142,7 +142,7 @@ pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSe
         });
     };
     let mut reader = Reader { kept: ClusterSecrets::default(), wrong: Vec::new() };
-    reader.document(cluster, &tree);
+    reader.read_document(cluster, &tree);
     if reader.wrong.is_empty() { Ok(reader.kept) } else { Err(reader.wrong) }
 }
 
@@ -152,16 +152,16 @@ struct Reader {
 }
 
 impl Reader {
-    fn wrong(&mut self, tree: &Tree, what: impl Into<String>) {
+    fn report_problem(&mut self, tree: &Tree, what: impl Into<String>) {
         self.wrong.push(Wrong { line: tree.span.line, what: what.into() });
     }
 
-    fn document(&mut self, cluster: &ClusterName, tree: &Tree) {
+    fn read_document(&mut self, cluster: &ClusterName, tree: &Tree) {
         if tree.get("version").and_then(Tree::integer) != Some(VERSION) {
-            self.wrong(tree, format!("expected `version: {VERSION}`: the key is missing, or another version of nix8s wrote the file"));
+            self.report_problem(tree, format!("expected `version: {VERSION}`: the key is missing, or another version of nix8s wrote the file"));
         }
         if tree.get("cluster").and_then(Tree::text).as_deref() != Some(cluster.as_str()) {
-            self.wrong(
+            self.report_problem(
                 tree,
                 format!("expected `cluster: {cluster}`: are these the secrets of another cluster?"),
             );
@@ -174,13 +174,15 @@ impl Reader {
                     self.kept.recipients = texts.collect();
                 }
                 "formerTokens" => match &tree.value {
-                    tree::Value::List(tokens) => tokens.iter().for_each(|token| self.former_token(token)),
-                    _ => self.wrong(tree, "this is not a list of former tokens"),
+                    tree::Value::List(tokens) => {
+                        tokens.iter().for_each(|token| self.read_former_token(token))
+                    }
+                    _ => self.report_problem(tree, "this is not a list of former tokens"),
                 },
                 "user" => self.read_user_secrets(tree),
-                "token" => self.secret(Secret::Token, tree),
-                "agentToken" => self.secret(Secret::AgentToken, tree),
-                "deployKey" => self.secret(Secret::DeployKey, tree),
+                "token" => self.read_secret(Secret::Token, tree),
+                "agentToken" => self.read_secret(Secret::AgentToken, tree),
+                "deployKey" => self.read_secret(Secret::DeployKey, tree),
                 "hostKeys" => self.read_machine_secrets(Secret::HostKey, tree),
                 "recoveryKeys" => self.read_machine_secrets(Secret::RecoveryKey, tree),
                 "initrdKeys" => self.read_machine_secrets(Secret::InitrdKey, tree),
@@ -195,62 +197,64 @@ impl Reader {
     fn read_machine_secrets(&mut self, kind: fn(MachineName) -> Secret, tree: &Tree) {
         for entry in tree.entries() {
             match entry.key.parse() {
-                Ok(machine) => self.secret(kind(machine), &entry.tree),
-                Err(_) => self.wrong(&entry.tree, "this is not the name of a machine"),
+                Ok(machine) => self.read_secret(kind(machine), &entry.tree),
+                Err(_) => self.report_problem(&entry.tree, "this is not the name of a machine"),
             }
         }
     }
 
-    fn secret(&mut self, secret: Secret, tree: &Tree) {
+    fn read_secret(&mut self, secret: Secret, tree: &Tree) {
         let known = ["value", "made", "before"];
         if let Some(entry) = tree.entries().iter().find(|entry| !known.contains(&&*entry.key)) {
             let what = "unknown key; the known keys are value, made and before";
             self.wrong.push(Wrong { line: entry.key_span.line, what: what.to_owned() });
         }
-        let Some(text) = self.value(&secret, tree.get("value").unwrap_or(tree)) else { return };
-        let before = tree.get("before").and_then(|tree| self.value(&secret, tree));
-        let made = tree.get("made").and_then(|made| self.time(made));
+        let Some(text) = self.read_value(&secret, tree.get("value").unwrap_or(tree)) else { return };
+        let before = tree.get("before").and_then(|tree| self.read_value(&secret, tree));
+        let made = tree.get("made").and_then(|made| self.read_time(made));
         self.kept.values.insert(secret, Value { text, made, before });
     }
 
     fn read_user_secrets(&mut self, tree: &Tree) {
         if !matches!(tree.value, tree::Value::Map(_) | tree::Value::Null) {
-            self.wrong(tree, "this is not a map from names to values");
+            self.report_problem(tree, "this is not a map from names to values");
         }
         for entry in tree.entries() {
             match (parse_name(&entry.key), &entry.tree.value) {
-                (Err(rule), _) => self.wrong(&entry.tree, rule),
+                (Err(rule), _) => self.report_problem(&entry.tree, rule),
                 (Ok(name), tree::Value::Text(text)) if !text.is_empty() => {
                     drop(self.kept.user.insert(name, Redacted::new(&**text)));
                 }
-                (Ok(name), _) => self
-                    .wrong(&entry.tree, format!("{name} is empty or not a string; put a number in quotes")),
+                (Ok(name), _) => self.report_problem(
+                    &entry.tree,
+                    format!("{name} is empty or not a string; put a number in quotes"),
+                ),
             }
         }
     }
 
-    fn former_token(&mut self, tree: &Tree) {
+    fn read_former_token(&mut self, tree: &Tree) {
         let (Some(value), Some(until), 2) = (tree.get("value"), tree.get("until"), tree.entries().len())
         else {
-            return self.wrong(
+            return self.report_problem(
                 tree,
                 "a former token must have exactly the keys value and until (the end of its validity)",
             );
         };
-        if let (Some(text), Some(until)) = (self.value(&Secret::Token, value), self.time(until)) {
+        if let (Some(text), Some(until)) = (self.read_value(&Secret::Token, value), self.read_time(until)) {
             self.kept.former_tokens.push(FormerToken { text, until });
         }
     }
 
-    fn time(&mut self, tree: &Tree) -> Option<Timestamp> {
+    fn read_time(&mut self, tree: &Tree) -> Option<Timestamp> {
         let at = tree.text().and_then(|text| text.parse::<Timestamp>().ok());
         if at.is_none() {
-            self.wrong(tree, "this is not a time such as 2026-01-31T12:00:00Z");
+            self.report_problem(tree, "this is not a time such as 2026-01-31T12:00:00Z");
         }
         at
     }
 
-    fn value(&mut self, secret: &Secret, tree: &Tree) -> Option<Redacted> {
+    fn read_value(&mut self, secret: &Secret, tree: &Tree) -> Option<Redacted> {
         let text = match &tree.value {
             tree::Value::Text(text) if is_key(secret) => Some(Redacted::new(normalize_private_key(text))),
             tree::Value::Text(text) => Some(Redacted::new(&**text)),
@@ -270,7 +274,7 @@ impl Reader {
         match what {
             None => text,
             Some(what) => {
-                self.wrong(tree, what);
+                self.report_problem(tree, what);
                 None
             }
         }

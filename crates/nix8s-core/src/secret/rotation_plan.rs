@@ -65,7 +65,7 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
     for machine in cluster.machines.values().filter(|machine| !machine.skip) {
         let what = gets(machine);
         if seen_actions.insert(what.clone()) {
-            follow(those(&|other| gets(other) == what), writes(&what));
+            follow(those(&|other| gets(other) == what), describe_writes(&what));
         }
     }
     follow(
@@ -83,7 +83,7 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
     all
 }
 
-fn writes(what: &[&Secret]) -> String {
+fn describe_writes(what: &[&Secret]) -> String {
     let name = |secret: &&Secret| match secret {
         Secret::DeployKey => format!("the public key of {secret}"),
         _ => secret.to_string(),

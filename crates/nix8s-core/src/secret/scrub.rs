@@ -98,7 +98,7 @@ impl Scrubber {
         }
         for pattern in [&self.rest, &self.named, &self.flag] {
             let replaced = pattern.replace_all(&out, |found: &Captures<'_>| {
-                format!("{}{}{}", &found[1], instead(&found[2]), &found[3])
+                format!("{}{}{}", &found[1], choose_replacement(&found[2]), &found[3])
             });
             out = replaced.into_owned();
         }
@@ -147,7 +147,7 @@ impl Scrubber {
 
 /// The replacement for a value. Its quotes are kept, so that JSON stays valid; numbers, booleans and
 /// structures are not secrets.
-fn instead(value: &str) -> String {
+fn choose_replacement(value: &str) -> String {
     /// Empty values, and placeholders.
     const PLAIN: [&str; 10] =
         ["", "true", "false", "null", "~", "|", ">", "|-", REMOVED, crate::redacted::MARK];

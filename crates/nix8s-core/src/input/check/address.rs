@@ -33,22 +33,22 @@ pub fn check_addresses(
     document: &Tree,
     report: &mut Report,
 ) {
-    let networks = networks(cx);
-    overlaps(cx, &networks, report);
-    dns(cx, report);
+    let networks = list_networks(cx);
+    check_overlaps(cx, &networks, report);
+    check_dns_address(cx, report);
     let mut seen: BTreeMap<IpAddr, &str> = BTreeMap::new();
     let (above, high) = (cx.path.key("members"), cx.path.key("ha"));
     if let Some(vip) = ha.vip {
         let (span, path) = (cx.span(&["ha", "vip"]), &high.key("vip"));
         let is_one = check_host_address(vip, None, span, path, report);
-        inside(vip, span, path, &networks, report);
+        check_outside_networks(vip, span, path, &networks, report);
         if is_one && !networks.iter().any(|net| net.net.contains(&vip)) {
             super::vip::check_vip(cx, ha.mode, vip, members, report);
             super::vip::check_interface(cx, ha, members, report);
         }
     }
-    reached(cx, members, report);
-    family(cx, members, report);
+    check_ssh_destinations(cx, members, report);
+    check_ip_versions(cx, members, report);
     for member in members {
         let Some(ip) = member.machine.ip else { continue };
         let span = member.entry.tree.get("ip").map_or(member.entry.key_span, |tree| tree.span);
@@ -56,7 +56,7 @@ pub fn check_addresses(
         let length = member.settings.tree.at(&["network", "prefixLength"]).and_then(Tree::integer);
         let length = length.and_then(|length| u8::try_from(length).ok());
         let is_one = check_host_address(ip, length, span, &path.key("ip"), report);
-        inside(ip, span, &path.key("ip"), &networks, report);
+        check_outside_networks(ip, span, &path.key("ip"), &networks, report);
         if ha.vip == Some(ip) {
             let message = format!("the vip {ip} is the address of {}", member.entry.key);
             let help = Some("the vip moves between machines: it needs an address of its own".to_owned());
@@ -75,12 +75,12 @@ pub fn check_addresses(
             });
         }
     }
-    aside(members, &above, &mut seen, report);
+    check_additional_addresses(members, &above, &mut seen, report);
     check_addresses_outside_range(cx, ha, members, document, report);
 }
 
 /// Checks the addresses of bonds, VLANs and additional interfaces: a template would give the same ones to all of its members.
-fn aside<'m>(
+fn check_additional_addresses<'m>(
     members: &'m [Member<'_>],
     above: &Path<'_>,
     seen: &mut BTreeMap<IpAddr, &'m str>,
@@ -105,7 +105,7 @@ fn aside<'m>(
 }
 
 /// Checks that no two members have the same SSH destination: a template would give its `ssh.host` to all of its members.
-fn reached(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn check_ssh_destinations(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let mut seen: BTreeMap<(&str, u16, Option<&str>), &str> = BTreeMap::new();
     for member in members {
         let ssh = &member.machine.ssh;
@@ -125,7 +125,7 @@ fn reached(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
 }
 
 /// Checks that machines have addresses of the same IP version as pods and services.
-fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let (pods, services) = (cx.network.pod_cidr, cx.network.service_cidr);
     if pods.is_dual() != services.is_dual() {
         let (kept, one, two) = if pods.is_dual() {
@@ -135,12 +135,12 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
         };
         let message = format!("{one} is single-stack, but {two} are dual-stack");
         let help = Some("give pods and services networks of the same IP versions".to_owned());
-        return other_family(cx, kept, message, help, report);
+        return report_ip_version_mismatch(cx, kept, message, help, report);
     }
-    both_addresses(cx, members, report);
+    warn_about_single_addresses(cx, members, report);
     let (turned, members): (Vec<_>, Vec<_>) = members.iter().partition(|member| is_turned(member, services));
     for member in turned {
-        turned_round(cx, member, services, report);
+        report_address_order(cx, member, services, report);
     }
     let networks = [
         (distribution_setting::PODS, pods),
@@ -155,7 +155,7 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
         if ip.is_ipv4() { ("10.42.0.0/16", "10.43.0.0/16") } else { ("fd42::/56", "fd43::/112") };
     let message = format!("{net} and {ip}, a machine's address, have different IP versions");
     let help = Some(format!("set podCidr and serviceCidr to networks such as {pods} and {services}"));
-    other_family(cx, kept, message, help, report);
+    report_ip_version_mismatch(cx, kept, message, help, report);
 }
 
 /// Whether a machine has an address of the right IP version, but not as its first.
@@ -165,7 +165,7 @@ fn is_turned(member: &Member<'_>, services: Networks) -> bool {
         && read_addresses(&member.entry.tree).skip(1).any(|ip| first.is_spoken_by(ip))
 }
 
-fn turned_round(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
+fn report_address_order(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
     let Some(written) = member.entry.tree.get("ip") else { return };
     let mut all: Vec<String> = read_addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
     let message = format!(
@@ -187,7 +187,7 @@ fn turned_round(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, 
     report.error(problem);
 }
 
-fn other_family(
+fn report_ip_version_mismatch(
     cx: &CheckContext<'_>,
     kept: DistributionSetting,
     message: String,
@@ -200,7 +200,7 @@ fn other_family(
 }
 
 /// Warns about machines with one address in a cluster whose pods have IPv4 and IPv6 addresses.
-fn both_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("members");
     let is_configured =
         |member: &Member<'_>| member.settings.tree.at(&["nixos", "nix8s", "node", "ip"]).is_some();
@@ -225,7 +225,7 @@ struct Net {
     span: Span,
 }
 
-fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
+fn list_networks(cx: &CheckContext<'_>) -> Vec<Net> {
     let mut all = Vec::new();
     for (kept, networks) in [
         (distribution_setting::PODS, cx.network.pod_cidr),
@@ -254,7 +254,7 @@ fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
     all
 }
 
-fn overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) {
+fn check_overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) {
     for (index, one) in networks.iter().enumerate() {
         for other in &networks[index + 1..] {
             if one.net.contains(&other.net) || other.net.contains(&one.net) {
@@ -275,7 +275,7 @@ fn overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) {
     }
 }
 
-fn dns(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_dns_address(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("network");
     let (dns, services) = (cx.network.cluster_dns, cx.network.service_cidr);
     if cx.tree.at(&["network", "clusterDns"]).is_some() && !services.iter().any(|net| net.contains(&dns)) {
@@ -290,7 +290,7 @@ fn dns(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-fn inside(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[Net], report: &mut Report) {
+fn check_outside_networks(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[Net], report: &mut Report) {
     for net in networks.iter().filter(|net| net.net.contains(&ip)) {
         let message = format!("{ip} is inside {} ({})", net.name, net.net);
         let help = Some("machines need addresses outside the cluster's own networks".to_owned());

@@ -18,11 +18,11 @@ pub fn check_anywhere_settings(document: &Tree, report: &mut Report) {
     let root = Path::Root;
     let path = root.key("provisioning");
     let path = path.key("nixos-anywhere");
-    phases(anywhere, &path, report);
-    flags(anywhere, &path, report);
+    check_phases(anywhere, &path, report);
+    check_extra_flags(anywhere, &path, report);
 }
 
-fn phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
+fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(tree) = anywhere.get("phases").filter(|tree| !tree.items().is_empty()) else { return };
     let named = get::texts(anywhere, &["phases"]);
     let has = |phase: &str| named.iter().any(|name| name == phase);
@@ -52,7 +52,7 @@ fn phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
 }
 
 /// Checks flags and the number of their arguments. Unknown flags are refused, because one could name another machine.
-fn flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
+fn check_extra_flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(tree) = anywhere.get("extraFlags") else { return };
     let path = path.key("extraFlags");
     let mut items = tree.items().iter().enumerate();

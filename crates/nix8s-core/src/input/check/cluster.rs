@@ -24,13 +24,13 @@ use crate::tool::lima::NETWORKS;
 
 /// Checks a cluster as a whole.
 pub fn check_cluster(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
-    control_planes(cx, ha, members, report);
-    pods(cx, members, report);
-    high_availability(cx, ha, members, report);
-    first_server(cx, members, report);
-    tests(cx, members, report);
-    inline_secrets(cx, report);
-    other_distributions(cx, report);
+    check_control_plane_count(cx, ha, members, report);
+    check_schedulable_machines(cx, members, report);
+    check_high_availability(cx, ha, members, report);
+    check_first_server(cx, members, report);
+    check_test_action(cx, members, report);
+    check_inline_secrets(cx, report);
+    warn_about_other_distributions(cx, report);
     for feature in ["audit", "cozystack", "linstor", "localStorage", "metallb", "monitoring"]
         .into_iter()
         .filter_map(|key| cx.tree.entry(key))
@@ -51,7 +51,7 @@ pub fn check_cluster(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], rep
     super::upkeep::check_maintenance(cx, report);
 }
 
-fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let count = |role: Role| members.iter().filter(|m| m.machine.role == role).count();
     let (voters, workers) = (count(Role::ControlPlane), count(Role::Worker));
     let written = cx.tree.get("members").map(Tree::entries).unwrap_or_default().len();
@@ -101,7 +101,7 @@ fn has_no_address_here(member: &Member<'_>) -> bool {
 }
 
 /// Checks that at least one machine accepts pods.
-fn pods(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn check_schedulable_machines(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let is_closed = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
     // kubeadm taints control planes unless taints are configured.
     let keeps_own = |member: &Member<'_>| {
@@ -133,7 +133,7 @@ fn pods(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     report.warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
 }
 
-fn high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+fn check_high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("ha");
     if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(has_no_address_here) {
         let message = "does not work in this Lima network, where this computer reaches machines through forwarded ports";
@@ -160,7 +160,7 @@ fn high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], rep
     }
 }
 
-fn first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn check_first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let Some(named) = cx.tree.at(&["ha", "firstServer"]) else { return };
     let Some(name) = named.text() else { return };
     let is_it = |m: &&Member<'_>| *m.entry.key == *name || m.machine.name.as_str() == name;
@@ -183,7 +183,7 @@ fn first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Repo
 }
 
 /// Refuses a restart after every change with the action `test`, because a restart removes the tested system.
-fn tests(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+fn check_test_action(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let always = get::text(cx.tree, &["upgrade", "reboot"]).is_some_and(|word| word == "always");
     let Some(member) = members.iter().find(|m| always && m.machine.action == Action::Test) else { return };
     let message = format!(
@@ -196,7 +196,7 @@ fn tests(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     report.error(Problem { code: code::TEST_RESTARTS, span, path, message, help });
 }
 
-fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
     for (key, other) in [("accessKey", "secretKey"), ("secretKey", "accessKey")] {
         super::content::check_required_key(
             cx.tree.get("backup").filter(|backup| backup.get(key).is_some()),
@@ -233,7 +233,7 @@ fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-fn other_distributions(cx: &CheckContext<'_>, report: &mut Report) {
+fn warn_about_other_distributions(cx: &CheckContext<'_>, report: &mut Report) {
     for &DistributionRow { name: key, distribution, .. } in ROWS {
         let Some(entry) = cx.tree.entry(key) else { continue };
         if distribution != cx.distribution && is_asked_for(&entry.tree) {

@@ -21,7 +21,7 @@ pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut 
     if cx.tree.get("cozystack").is_some_and(is_asked_for) {
         return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
     }
-    if let Some(other) = configured_otherwise(cx, &cni) {
+    if let Some(other) = find_conflicting_setting(cx, &cni) {
         return unfit(format!("it is {cni}, and {other}"), "keep one of the two");
     }
     let Some(row) = find_pod_network(cx.tree, cx.distribution) else { return };
@@ -41,7 +41,7 @@ pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut 
 }
 
 /// The setting of the distribution that contradicts `network.cni`, if there is one.
-fn configured_otherwise(cx: &CheckContext<'_>, cni: &str) -> Option<String> {
+fn find_conflicting_setting(cx: &CheckContext<'_>, cni: &str) -> Option<String> {
     match cx.distribution {
         Distribution::K3s => {
             let (backend, _) = FLANNEL.find_in_distribution(cx.tree, cx.distribution)?;

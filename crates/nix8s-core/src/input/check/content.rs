@@ -14,10 +14,10 @@ use crate::syntax::tree::Tree;
 
 /// Checks that each feature has the settings that it needs.
 pub fn check_feature_settings(cx: &CheckContext<'_>, report: &mut Report) {
-    gates(cx, report);
-    charts(cx, report);
-    manifests(cx, report);
-    metallb(cx, report);
+    check_gates(cx, report);
+    check_charts(cx, report);
+    check_manifests(cx, report);
+    check_metallb(cx, report);
     check_backup_recipients(cx, report);
     if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
         let above = cx.path.key("etcd");
@@ -68,7 +68,7 @@ fn items<'t>(tree: &'t Tree, path: &[&str]) -> &'t [Tree] {
     tree.at(path).map(Tree::items).unwrap_or_default()
 }
 
-fn gates(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_gates(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("gates");
     for (index, gate) in items(cx.tree, &["gates", "http"]).iter().enumerate() {
         check_required_key(Some(gate), "url", &above.key("http").item(index), report);
@@ -88,7 +88,7 @@ fn gates(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-fn charts(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_charts(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("helm");
     let charts = cx.tree.at(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
     // nix8s knows the charts of the pod network and of other features.
@@ -101,10 +101,10 @@ fn charts(cx: &CheckContext<'_>, report: &mut Report) {
         check_ignored_fields(&entry.tree, &above.key("charts").key(&entry.key), report);
     }
     let names: Vec<&str> = charts.iter().map(|entry| &*entry.key).collect();
-    ordered(items(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
+    check_order(items(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
 }
 
-fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_manifests(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("manifests");
     let resources = cx.tree.at(&["manifests", "resources"]).map(Tree::entries).unwrap_or_default();
     for entry in resources {
@@ -118,7 +118,7 @@ fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
         }
     }
     let names: Vec<&str> = resources.iter().map(|entry| &*entry.key).collect();
-    ordered(items(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);
+    check_order(items(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);
 }
 
 fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
@@ -129,7 +129,7 @@ fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-fn ordered(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report) {
+fn check_order(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report) {
     for (index, item) in order.iter().enumerate() {
         let Some(name) = item.text().filter(|name| !names.contains(&&**name)) else { continue };
         let message = format!("there is no {}", crate::syntax::report::quote_for_message(&name));
@@ -139,7 +139,7 @@ fn ordered(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report)
     }
 }
 
-fn metallb(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_metallb(cx: &CheckContext<'_>, report: &mut Report) {
     let Some(metallb) = cx.tree.get("metallb").filter(|tree| is_asked_for(tree)) else {
         return;
     };

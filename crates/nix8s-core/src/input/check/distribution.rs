@@ -50,27 +50,27 @@ const TAKEN: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 
 
 /// Checks the settings of the distribution.
 pub fn check_distribution(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
-    port(cx, ha, report);
-    authority(cx, report);
-    mesh(cx, report);
+    check_api_port(cx, ha, report);
+    check_own_authority(cx, report);
+    check_mesh(cx, report);
     match cx.distribution {
         Distribution::K3s => {
-            arguments(cx, report);
-            components(cx, report);
-            interval(cx, report);
+            check_k3s_flags(cx, report);
+            check_k3s_components(cx, report);
+            check_snapshot_interval(cx, report);
         }
         Distribution::Kubeadm => {
-            kubeadm(cx, report);
-            of_k3s_alone(cx, report);
+            check_kubeadm_settings(cx, report);
+            refuse_k3s_only_settings(cx, report);
         }
         Distribution::K0s => {
             super::k0s::check_k0s(cx, ha, report);
-            of_k3s_alone(cx, report);
+            refuse_k3s_only_settings(cx, report);
         }
     }
 }
 
-fn port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
+fn check_api_port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     let is_own =
         matches!(ha.mode, HaMode::Keepalived | HaMode::KubeVip | HaMode::None) && ha.port != API_PORT;
     let is_taken = ha.mode == HaMode::Haproxy && ha.port != API_PORT && TAKEN.contains(&ha.port);
@@ -86,7 +86,7 @@ fn port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
 }
 
 /// Checks that `pki` is complete, and that the distribution can use it.
-fn authority(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_own_authority(cx: &CheckContext<'_>, report: &mut Report) {
     let is_own = get::flag(cx.tree, &["pki", "external"]) == Some(true);
     let files = ["caCert", "caKey"];
     let Some(file) =
@@ -122,7 +122,7 @@ fn authority(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Checks `network.mesh`: flannel encrypts traffic between machines, and it comes with k3s.
-fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_mesh(cx: &CheckContext<'_>, report: &mut Report) {
     let at = ["network", "mesh"];
     if cx.network.mesh != Mesh::Wireguard {
         return;
@@ -164,7 +164,7 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Refuses flags that nix8s sets itself.
-fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_k3s_flags(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let mut refuse = |name: &str, span, path: &Path<'_>| {
         let Some(why) = flags::find_refusal(name) else { return };
@@ -191,7 +191,7 @@ const COMPONENTS: &[&str] =
     &["coredns", "local-storage", "metrics-server", "runtimes", "servicelb", "traefik"];
 
 /// Warns about unknown components, which k3s ignores silently.
-fn components(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_k3s_components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let above = above.key("disable");
     let items = cx.tree.at(&["k3s", "disable"]).map(Tree::items).unwrap_or_default();
@@ -210,7 +210,7 @@ fn components(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Checks the interval of snapshots: k3s has a schedule by time of day, so the interval must divide an hour or a day evenly.
-fn interval(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_snapshot_interval(cx: &CheckContext<'_>, report: &mut Report) {
     let at = ["etcd", "snapshot", "interval"];
     let Some(interval) = get::duration(cx.tree, &at) else { return };
     let (seconds, minute, hour) = (interval.as_secs(), 60, 3600);
@@ -224,7 +224,7 @@ fn interval(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_kubeadm_settings(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("kubeadm");
     let above = above.key("config");
     for entry in cx.tree.at(&["kubeadm", "config"]).map(Tree::entries).unwrap_or_default() {
@@ -264,7 +264,7 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Refuses settings that nix8s supports with k3s only.
-fn of_k3s_alone(cx: &CheckContext<'_>, report: &mut Report) {
+fn refuse_k3s_only_settings(cx: &CheckContext<'_>, report: &mut Report) {
     let distribution = cx.distribution;
     let tenth = super::super::fleet::network::compute_dns_address(cx.network.service_cidr.first());
     if cx.network.cluster_dns != tenth && tenth.is_ipv4() {

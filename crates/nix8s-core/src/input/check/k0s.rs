@@ -15,9 +15,9 @@ use crate::syntax::tree::Tree;
 
 /// Checks the settings of k0s.
 pub fn check_k0s(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
-    arguments(cx, report);
-    settings(cx, report);
-    components(cx, report);
+    check_flags(cx, report);
+    check_config(cx, report);
+    check_components(cx, report);
     let mut unfit = |at: &[&str], message: &str, help: &str| {
         refuse_setting(cx, at, code::UNFIT, message.to_owned(), help, report);
     };
@@ -37,7 +37,7 @@ pub fn check_k0s(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
 }
 
 /// Refuses flags that nix8s sets itself.
-fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_flags(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("extraArgs");
     for role in ["control-plane", "worker"] {
@@ -55,7 +55,7 @@ fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Checks `k0s.config`, of which users may only write `spec`.
-fn settings(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_config(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("config");
     for entry in cx.tree.at(&["k0s", "config"]).map(Tree::entries).unwrap_or_default() {
@@ -75,7 +75,7 @@ fn settings(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Refuses unknown components, with which k0s does not start.
-fn components(cx: &CheckContext<'_>, report: &mut Report) {
+fn check_components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("disable");
     let items = cx.tree.at(&["k0s", "disable"]).map(Tree::items).unwrap_or_default();

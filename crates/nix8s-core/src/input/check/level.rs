@@ -14,7 +14,7 @@ use crate::syntax::tree::Tree;
 pub fn check_templates_and_members(document: &Tree, report: &mut Report) {
     let nodes = Path::Root.key("nodes");
     for template in document.get("nodes").map(Tree::entries).unwrap_or_default() {
-        level(&template.tree, &nodes.key(&template.key), report);
+        check_disko(&template.tree, &nodes.key(&template.key), report);
     }
     let clusters = Path::Root.key("clusters");
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
@@ -22,15 +22,15 @@ pub fn check_templates_and_members(document: &Tree, report: &mut Report) {
         let above = above.key("members");
         for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
             let path = above.key(&member.key);
-            level(&member.tree, &path, report);
+            check_disko(&member.tree, &path, report);
             if let Some(inline) = member.tree.get("node") {
-                level(inline, &path.key("node"), report);
+                check_disko(inline, &path.key("node"), report);
             }
         }
     }
 }
 
-fn level(tree: &Tree, path: &Path<'_>, report: &mut Report) {
+fn check_disko(tree: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(disko) = tree.get("disko") else { return };
     let profile = get::text(tree, &["install", "profile"]);
     let layout = tree

@@ -72,11 +72,11 @@ pub fn check_links(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         let help = Some(help.to_owned());
         report.error(Problem { code: code::UNFIT, span, path: &path, message, help });
     };
-    links.own_link(member, network.span, &mut say);
-    links.bonds(&mut say);
-    links.vlans(&mut say);
-    links.cards(&mut say);
-    links.names(&mut say);
+    links.check_main_link(member, network.span, &mut say);
+    links.check_bonds(&mut say);
+    links.check_vlans(&mut say);
+    links.check_cards(&mut say);
+    links.check_naming_scheme(&mut say);
 }
 
 type Say<'s> = &'s mut dyn FnMut(Span, &str, String, &str);
@@ -107,7 +107,7 @@ impl Links<'_> {
         }
     }
 
-    fn own_link(&self, member: &Member<'_>, span: Span, say: Say<'_>) {
+    fn check_main_link(&self, member: &Member<'_>, span: Span, say: Say<'_>) {
         let is_static = member.settings.has_static_address;
         match member.machine.ip {
             Some(ip) if is_static && self.main().is_none() && !self.has_mac => {
@@ -137,7 +137,7 @@ impl Links<'_> {
         }
     }
 
-    fn bonds(&self, say: Say<'_>) {
+    fn check_bonds(&self, say: Say<'_>) {
         let mut seen: Vec<String> = Vec::new();
         for bond in self.bonds {
             let (span, parts) = (bond.key_span, interfaces(bond));
@@ -171,7 +171,7 @@ impl Links<'_> {
         }
     }
 
-    fn vlans(&self, say: Say<'_>) {
+    fn check_vlans(&self, say: Say<'_>) {
         let on = |vlan: &Entry| get::text(&vlan.tree, &["interface"]).filter(|on| **on != *vlan.key);
         let main = self.main();
         let base = match main.and_then(|main| find(self.vlans, main)) {
@@ -194,7 +194,7 @@ impl Links<'_> {
         }
     }
 
-    fn cards(&self, say: Say<'_>) {
+    fn check_cards(&self, say: Say<'_>) {
         let Some(first) = self.cards.first() else { return };
         if self.main().is_none() {
             let message =
@@ -222,7 +222,7 @@ impl Links<'_> {
     }
 
     /// Refuses a mix of kernel names (`eth0`) and predictable names (`enp1s0`): a machine has only one kind.
-    fn names(&self, say: Say<'_>) {
+    fn check_naming_scheme(&self, say: Say<'_>) {
         let parts = self
             .bonds
             .iter()

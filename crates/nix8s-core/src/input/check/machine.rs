@@ -20,13 +20,13 @@ use crate::syntax::tree::Value;
 
 /// Checks a machine.
 pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
-    layout(member, path, report);
+    check_install_settings(member, path, report);
     super::layout::check_disk_layout(member, path, report);
     super::link::check_links(member, path, report);
     super::bridge::check_stacked_links(member, path, report);
-    hardware(member, path, report);
+    check_hardware(member, path, report);
     warn_about_unknown_profiles(member, path, report);
-    options(member, &member.owner(path, &["nixos"]).as_path(), report);
+    check_nixos_options(member, &member.owner(path, &["nixos"]).as_path(), report);
     let extensions = member.settings.tree.get("extensions").map(Tree::entries).unwrap_or_default();
     let owner = member.owner(path, &["extensions"]);
     extensions.iter().for_each(|extension| {
@@ -38,10 +38,10 @@ pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>
         .into_iter()
         .for_each(|entry| warn_about_empty_feature(entry, &owner.as_path().key("install"), report));
     if !is_plain(&member.settings.tree) {
-        disks(member, &member.owner(path, &["install", "extensions", "disko"]).as_path(), report);
+        check_disks(member, &member.owner(path, &["install", "extensions", "disko"]).as_path(), report);
         let owner = member.owner(path, &["install"]);
-        file_system(member, &owner.as_path(), report);
-        swap(cx, member, &owner.as_path(), report);
+        check_file_system(member, &owner.as_path(), report);
+        check_swap(cx, member, &owner.as_path(), report);
     }
 }
 
@@ -68,7 +68,7 @@ fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mu
 }
 
 /// Checks for settings that contradict the hardware.
-fn hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let mut say = |at: &[&str], message: &str| {
         let Some(found) = tree.at(at) else { return };
@@ -118,7 +118,7 @@ fn is_plain(tree: &Tree) -> bool {
         && tree.get("disko").is_none()
 }
 
-fn layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_install_settings(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let (tree, disks) = (&*member.settings.tree, &member.settings.disks);
     let installs = member.machine.provisioner.row().disk != SystemDisk::HasSystem && member.settings.install;
     let has_layout = tree.get("disko").is_some() || disks.main.is_some();
@@ -160,7 +160,7 @@ fn layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 }
 
 /// Refuses keys with dots instead of nested maps. Checks the top level only: `environment.etc`, for example, has keys with dots.
-fn options(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_nixos_options(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let above = path.key("nixos");
     for entry in member.settings.tree.get("nixos").map(Tree::entries).unwrap_or_default() {
         if !entry.key.contains('.') {
@@ -173,7 +173,7 @@ fn options(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-fn disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let named = list_named_disks(&member.settings.tree);
     let customs = member.settings.disks.custom.len();
     if named.len() + customs < 2 {
@@ -194,7 +194,7 @@ fn disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         seen.push(device);
     }
     if let Some((span, _)) = by_kernel.first() {
-        kernel_names(*span, &by_kernel, path, report);
+        warn_about_kernel_names(*span, &by_kernel, path, report);
     }
 }
 
@@ -205,7 +205,7 @@ fn is_kernel_name(device: &str) -> bool {
         && ["sd", "nvme", "vd", "hd", "xvd", "mmcblk"].iter().any(|kind| name.starts_with(kind))
 }
 
-fn kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>, report: &mut Report) {
+fn warn_about_kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>, report: &mut Report) {
     let names: Vec<&str> = disks.iter().map(|(_, name)| &**name).collect();
     let message = format!(
         "{} may be other disks after the next boot, because the kernel numbers disks in the order of detection",
@@ -215,7 +215,7 @@ fn kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>, report: &
     report.warning(Problem { code: code::KERNEL_NAME, span, path, message, help });
 }
 
-fn file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let install = path.key("install");
     let encryption = tree.at(&["install", "encryption"]).filter(|encryption| is_asked_for(encryption));
@@ -244,7 +244,7 @@ fn file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 }
 
 /// Refuses swap with kubeadm, whose kubelet does not start with it. The kubelets of k3s and k0s do.
-fn swap(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn check_swap(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     if cx.distribution.row().accepts_swap || member.machine.role == Role::None {
         return;
     }

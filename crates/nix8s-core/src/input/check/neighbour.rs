@@ -41,16 +41,16 @@ pub fn check_addresses_across_clusters(
             let this = Taken { cluster, machine };
             let others = seen.entry(ip).or_default();
             if let Some(first) = others.iter().find(|other| other.cluster.name != cluster.name) {
-                twice(document, ip, first, &this, report);
+                report_shared_address(document, ip, first, &this, report);
             }
             others.push(this);
         }
     }
-    pools(document, clusters, &seen, report);
+    check_metallb_pools(document, clusters, &seen, report);
 }
 
 /// Checks that no MetalLB range has addresses of another cluster or of its MetalLB.
-fn pools(
+fn check_metallb_pools(
     document: &Tree,
     clusters: &BTreeMap<ClusterName, Arc<Cluster>>,
     seen: &BTreeMap<IpAddr, Vec<Taken<'_>>>,
@@ -64,15 +64,21 @@ fn pools(
         let first = before.len();
         for pool in pool::list_pools(tree) {
             let this = Taken { cluster, machine: None };
-            let is_near =
-                |other: &Taken<'_>| other.cluster.name != cluster.name && this.meets(other) != Meets::Never;
+            let is_near = |other: &Taken<'_>| {
+                other.cluster.name != cluster.name && this.compare_networks(other) != Meets::Never
+            };
             let mut all = seen.range(pool.ends.0..=pool.ends.1);
             let whose = all.find_map(|(ip, all)| Some((ip, all.iter().find(|other| is_near(other))?)));
             let same = before[..first].iter().find(|(other, whose)| {
                 other.ends.0 <= pool.ends.1 && pool.ends.0 <= other.ends.1 && is_near(whose)
             });
             if let Some((ip, other)) = whose {
-                pool::report_address_in_pool(&path, &pool, format!("has {ip}, {}", other.whose()), report);
+                pool::report_address_in_pool(
+                    &path,
+                    &pool,
+                    format!("has {ip}, {}", other.describe_owner()),
+                    report,
+                );
             } else if let Some((_, other)) = same {
                 let message = format!("has addresses that MetalLB of {} also assigns", other.cluster.name);
                 pool::report_address_in_pool(&path, &pool, message, report);
@@ -82,14 +88,20 @@ fn pools(
     }
 }
 
-fn twice(document: &Tree, ip: IpAddr, first: &Taken<'_>, this: &Taken<'_>, report: &mut Report) {
-    let meets = this.meets(first);
+fn report_shared_address(
+    document: &Tree,
+    ip: IpAddr,
+    first: &Taken<'_>,
+    this: &Taken<'_>,
+    report: &mut Report,
+) {
+    let meets = this.compare_networks(first);
     if meets == Meets::Never || (this.is_balancer() && first.is_balancer()) {
         return;
     }
     let (keys, span) = this.place(document);
     let path = format!("clusters.{}.{}", this.cluster.name, keys.join("."));
-    let whose = first.whose();
+    let whose = first.describe_owner();
     let code = match (this.machine, first.machine) {
         (None, None) => code::VIP_TWICE,
         (Some(_), Some(_)) => code::DUPLICATE_IP,
@@ -116,7 +128,7 @@ enum Meets {
 
 impl Taken<'_> {
     /// Describes the use for messages.
-    fn whose(&self) -> String {
+    fn describe_owner(&self) -> String {
         match self.machine {
             Some(machine) => format!("the address of {}, a machine of {}", machine.member, self.cluster.name),
             None => format!("the vip of {}", self.cluster.name),
@@ -124,12 +136,14 @@ impl Taken<'_> {
     }
 
     /// The machine whose SSH settings show how the network is reached; for a vip, a control plane.
-    fn witness(&self) -> Option<&Machine> {
+    fn find_representative(&self) -> Option<&Machine> {
         self.machine.or_else(|| self.cluster.control_planes().next().map(|machine| &**machine))
     }
 
-    fn meets(&self, other: &Self) -> Meets {
-        let (Some(one), Some(two)) = (self.witness(), other.witness()) else { return Meets::Here };
+    fn compare_networks(&self, other: &Self) -> Meets {
+        let (Some(one), Some(two)) = (self.find_representative(), other.find_representative()) else {
+            return Meets::Here;
+        };
         let is_by_ip = |machine: &Machine| machine.ip.map(|ip| ip.to_string()) == machine.ssh.host;
         if one.ssh.jump != two.ssh.jump {
             Meets::Never

@@ -20,13 +20,13 @@ pub fn check_provisioning(document: &Tree, report: &mut Report) {
         report.warning(Problem { code: code::NO_CLUSTERS, span: document.span, path: &path, message, help });
     }
     super::anywhere::check_anywhere_settings(document, report);
-    rules(document, report);
+    check_discovery_rules(document, report);
     super::dhcp::check_range_in_subnet(document, report);
-    virtual_machines(document, report);
+    check_terraform_source(document, report);
 }
 
 /// Checks that discovery rules assign existing templates.
-fn rules(document: &Tree, report: &mut Report) {
+fn check_discovery_rules(document: &Tree, report: &mut Report) {
     let rules =
         document.at(&["provisioning", "pxe", "discovery", "rules"]).map(Tree::items).unwrap_or_default();
     let names =
@@ -51,7 +51,7 @@ fn rules(document: &Tree, report: &mut Report) {
 }
 
 /// The user's directory, or a provider that nix8s writes files for.
-fn virtual_machines(document: &Tree, report: &mut Report) {
+fn check_terraform_source(document: &Tree, report: &mut Report) {
     let Some(configured) = document.at(&["provisioning", "terraform"]) else { return };
     if matches!(configured.value, Value::Map(_))
         && get::text(configured, &["dir"]).is_some() == configured.get("provider").is_some()

@@ -45,8 +45,8 @@ pub fn check_machine_network(
         return;
     }
     if is_one {
-        way_out(member, ip, gateway, path, report);
-        reached(member, ip, path, report);
+        check_gateway(member, ip, gateway, path, report);
+        check_ssh_address(member, ip, path, report);
     }
 }
 
@@ -59,7 +59,13 @@ pub fn find_subnet(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
 }
 
 /// Checks that a machine with a static address has a gateway, and that the gateway is in its network.
-fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path<'_>, report: &mut Report) {
+fn check_gateway(
+    member: &Member<'_>,
+    ip: IpAddr,
+    gateway: Option<IpAddr>,
+    path: &Path<'_>,
+    report: &mut Report,
+) {
     let settings = &*member.settings.tree;
     let Some((net, _)) = find_subnet(settings, ip).filter(|_| member.settings.has_static_address) else {
         return;
@@ -76,7 +82,7 @@ fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path
             ),
             "correct ip, network.gateway or network.prefixLength; where a provider's gateway is outside, set prefixLength to 32",
         ),
-        None if is_configured_otherwise(settings) || list_links(settings).any(leads_out) => return,
+        None if is_configured_otherwise(settings) || list_links(settings).any(has_route) => return,
         None => (
             format!("{ip} is static and has no gateway: the machine reaches nothing outside {}", net.trunc()),
             "set network.gateway",
@@ -103,12 +109,12 @@ pub fn list_static_addresses(link: &Entry) -> impl Iterator<Item = (IpAddr, &Tre
     written.iter().filter_map(|tree| Some((tree.text()?.parse::<IpNet>().ok()?.addr(), tree)))
 }
 
-fn asks(link: &Entry) -> bool {
+fn uses_dhcp(link: &Entry) -> bool {
     get::flag(&link.tree, &["dhcp"]) == Some(true)
 }
 
-fn leads_out(link: &Entry) -> bool {
-    asks(link) || link.tree.get("gateway").is_some() || link.tree.get("routes").is_some()
+fn has_route(link: &Entry) -> bool {
+    uses_dhcp(link) || link.tree.get("gateway").is_some() || link.tree.get("routes").is_some()
 }
 
 /// Whether NixOS options may configure the network as well.
@@ -117,7 +123,7 @@ fn is_configured_otherwise(settings: &Tree) -> bool {
 }
 
 /// Checks that the SSH address of a machine is still on one of its interfaces after installation.
-fn reached(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report) {
+fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report) {
     let settings = &*member.settings.tree;
     let host = member.machine.ssh.host.as_deref().and_then(|host| host.parse::<IpAddr>().ok());
     let Some(host) = host.filter(|host| *host != ip && Some(*host) != member.machine.public_ip) else {
@@ -126,7 +132,7 @@ fn reached(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report
     // Without any of these, every card uses DHCP.
     let is_chosen = ["interface", "mac", "bonds"].iter().any(|key| settings.at(&["network", key]).is_some());
     let is_on_one = list_links(settings)
-        .any(|link| asks(link) || list_static_addresses(link).any(|(address, _)| address == host));
+        .any(|link| uses_dhcp(link) || list_static_addresses(link).any(|(address, _)| address == host));
     let is_forwarded = settings.at(&["network", "interfaces"]).is_some_and(|all| all.entries().is_empty());
     if !(is_chosen || member.settings.has_static_address)
         || is_on_one

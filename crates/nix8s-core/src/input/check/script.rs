@@ -56,7 +56,7 @@ struct Waiting<'d> {
 
 /// Checks the scripts of a cluster.
 pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
-    let phases = phases(document);
+    let phases = read_phase_orders(document);
     let mut all = Vec::new();
     let root = Path::Root;
     let bootstrap = root.key("bootstrap");
@@ -81,27 +81,27 @@ pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'
             after: "deps",
         });
     }
-    listed(cx.tree.get("scripts"), cx.path, &phases, &mut all, report);
+    collect_listed_scripts(cx.tree.get("scripts"), cx.path, &phases, &mut all, report);
     for script in &all {
-        body(script, &phases, document, cx, report);
+        check_script(script, &phases, document, cx, report);
     }
-    waiting(&all, &[], report);
+    check_dependencies(&all, &[], report);
     let above = cx.path.key("members");
     for member in members {
         let Some(scripts) = member.entry.tree.get("scripts") else { continue };
         let mut own = Vec::new();
-        listed(Some(scripts), &above.key(&member.entry.key), &phases, &mut own, report);
-        own.iter().for_each(|script| body(script, &phases, document, cx, report));
+        collect_listed_scripts(Some(scripts), &above.key(&member.entry.key), &phases, &mut own, report);
+        own.iter().for_each(|script| check_script(script, &phases, document, cx, report));
         let others: Vec<(&str, Option<i64>)> = all.iter().map(|script| (script.name, script.order)).collect();
-        waiting(&own, &others, report);
-        twice(&own, &all, report);
+        check_dependencies(&own, &others, report);
+        check_unique_names(&own, &all, report);
     }
-    reconcilers(document, report);
-    sequence(document, &phases, report);
+    check_reconcilers(document, report);
+    check_phase_order(document, &phases, report);
 }
 
 /// Checks that the built-in phases keep their order: each depends on the one before.
-fn sequence(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) {
+fn check_phase_order(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) {
     let names: Vec<&str> = list_built_in_phases().map(|(name, _)| name).collect();
     for pair in names.windows(2) {
         let (earlier, later) = (phases[pair[0]], phases[pair[1]]);
@@ -121,7 +121,7 @@ fn sequence(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) 
     }
 }
 
-fn phases(document: &Tree) -> BTreeMap<&str, i64> {
+fn read_phase_orders(document: &Tree) -> BTreeMap<&str, i64> {
     let mut all: BTreeMap<&str, i64> = list_built_in_phases().collect();
     for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
         let known = all.get(&*entry.key).copied();
@@ -131,7 +131,7 @@ fn phases(document: &Tree) -> BTreeMap<&str, i64> {
 }
 
 /// The scripts of a list, in which `name` is a key.
-fn listed<'d>(
+fn collect_listed_scripts<'d>(
     scripts: Option<&'d Tree>,
     path: &Path<'_>,
     phases: &BTreeMap<&str, i64>,
@@ -154,7 +154,7 @@ fn listed<'d>(
     }
 }
 
-fn body(
+fn check_script(
     script: &Waiting<'_>,
     phases: &BTreeMap<&str, i64>,
     document: &Tree,
@@ -214,7 +214,7 @@ fn members(cluster: &Entry) -> &[Entry] {
     cluster.tree.get("members").map(Tree::entries).unwrap_or_default()
 }
 
-fn reconcilers(document: &Tree, report: &mut Report) {
+fn check_reconcilers(document: &Tree, report: &mut Report) {
     let entries = document.at(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
     let above = Path::Root;
     let above = above.key("bootstrap");
@@ -232,11 +232,11 @@ fn reconcilers(document: &Tree, report: &mut Report) {
         });
     }
     let managed: Vec<(&str, Option<i64>)> = RECONCILERS.iter().map(|name| (*name, None)).collect();
-    waiting(&all, &managed, report);
+    check_dependencies(&all, &managed, report);
 }
 
 /// Checks that scripts of a member and of its cluster have different names, because finished scripts are recorded by name.
-fn twice(own: &[Waiting<'_>], all: &[Waiting<'_>], report: &mut Report) {
+fn check_unique_names(own: &[Waiting<'_>], all: &[Waiting<'_>], report: &mut Report) {
     for one in own.iter().filter(|one| !one.name.is_empty()) {
         let Some(other) = all.iter().find(|other| other.name == one.name) else { continue };
         let message = format!("{} is also the name of {}", quote_for_message(one.name), other.path);
@@ -246,7 +246,7 @@ fn twice(own: &[Waiting<'_>], all: &[Waiting<'_>], report: &mut Report) {
 }
 
 /// Checks that dependencies exist, run earlier, and have no cycle.
-fn waiting(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Report) {
+fn check_dependencies(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Report) {
     let mut by_name: BTreeMap<&str, usize> = BTreeMap::new();
     for (index, one) in all.iter().enumerate().filter(|(_, one)| !one.name.is_empty()) {
         if let Some(first) = by_name.insert(one.name, index) {
@@ -264,7 +264,7 @@ fn waiting(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Rep
             waits[index].extend(own);
             let own = own.map(|other| all[other].order);
             match own.or_else(|| others.iter().find(|(other, _)| *other == name).map(|(_, order)| *order)) {
-                Some(order) => later(one, &name, order, dep, &path, report),
+                Some(order) => check_dependency_phase(one, &name, order, dep, &path, report),
                 None => {
                     let message = format!("waits for {}, which does not exist", quote_for_message(&name));
                     let help = suggest_name(
@@ -277,10 +277,10 @@ fn waiting(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Rep
             }
         }
     }
-    cycle(all, waits, report);
+    report_cycle(all, waits, report);
 }
 
-fn later(
+fn check_dependency_phase(
     one: &Waiting<'_>,
     other: &str,
     order: Option<i64>,
@@ -299,7 +299,7 @@ fn later(
 }
 
 /// Reports a cycle: removes scripts without dependencies until only cycles, and what depends on them, are left.
-fn cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Report) {
+fn report_cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Report) {
     let mut left: Vec<usize> = (0..all.len()).collect();
     loop {
         let free: Vec<usize> = left.iter().copied().filter(|one| waits[*one].is_empty()).collect();

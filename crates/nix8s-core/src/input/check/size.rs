@@ -34,9 +34,9 @@ pub fn check_network_sizes(
     report: &mut Report,
 ) {
     for net in cx.network.service_cidr.iter() {
-        services(cx, version, net, report);
+        check_service_network(cx, version, net, report);
     }
-    let arguments = controller_manager(cx);
+    let arguments = read_controller_manager_arguments(cx);
     let configured = |name: &str| arguments.iter().rfind(|(key, _)| key == name).map(|(_, value)| &**value);
     if cx.distribution == Distribution::K0s || configured("allocate-node-cidrs") == Some("false") {
         return;
@@ -51,11 +51,11 @@ pub fn check_network_sizes(
         let written = configured(own).or_else(|| configured("node-cidr-mask-size"));
         let written = written.and_then(|length| length.parse().ok());
         let length = written.filter(|length| *length <= net.max_prefix_len()).unwrap_or(usual);
-        pods(cx, net, length, nodes, report);
+        check_pod_network(cx, net, length, nodes, report);
     }
 }
 
-fn services(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut Report) {
+fn check_service_network(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut Report) {
     let has_bits = cx.distribution == Distribution::Kubeadm || version.minor <= LAST_WITH_BITS;
     let (least, example) = match net {
         IpNet::V4(_) if has_bits => (32 - SERVICE_BITS, "a /16 such as 10.43.0.0/16"),
@@ -68,12 +68,19 @@ fn services(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut R
             "{net} is too large for services: {} {version} takes a /{least} at most",
             cx.distribution
         );
-        say(cx, distribution_setting::SERVICES, message, format!("use {example}"), Report::error, report);
+        report_network_size(
+            cx,
+            distribution_setting::SERVICES,
+            message,
+            format!("use {example}"),
+            Report::error,
+            report,
+        );
     }
 }
 
 /// Checks that the network has a part with this prefix length for every machine.
-fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) {
+fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) {
     let example = if net.addr().is_ipv4() { "10.42.0.0/16" } else { "fd42::/56" };
     let bits = length.checked_sub(net.prefix_len());
     let is_divided_so = net.addr().is_ipv6() || cx.distribution == Distribution::Kubeadm;
@@ -83,7 +90,7 @@ fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mu
             1_u32 << PARTS
         );
         let help = format!("use a /{} or smaller, for example {example}", length - PARTS);
-        return say(cx, distribution_setting::PODS, message, help, Report::error, report);
+        return report_network_size(cx, distribution_setting::PODS, message, help, Report::error, report);
     }
     let room = bits.map_or(0, |bits| 1_usize << bits.min(PARTS));
     if room >= nodes {
@@ -109,7 +116,7 @@ fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mu
     let is_enough = example.parse::<IpNet>().is_ok_and(|example| example.prefix_len() <= needed);
     let example = if is_enough { format!(", for example {example}") } else { String::new() };
     let severity = if is_certain { Report::error } else { Report::warning };
-    say(
+    report_network_size(
         cx,
         distribution_setting::PODS,
         message,
@@ -119,7 +126,7 @@ fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mu
     );
 }
 
-fn say(
+fn report_network_size(
     cx: &CheckContext<'_>,
     kept: DistributionSetting,
     message: String,
@@ -134,7 +141,7 @@ fn say(
 }
 
 /// The arguments of the controller manager in the document. Of several with the same name, the last one counts.
-fn controller_manager(cx: &CheckContext<'_>) -> Vec<(String, String)> {
+fn read_controller_manager_arguments(cx: &CheckContext<'_>) -> Vec<(String, String)> {
     match cx.distribution {
         Distribution::K3s => {
             let flag = "kube-controller-manager-arg";
@@ -160,14 +167,19 @@ fn controller_manager(cx: &CheckContext<'_>) -> Vec<(String, String)> {
             let below = ["controllerManager", "extraArgs"];
             let config = cx.tree.at(&["kubeadm", "config"]);
             let kinds = [config.and_then(|config| config.get("ClusterConfiguration")), config];
-            kinds.into_iter().flatten().filter_map(|kind| kind.at(&below)).flat_map(kubeadm).collect()
+            kinds
+                .into_iter()
+                .flatten()
+                .filter_map(|kind| kind.at(&below))
+                .flat_map(read_kubeadm_arguments)
+                .collect()
         }
         Distribution::K0s => Vec::new(),
     }
 }
 
 /// The arguments of a component in the format of kubeadm: a list of names and values, or a map before v1beta4.
-fn kubeadm(arguments: &Tree) -> Vec<(String, String)> {
+fn read_kubeadm_arguments(arguments: &Tree) -> Vec<(String, String)> {
     let text = |tree: &Tree| match tree.truth() {
         Some(truth) => Some(truth.to_string()),
         None => tree.text().map(std::borrow::Cow::into_owned),

@@ -35,8 +35,8 @@ pub fn check_snapshot_locations<'d>(
     let mut seen: Vec<Place<'_>> = Vec::new();
     for cluster in clusters {
         let Some(this) = Place::of(document, cluster) else { continue };
-        if let Some(first) = seen.iter().find(|first| first.meets(&this)) {
-            together(first, &this, report);
+        if let Some(first) = seen.iter().find(|first| first.overlaps(&this)) {
+            report_shared_location(first, &this, report);
         }
         seen.push(this);
     }
@@ -56,13 +56,13 @@ impl<'d> Place<'d> {
     }
 
     /// Whether one cluster would take the snapshots of the other for its own.
-    fn meets(&self, other: &Self) -> bool {
+    fn overlaps(&self, other: &Self) -> bool {
         (&self.endpoint, &self.bucket) == (&other.endpoint, &other.bucket)
             && (self.prefix.starts_with(&other.prefix) || other.prefix.starts_with(&self.prefix))
     }
 }
 
-fn together(first: &Place<'_>, this: &Place<'_>, report: &mut Report) {
+fn report_shared_location(first: &Place<'_>, this: &Place<'_>, report: &mut Report) {
     let distribution = this.cluster.distribution;
     let kept = if DIRECTORY.value(this.tree, distribution).is_some() { DIRECTORY } else { BUCKET };
     let place = kept.place(this.tree, distribution);

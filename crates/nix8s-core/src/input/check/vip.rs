@@ -31,7 +31,7 @@ pub fn check_vip(
     }
     let above = cx.path.key("ha");
     let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
-    if let Some(whose) = members.iter().find_map(|member| taken(member, vip)) {
+    if let Some(whose) = members.iter().find_map(|member| find_address_use(member, vip)) {
         let message = format!("the vip {vip} is {whose}");
         let help = Some(
             "the vip moves between control planes: it needs an address that nothing else has".to_owned(),
@@ -118,7 +118,7 @@ fn find_other_default_route<'m>(member: &'m Member<'_>) -> Option<&'m str> {
 }
 
 /// What already uses an address, according to the settings of a member.
-fn taken(member: &Member<'_>, vip: IpAddr) -> Option<String> {
+fn find_address_use(member: &Member<'_>, vip: IpAddr) -> Option<String> {
     let (network, name) = (member.settings.tree.get("network"), &member.entry.key);
     if network.and_then(|network| get::parsed(network, &["gateway"])) == Some(vip) {
         return Some(format!("the gateway of {name}: the whole network would lose its default route"));

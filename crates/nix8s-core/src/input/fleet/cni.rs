@@ -50,7 +50,7 @@ pub const ALL: &[PodNetworkRow] = &[
             namespace: "kube-flannel",
         },
         replaces_kube_proxy: false,
-        values: flannel,
+        values: build_flannel_values,
     },
     PodNetworkRow {
         chart: ChartRow {
@@ -61,7 +61,7 @@ pub const ALL: &[PodNetworkRow] = &[
             namespace: "kube-system",
         },
         replaces_kube_proxy: true,
-        values: cilium,
+        values: build_cilium_values,
     },
     PodNetworkRow {
         chart: ChartRow {
@@ -72,7 +72,7 @@ pub const ALL: &[PodNetworkRow] = &[
             namespace: "tigera-operator",
         },
         replaces_kube_proxy: true,
-        values: calico,
+        values: build_calico_values,
     },
     PodNetworkRow {
         chart: ChartRow {
@@ -83,7 +83,7 @@ pub const ALL: &[PodNetworkRow] = &[
             namespace: "kube-system",
         },
         replaces_kube_proxy: false,
-        values: kube_ovn,
+        values: build_kube_ovn_values,
     },
 ];
 
@@ -120,7 +120,7 @@ impl<'c> Facts<'c> {
         let endpoint = ha.vip.map(|vip| SocketAddr::new(vip, ha.port)).or(first);
         Self {
             network,
-            api: local(cluster, distribution).or(endpoint),
+            api: find_local_api(cluster, distribution).or(endpoint),
             endpoint,
             has_kube_proxy: has_kube_proxy(cluster, distribution),
             control_planes: control_planes.iter().map(|machine| machine.ip).collect(),
@@ -180,7 +180,7 @@ fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
 }
 
 /// The local address of the API with k3s, unless its port or load balancer is configured differently.
-fn local(cluster: &Tree, distribution: Distribution) -> Option<SocketAddr> {
+fn find_local_api(cluster: &Tree, distribution: Distribution) -> Option<SocketAddr> {
     let has_usual_port = DistributionSetting::of_k3s("lb-server-port", &[])
         .find_in_distribution(cluster, distribution)
         .is_none();
@@ -189,17 +189,17 @@ fn local(cluster: &Tree, distribution: Distribution) -> Option<SocketAddr> {
 }
 
 /// The IPv4 or the IPv6 network.
-fn of_version(networks: Networks, is_v4: bool) -> Option<String> {
+fn find_network_of_version(networks: Networks, is_v4: bool) -> Option<String> {
     networks.iter().find(|net| net.addr().is_ipv4() == is_v4).map(|net| net.to_string())
 }
 
-fn flannel(facts: &Facts<'_>) -> Json {
-    let pods = |is_v4| of_version(facts.network.pod_cidr, is_v4).unwrap_or_default();
+fn build_flannel_values(facts: &Facts<'_>) -> Json {
+    let pods = |is_v4| find_network_of_version(facts.network.pod_cidr, is_v4).unwrap_or_default();
     json!({ "podCidr": pods(true), "podCidrv6": pods(false) })
 }
 
-fn cilium(facts: &Facts<'_>) -> Json {
-    let has = |is_v4| of_version(facts.network.pod_cidr, is_v4).is_some();
+fn build_cilium_values(facts: &Facts<'_>) -> Json {
+    let has = |is_v4| find_network_of_version(facts.network.pod_cidr, is_v4).is_some();
     let mut values = json!({
         // Kubernetes gives each machine a part of `network.podCidr`.
         "ipam": { "mode": "kubernetes" },
@@ -248,7 +248,7 @@ pub fn choose_gateway(network: IpNet) -> String {
     network.hosts().find(|host| *host != network.network()).unwrap_or(network.network()).to_string()
 }
 
-fn calico(facts: &Facts<'_>) -> Json {
+fn build_calico_values(facts: &Facts<'_>) -> Json {
     // On machines with several cards, use the address that Kubernetes has for the node.
     let by_node = json!({ "kubernetes": "NodeInternalIP" });
     let mut network = json!({
@@ -256,7 +256,7 @@ fn calico(facts: &Facts<'_>) -> Json {
         "ipPools": facts.network.pod_cidr.iter().map(describe_calico_pool).collect::<Vec<_>>(),
     });
     for (is_v4, key) in [(true, "nodeAddressAutodetectionV4"), (false, "nodeAddressAutodetectionV6")] {
-        if of_version(facts.network.pod_cidr, is_v4).is_some() {
+        if find_network_of_version(facts.network.pod_cidr, is_v4).is_some() {
             network[key] = by_node.clone();
         }
     }
@@ -270,7 +270,7 @@ fn calico(facts: &Facts<'_>) -> Json {
     values
 }
 
-fn kube_ovn(facts: &Facts<'_>) -> Json {
+fn build_kube_ovn_values(facts: &Facts<'_>) -> Json {
     let (pods, services) = (facts.network.pod_cidr, facts.network.service_cidr);
     let stack = match (pods.is_dual(), pods.first().addr().is_ipv4()) {
         (true, _) => "Dual",
@@ -289,7 +289,7 @@ fn kube_ovn(facts: &Facts<'_>) -> Json {
             networking["pods"]["cidr"][key] = net.to_string().into();
             networking["pods"]["gateways"][key] = choose_gateway(net).into();
         }
-        if let Some(net) = of_version(services, is_v4) {
+        if let Some(net) = find_network_of_version(services, is_v4) {
             networking["services"]["cidr"][key] = net.into();
         }
     }
@@ -332,9 +332,12 @@ mod tests {
             nodes: 1,
             domain: String::new(),
         };
-        assert_eq!(cilium(&facts)["underlayProtocol"], "ipv6");
-        assert_eq!(kube_ovn(&facts)["networking"]["pods"]["gateways"]["v6"], "fd00:42::1");
-        assert_eq!(calico(&facts)["kubernetesServiceEndpoint"]["host"], "2001:db8::10");
-        assert_eq!(calico(&facts)["installation"]["calicoNetwork"]["ipPools"][0]["blockSize"], 122);
+        assert_eq!(build_cilium_values(&facts)["underlayProtocol"], "ipv6");
+        assert_eq!(build_kube_ovn_values(&facts)["networking"]["pods"]["gateways"]["v6"], "fd00:42::1");
+        assert_eq!(build_calico_values(&facts)["kubernetesServiceEndpoint"]["host"], "2001:db8::10");
+        assert_eq!(
+            build_calico_values(&facts)["installation"]["calicoNetwork"]["ipPools"][0]["blockSize"],
+            122
+        );
     }
 }

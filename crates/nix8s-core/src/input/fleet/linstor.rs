@@ -36,7 +36,7 @@ pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let is_installed = is_on(cluster)
         && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
         && !cluster.get("cozystack").is_some_and(is_asked_for)
-        && !own.iter().any(brings);
+        && !own.iter().any(installs_piraeus);
     choose_values(cluster, CHART.name)
         .filter(|_| is_installed)
         .map(|values| FeatureChart { row: &CHART, values })
@@ -67,7 +67,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     if !is_on(cluster) {
         return None;
     }
-    let brought = others.iter().find(|set| brings(set));
+    let brought = others.iter().find(|set| installs_piraeus(set));
     let mut objects = Vec::new();
     // Cozystack has its own, also where the user installs it.
     if !cluster.get("cozystack").is_some_and(is_asked_for) {
@@ -89,7 +89,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
         });
         objects.push(object("LinstorSatelliteConfiguration", name, &spec));
     }
-    objects.extend(classes(&pool, read_copy_count(cluster)));
+    objects.extend(build_storage_classes(&pool, read_copy_count(cluster)));
     Some(ObjectSet {
         // Nothing in a StorageClass can be changed in place. Existing volumes keep what they were made with.
         replace: true,
@@ -99,7 +99,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
 }
 
 /// Whether a chart or manifest installs Piraeus.
-fn brings(set: &ObjectSet) -> bool {
+fn installs_piraeus(set: &ObjectSet) -> bool {
     match &set.source {
         ObjectSource::Chart(chart) => {
             chart.release == CHART.name
@@ -168,7 +168,7 @@ fn object(kind: &str, name: &str, spec: &Json) -> Json {
 
 /// One class for volumes on a single machine, and one for replicated volumes. Without quorum, programs wait instead of
 /// getting errors, and can be started on another machine.
-fn classes(pool: &str, copies: usize) -> [Json; 2] {
+fn build_storage_classes(pool: &str, copies: usize) -> [Json; 2] {
     let class = |name: &str, is_default: bool, binding: &str, parameters: &[(&str, &str)]| {
         let parameters: serde_json::Map<String, Json> = parameters
             .iter()

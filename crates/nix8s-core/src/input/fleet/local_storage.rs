@@ -52,15 +52,15 @@ pub fn build_objects(cluster: &Tree, distribution: Distribution) -> Option<Objec
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE, "labels": labels } }),
         json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": NAME } }),
     ];
-    objects.extend(rights());
-    objects.extend([settings(&path), deployment(), class]);
+    objects.extend(build_rbac_objects());
+    objects.extend([build_config_map(&path), build_deployment(), class]);
     Some(ObjectSet {
         namespace: Some(NAMESPACE.to_owned()),
         ..ObjectSet::of_feature("local-storage", objects)
     })
 }
 
-fn rights() -> Vec<Json> {
+fn build_rbac_objects() -> Vec<Json> {
     let (read, all) =
         (&["get", "list", "watch"][..], &["get", "list", "watch", "create", "patch", "update", "delete"][..]);
     let rule = |group: &str, resources: &[&str], verbs: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": verbs });
@@ -85,7 +85,7 @@ fn rights() -> Vec<Json> {
     [("ClusterRole", everywhere), ("Role", here)].into_iter().flat_map(granted).collect()
 }
 
-fn settings(path: &str) -> Json {
+fn build_config_map(path: &str) -> Json {
     let paths = json!({ "nodePathMap": [{ "node": "DEFAULT_PATH_FOR_NON_LISTED_NODES", "paths": [path] }] });
     let helper = json!({
         "apiVersion": "v1",
@@ -112,7 +112,7 @@ fn settings(path: &str) -> Json {
     })
 }
 
-fn deployment() -> Json {
+fn build_deployment() -> Json {
     let container = json!({
         "name": "provisioner",
         "image": IMAGE,

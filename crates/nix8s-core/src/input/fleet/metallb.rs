@@ -55,7 +55,7 @@ pub fn build_objects(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> 
     Some(ObjectSet {
         namespace: Some(namespace.to_owned()),
         after: brought.map(|set| set.name.clone()),
-        ..ObjectSet::of_feature("metallb", objects(metallb, namespace))
+        ..ObjectSet::of_feature("metallb", build_address_objects(metallb, namespace))
     })
 }
 
@@ -70,7 +70,7 @@ pub fn is_installed_by(set: &ObjectSet) -> bool {
     }
 }
 
-fn objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
+fn build_address_objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
     let pool = get::text(metallb, &["poolName"]).unwrap_or_else(|| METALLB.default_of("poolName").to_owned());
     let object = |version: &str, kind: &str, name: &str, spec: Json| {
         json!({

@@ -38,7 +38,7 @@ pub fn build_chart(cluster: &Tree) -> Option<FeatureChart> {
         // These listen on the loopback interface, and would raise alerts for being down.
         "kubeControllerManager": off, "kubeEtcd": off, "kubeProxy": off, "kubeScheduler": off,
         "prometheus": { "prometheusSpec": {
-            "additionalScrapeConfigs": [node_exporters(), nix8s],
+            "additionalScrapeConfigs": [build_node_exporter_job(), nix8s],
             // Monitors and rules of other charts are found without a label of this one.
             "podMonitorSelectorNilUsesHelmValues": false,
             "ruleSelectorNilUsesHelmValues": false,
@@ -50,7 +50,7 @@ pub fn build_chart(cluster: &Tree) -> Option<FeatureChart> {
 }
 
 /// The job that finds the exporter of each node. The chart's rules and dashboards expect its name.
-fn node_exporters() -> Json {
+fn build_node_exporter_job() -> Json {
     let address = |regex: &str, replacement: &str| {
         json!({
             "source_labels": ["__meta_kubernetes_node_address_InternalIP"],

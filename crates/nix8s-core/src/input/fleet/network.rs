@@ -43,8 +43,8 @@ pub fn read_cluster_network(tree: &Tree, distribution: Distribution) -> ClusterN
         is_configured_otherwise: has_pods
             || has_services
             || DOMAIN.find_in_distribution(tree, distribution).is_some(),
-        connects_pods: brought(tree, distribution).is_some(),
-        cni: connects(tree, distribution),
+        connects_pods: find_built_in_pod_network(tree, distribution).is_some(),
+        cni: identify_pod_network(tree, distribution),
         cni_set: match cni::find_pod_network(tree, distribution) {
             Some(row) => Some(format!("helm.{}", row.chart.name)),
             None => cozystack::is_installed(tree).then(|| cozystack::SET.to_owned()),
@@ -53,17 +53,17 @@ pub fn read_cluster_network(tree: &Tree, distribution: Distribution) -> ClusterN
 }
 
 /// The name of the pod network. Networks with the same name are equivalent for a cluster, whatever installed them.
-fn connects(tree: &Tree, distribution: Distribution) -> String {
+fn identify_pod_network(tree: &Tree, distribution: Distribution) -> String {
     if tree.get("cozystack").is_some_and(is_asked_for) {
         return "cozystack".to_owned();
     }
     let configured = || get::text(tree, &["network", "cni"]);
-    brought(tree, distribution).or_else(configured).unwrap_or_else(|| "none".to_owned())
+    find_built_in_pod_network(tree, distribution).or_else(configured).unwrap_or_else(|| "none".to_owned())
 }
 
 /// The pod network that comes with the distribution: k3s and k0s have one, unless it is disabled. Cozystack installs
 /// its own instead.
-fn brought(tree: &Tree, distribution: Distribution) -> Option<String> {
+fn find_built_in_pod_network(tree: &Tree, distribution: Distribution) -> Option<String> {
     if tree.get("cozystack").is_some_and(is_asked_for) {
         return None;
     }

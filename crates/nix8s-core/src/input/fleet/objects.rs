@@ -23,12 +23,12 @@ use crate::syntax::tree::Value;
 pub fn read_object_sets(cluster: &Tree, network: Option<FeatureChart>) -> Vec<ObjectSet> {
     let mut features = list_feature_charts(cluster);
     features.splice(..0, network);
-    sets(cluster, &features)
+    read_sets(cluster, &features)
 }
 
 /// The charts of the features that a cluster has, besides its pod network, unless the user's own charts and manifests install them.
 pub fn list_feature_charts(cluster: &Tree) -> Vec<FeatureChart> {
-    let own = sets(cluster, &[]);
+    let own = read_sets(cluster, &[]);
     [
         metallb::build_chart(cluster, &own),
         linstor::build_chart(cluster, &own),
@@ -39,22 +39,22 @@ pub fn list_feature_charts(cluster: &Tree) -> Vec<FeatureChart> {
     .collect()
 }
 
-fn sets(cluster: &Tree, features: &[FeatureChart]) -> Vec<ObjectSet> {
+fn read_sets(cluster: &Tree, features: &[FeatureChart]) -> Vec<ObjectSet> {
     let read = |name: &str, tree: &Tree| {
-        chart(cluster, name, tree, features.iter().find(|own| own.row.name == name))
+        read_chart(cluster, name, tree, features.iter().find(|own| own.row.name == name))
     };
-    let mut all = ordered(cluster, "helm", "charts", read);
+    let mut all = read_in_order(cluster, "helm", "charts", read);
     for own in features {
         if !all.iter().any(|set| set.name.strip_prefix("helm.") == Some(own.row.name)) {
-            all.extend(chart(cluster, own.row.name, &Tree::empty(cluster.span), Some(own)));
+            all.extend(read_chart(cluster, own.row.name, &Tree::empty(cluster.span), Some(own)));
         }
     }
-    all.extend(manifests(cluster));
+    all.extend(read_manifests(cluster));
     all
 }
 
 /// Reads a chart. For the chart of a feature, `tree` only has overrides.
-fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) -> Option<ObjectSet> {
+fn read_chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) -> Option<ObjectSet> {
     let row = own.map(|own| own.row);
     let table = Table::new(Some(tree), &CHART);
     let text = |key: &str| get::text(tree, &[key]);
@@ -107,7 +107,7 @@ fn read_ignored_fields(set: &Tree) -> Vec<IgnoredFields> {
     set.get("ignoreFields").map(Tree::items).unwrap_or_default().iter().filter_map(read_entry).collect()
 }
 
-fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
+fn read_manifests(cluster: &Tree) -> Vec<ObjectSet> {
     let read = |name: &str, tree: &Tree| {
         let path = |key: &str| get::text(tree, &[key]);
         let table = Table::new(Some(tree), &MANIFEST);
@@ -116,7 +116,7 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
             .or_else(|| path("dir").map(ObjectSource::Directory))
             .or_else(|| path("url").map(|url| ObjectSource::Url { url, sha256: path("sha256") }))
             .or_else(|| path("kustomize").map(ObjectSource::Kustomization))
-            .or_else(|| tree.get("content").map(content))?;
+            .or_else(|| tree.get("content").map(read_inline_content))?;
         Some(ObjectSet {
             name: format!("manifests.{name}"),
             source,
@@ -132,10 +132,10 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
             crds: CrdPolicy::Upgrade,
         })
     };
-    ordered(cluster, "manifests", "resources", read)
+    read_in_order(cluster, "manifests", "resources", read)
 }
 
-fn content(tree: &Tree) -> ObjectSource {
+fn read_inline_content(tree: &Tree) -> ObjectSource {
     match &tree.value {
         Value::Text(text) => ObjectSource::Text(text.to_string()),
         Value::List(items) => ObjectSource::Objects(items.iter().map(json::convert_with_nulls).collect()),
@@ -144,7 +144,7 @@ fn content(tree: &Tree) -> ObjectSource {
 }
 
 /// Sets in the configured order: each set in `order` depends on the one before. The others follow by name, without dependencies.
-fn ordered(
+fn read_in_order(
     cluster: &Tree,
     key: &str,
     below: &str,

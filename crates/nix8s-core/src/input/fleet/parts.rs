@@ -32,45 +32,49 @@ impl ClusterParts {
     pub fn of(document: &Tree, cluster: &Tree, distribution: Distribution, version: &str) -> Self {
         let own = distribution.to_string();
         let mut common = format!("{own} {version} ");
-        add(&mut common, cluster, &[&["clusterDomain"], &["domain"], &["network", "podCidr"]]);
-        add(&mut common, cluster, &[&["network", "serviceCidr"], &["network", "clusterDns"], &["pki"]]);
-        add(&mut common, cluster, &[&[&own, "disable"], &["registries"], &["proxy"]]);
+        append_values(&mut common, cluster, &[&["clusterDomain"], &["domain"], &["network", "podCidr"]]);
+        append_values(
+            &mut common,
+            cluster,
+            &[&["network", "serviceCidr"], &["network", "clusterDns"], &["pki"]],
+        );
+        append_values(&mut common, cluster, &[&[&own, "disable"], &["registries"], &["proxy"]]);
         common.push_str(&describe_fetched_settings(cluster, distribution));
         if distribution == Distribution::Kubeadm {
             for key in ["JoinConfiguration", "KubeletConfiguration", "imageRepository"] {
-                add(
+                append_values(
                     &mut common,
                     cluster,
                     &[&[&own, "config", key], &[&own, "config", "ClusterConfiguration", key]],
                 );
             }
         } else {
-            add(&mut common, cluster, &[&[&own, "config"]]);
+            append_values(&mut common, cluster, &[&[&own, "config"]]);
         }
-        add(&mut common, cluster, &[&["cozystack", "maxPods"], &["secrets", "encryptionAtRest"]]);
+        append_values(&mut common, cluster, &[&["cozystack", "maxPods"], &["secrets", "encryptionAtRest"]]);
         let mut control_plane = common.clone();
-        add(&mut control_plane, cluster, &[&[&own, "extraArgs", "control-plane"], &["etcd"]]);
-        add(&mut control_plane, cluster, &[&[&own, "config"], &[&own, "apiServerAddresses"]]);
-        add(&mut control_plane, cluster, &[&["oidc"], &["audit"], &["ha", "publicIp"]]);
-        add(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
-        add(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
+        append_values(&mut control_plane, cluster, &[&[&own, "extraArgs", "control-plane"], &["etcd"]]);
+        append_values(&mut control_plane, cluster, &[&[&own, "config"], &[&own, "apiServerAddresses"]]);
+        append_values(&mut control_plane, cluster, &[&["oidc"], &["audit"], &["ha", "publicIp"]]);
+        append_values(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
+        append_values(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
         let has_metallb = cluster.get("metallb").is_some_and(is_asked_for);
         if has_metallb && distribution == Distribution::K3s {
             control_plane.push_str("without servicelb;");
         }
         let mut worker = common;
-        add(&mut worker, cluster, &[&[&own, "extraArgs", "worker"]]);
+        append_values(&mut worker, cluster, &[&[&own, "extraArgs", "worker"]]);
         let mut network = String::new();
-        add(&mut network, cluster, &[&["domain"], &["network", "mesh"]]);
+        append_values(&mut network, cluster, &[&["domain"], &["network", "mesh"]]);
         let mut everywhere = String::new();
-        add(&mut everywhere, document, &[&["users"]]);
-        add(&mut everywhere, cluster, &[&["secrets", "sshPubKey"], &["proxy"]]);
+        append_values(&mut everywhere, document, &[&["users"]]);
+        append_values(&mut everywhere, cluster, &[&["secrets", "sshPubKey"], &["proxy"]]);
         // These open ports.
         everywhere.extend(has_metallb.then_some("metallb;"));
         everywhere.extend(monitoring::is_on(cluster).then_some("monitoring;"));
-        extensions(&mut everywhere, cluster);
+        append_extension_keys(&mut everywhere, cluster);
         let mut release = String::new();
-        add(&mut release, document, &[&["nixpkgs"]]);
+        append_values(&mut release, document, &[&["nixpkgs"]]);
         Self { control_plane, worker, network, everywhere, release, has_linstor: linstor::is_on(cluster) }
     }
 }
@@ -85,7 +89,7 @@ pub fn digest_settings(
     let tree = &*settings.tree;
     let section = |paths: &[&[&str]], more: &[&str]| {
         let mut text = String::new();
-        add(&mut text, tree, paths);
+        append_values(&mut text, tree, paths);
         more.iter().for_each(|more| text.push_str(more));
         digest::of(text.as_bytes())
     };
@@ -98,7 +102,7 @@ pub fn digest_settings(
     let has_drbd = has_linstor || tree.at(&["extensions", "drbd"]).is_some_and(is_asked_for);
     let drbd = if has_drbd { "drbd;" } else { "" };
     let mut rest = String::new();
-    add(
+    append_values(
         &mut rest,
         tree,
         &[
@@ -109,7 +113,7 @@ pub fn digest_settings(
             &["ssh", "rootLogin"],
         ],
     );
-    add(
+    append_values(
         &mut rest,
         tree,
         &[&["extensions", "monitoring"], &["extensions", "storage"], &["extensions", "linstor"]],
@@ -117,12 +121,12 @@ pub fn digest_settings(
     // The user that nix8s logs in with, and the port of sshd; written defaults change nothing.
     for (key, usual) in [("port", "22"), ("user", "root")] {
         if get::text(tree, &["ssh", key]).is_some_and(|written| written != usual) {
-            add(&mut rest, tree, &[&["ssh", key], &["ssh", "sudo"]]);
+            append_values(&mut rest, tree, &[&["ssh", key], &["ssh", "sudo"]]);
         }
     }
-    raw_nixos(&mut rest, tree);
+    append_nixos_options(&mut rest, tree);
     rest.extend(matches!(settings.power.as_deref(), Some(Power::WakeOnLan { .. })).then_some("wake-on-lan;"));
-    extensions(&mut rest, tree);
+    append_extension_keys(&mut rest, tree);
     rest.push_str(&cluster.everywhere);
     rest.push_str(&format!("{role:?}"));
     Parts {
@@ -174,7 +178,7 @@ pub fn digest_settings(
 }
 
 /// Adds the values at these paths, each with its path, so that different settings never give equal strings.
-fn add(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
+fn append_values(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
     for path in paths {
         if let Some(found) = tree.at(path) {
             out.push_str(&path.join("."));
@@ -186,19 +190,19 @@ fn add(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
 }
 
 /// NixOS options that are in no other part.
-fn raw_nixos(out: &mut String, tree: &Tree) {
+fn append_nixos_options(out: &mut String, tree: &Tree) {
     let elsewhere = ["boot", "hardware", "networking", "fileSystems"];
     let options = tree.get("nixos").map(Tree::entries).unwrap_or_default();
     let mut kept: Vec<&str> =
         options.iter().map(|entry| &*entry.key).filter(|key| !elsewhere.contains(key)).collect();
     kept.sort_unstable();
-    kept.iter().for_each(|key| add(out, tree, &[&["nixos", key]]));
+    kept.iter().for_each(|key| append_values(out, tree, &[&["nixos", key]]));
 }
 
 /// Keys of third-party modules: all of them may affect the system.
-fn extensions(out: &mut String, tree: &Tree) {
+fn append_extension_keys(out: &mut String, tree: &Tree) {
     let keys = tree.entries().iter().map(|entry| &*entry.key);
     let mut own: Vec<&str> = keys.filter(|key| super::super::schema::matching::is_extension(key)).collect();
     own.sort_unstable();
-    own.iter().for_each(|key| add(out, tree, &[&[key]]));
+    own.iter().for_each(|key| append_values(out, tree, &[&[key]]));
 }

@@ -49,11 +49,11 @@ pub fn read_settings(document: &Tree) -> Pxe {
         http_port: table.below("http").number("port"),
         tls_port: table.below("http").number("tlsPort"),
         boot_timeout: table.duration("bootTimeout"),
-        discovery: discovery(pxe.get("discovery").unwrap_or(&none), table.below("discovery")),
+        discovery: read_discovery(pxe.get("discovery").unwrap_or(&none), table.below("discovery")),
     }
 }
 
-fn discovery(tree: &Tree, table: Table<'_>) -> Discovery {
+fn read_discovery(tree: &Tree, table: Table<'_>) -> Discovery {
     let rules = tree.get("rules").map(Tree::items).unwrap_or_default();
     let text = |tree: &Tree| match tree.truth() {
         Some(truth) => Some(truth.to_string()),

@@ -77,7 +77,7 @@ pub fn read_bootstrap(
     first_server: &MachineName,
     report: &mut Report,
 ) -> Bootstrap {
-    let phases = phases(document);
+    let phases = read_phases(document);
     let mut reader = Reader { phases, members, first_server, scripts: Vec::new(), report };
     let at = |keys: &[&str]| document.at(keys).map(Tree::entries).unwrap_or_default();
     let above = Path::Root;
@@ -87,30 +87,39 @@ pub fn read_bootstrap(
         let path = all_phases.key(&phase.key);
         let path = path.key("activationScripts");
         for entry in phase.tree.get("activationScripts").map(Tree::entries).unwrap_or_default() {
-            reader.script(&entry.tree, Some(&entry.key), Owner::Phase(&phase.key), &path.key(&entry.key));
+            reader.read_script(
+                &entry.tree,
+                Some(&entry.key),
+                Owner::Phase(&phase.key),
+                &path.key(&entry.key),
+            );
         }
     }
     for entry in at(&["bootstrap", "activationScripts"]) {
-        reader.script(&entry.tree, Some(&entry.key), Owner::Phase(LAST.0), &last.key(&entry.key));
+        reader.read_script(&entry.tree, Some(&entry.key), Owner::Phase(LAST.0), &last.key(&entry.key));
     }
-    reader.listed(cluster, Owner::Cluster, path);
+    reader.read_list(cluster, Owner::Cluster, path);
     let above = path.key("members");
     for member in members {
-        reader.listed(&member.entry.tree, Owner::Member(&member.machine.name), &above.key(&member.entry.key));
+        reader.read_list(
+            &member.entry.tree,
+            Owner::Member(&member.machine.name),
+            &above.key(&member.entry.key),
+        );
         if member.machine.provisioner == Provisioner::External {
             reader.add_provisioner_calls(document, member, &above.key(&member.entry.key));
         }
     }
     let Reader { phases, scripts, .. } = reader;
-    Bootstrap { phases, scripts: sorted(scripts), reconcilers: reconcilers(document) }
+    Bootstrap { phases, scripts: sort_scripts(scripts), reconcilers: read_reconcilers(document) }
 }
 
 /// The built-in phases with the user's changes, and the user's own, by order.
-fn phases(document: &Tree) -> Vec<Phase> {
+fn read_phases(document: &Tree) -> Vec<Phase> {
     let mut all = Bootstrap::default().phases;
     for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
         let order = get::number(&entry.tree, &["order"]);
-        let condition = entry.tree.get("condition").and_then(body);
+        let condition = entry.tree.get("condition").and_then(read_body);
         match all.iter_mut().find(|phase| phase.name == *entry.key) {
             Some(phase) => (phase.order, phase.condition) = (order.unwrap_or(phase.order), condition),
             None => all.push(Phase {
@@ -169,33 +178,38 @@ impl Reader<'_, '_> {
     }
 
     /// Reads the scripts of a list, in which `name` is a key.
-    fn listed(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) {
+    fn read_list(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) {
         let path = path.key("scripts");
         for (index, tree) in tree.get("scripts").map(Tree::items).unwrap_or_default().iter().enumerate() {
-            self.script(tree, None, owner, &path.item(index));
+            self.read_script(tree, None, owner, &path.item(index));
         }
     }
 
-    fn script(&mut self, tree: &Tree, key: Option<&str>, owner: Owner<'_>, path: &Path<'_>) {
+    fn read_script(&mut self, tree: &Tree, key: Option<&str>, owner: Owner<'_>, path: &Path<'_>) {
         let named = get::text(tree, &["name"]);
         if let (Some(key), Some(named)) = (key, &named)
             && key != named
         {
-            self.no_effect(tree, path, "name", &format!("the script is named after its key, {key}"));
+            self.warn_about_ignored_key(
+                tree,
+                path,
+                "name",
+                &format!("the script is named after its key, {key}"),
+            );
         }
         let Some(name) = key.map(str::to_owned).or(named) else { return };
-        let Some(body) = tree.get("run").or_else(|| tree.get("text")).and_then(body) else { return };
-        let Some(when) = self.moment(tree, owner, path) else { return };
-        let nodes = self.nodes(tree, owner);
+        let Some(body) = tree.get("run").or_else(|| tree.get("text")).and_then(read_body) else { return };
+        let Some(when) = self.read_moment(tree, owner, path) else { return };
+        let nodes = self.read_nodes(tree, owner);
         // The script only names machines of other clusters.
         if nodes.as_ref().is_some_and(Vec::is_empty) {
             return;
         }
         let table = Table::new(Some(tree), &SCRIPT_TABLE);
         let place = table.word("where", &[("local", RunsOn::Local), ("node", RunsOn::Node)]);
-        let scope = self.scope(tree, owner, nodes.is_some() || place == RunsOn::Node, path);
+        let scope = self.read_scope(tree, owner, nodes.is_some() || place == RunsOn::Node, path);
         if tree.get("repeat").is_some() && !matches!(when, Moment::Phase { .. }) {
-            self.no_effect(tree, path, "repeat", "a hook runs once for each event");
+            self.warn_about_ignored_key(tree, path, "repeat", "a hook runs once for each event");
         }
         let deps: BTreeSet<String> = get::texts(tree, &["deps"]).into_iter().collect();
         let first = nodes.as_ref().and_then(|nodes| nodes.first());
@@ -217,7 +231,7 @@ impl Reader<'_, '_> {
             place,
             body,
             deps,
-            condition: tree.get("condition").and_then(self::body),
+            condition: tree.get("condition").and_then(read_body),
             timeout: table.duration("timeout"),
             on_failure: table.word("onFailure", &failures),
             repeat: get::word(tree, &["repeat"], &repeats).unwrap_or(Repeat::Never),
@@ -225,11 +239,11 @@ impl Reader<'_, '_> {
     }
 
     /// The event of `when`, or else the phase in which the script is defined.
-    fn moment(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) -> Option<Moment> {
+    fn read_moment(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) -> Option<Moment> {
         let when = get::text(tree, &["when"]);
         if let Some(when) = when.as_deref().filter(|when| *when != "phase") {
             if tree.get("phase").is_some() {
-                self.no_effect(
+                self.warn_about_ignored_key(
                     tree,
                     path,
                     "phase",
@@ -252,7 +266,7 @@ impl Reader<'_, '_> {
     }
 
     /// The machines that the script names, in their order. `None` if it names none.
-    fn nodes(&self, tree: &Tree, owner: Owner<'_>) -> Option<Vec<MachineName>> {
+    fn read_nodes(&self, tree: &Tree, owner: Owner<'_>) -> Option<Vec<MachineName>> {
         if let Owner::Member(name) = owner {
             return Some(vec![name.clone()]);
         }
@@ -265,11 +279,16 @@ impl Reader<'_, '_> {
         Some(named.iter().filter_map(|name| is_it(name).cloned()).collect())
     }
 
-    fn scope(&mut self, tree: &Tree, owner: Owner<'_>, names_machines: bool, path: &Path<'_>) -> Scope {
+    fn read_scope(&mut self, tree: &Tree, owner: Owner<'_>, names_machines: bool, path: &Path<'_>) -> Scope {
         let written = get::word(tree, &["scope"], &[("cluster", Scope::Cluster), ("node", Scope::Node)]);
         match (owner, written) {
             (Owner::Member(_), Some(Scope::Cluster)) => {
-                self.no_effect(tree, path, "scope", "a member's scripts always have the scope node");
+                self.warn_about_ignored_key(
+                    tree,
+                    path,
+                    "scope",
+                    "a member's scripts always have the scope node",
+                );
                 Scope::Node
             }
             (Owner::Member(_), _) => Scope::Node,
@@ -279,7 +298,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn no_effect(&mut self, tree: &Tree, path: &Path<'_>, key: &str, why: &str) {
+    fn warn_about_ignored_key(&mut self, tree: &Tree, path: &Path<'_>, key: &str, why: &str) {
         let span = tree.get(key).map_or(tree.span, |tree| tree.span);
         let (path, message) = (&path.key(key), format!("has no effect: {why}"));
         self.report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
@@ -287,7 +306,7 @@ impl Reader<'_, '_> {
 }
 
 /// A command: a list of arguments, or a script for bash.
-fn body(tree: &Tree) -> Option<Body> {
+fn read_body(tree: &Tree) -> Option<Body> {
     match tree.text() {
         Some(text) => Some(Body::Text(text.into_owned())),
         None => {
@@ -302,7 +321,7 @@ fn digest_of(body: &Body, deps: &BTreeSet<String>) -> String {
 }
 
 /// Sorts scripts by phase and dependencies, else in the order of the document. Cycles have been reported.
-fn sorted(mut left: Vec<Script>) -> Vec<Script> {
+fn sort_scripts(mut left: Vec<Script>) -> Vec<Script> {
     left.sort_by_key(|script| match script.when {
         Moment::Phase { order, .. } => order,
         Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::OnError => 0,
@@ -316,7 +335,7 @@ fn sorted(mut left: Vec<Script>) -> Vec<Script> {
     sorted
 }
 
-fn reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
+fn read_reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
     let entries = document.at(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
     let read = |tree: &Tree| UserReconciler {
         enable: Table::new(Some(tree), &RECONCILER).flag("enable"),

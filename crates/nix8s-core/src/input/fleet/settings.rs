@@ -66,8 +66,8 @@ impl Settings {
             role: read_role(tree),
             mac: get::parsed(tree, &["network", "mac"]),
             ssh: SshSettings::read(tree.get("ssh")),
-            node: Arc::new(node_meta(tree)),
-            disks: Arc::new(disks(tree)),
+            node: Arc::new(read_node_meta(tree)),
+            disks: Arc::new(read_disks(tree)),
             requirements: Arc::new(read_requirements(tree)),
             install: Table::new(tree.get("install"), &INSTALL).flag("enable"),
             disk_key: get::text(tree, &["install", "encryption", "keyFile"])
@@ -108,7 +108,7 @@ pub fn read_role(tree: &Tree) -> Option<Role> {
     )
 }
 
-fn node_meta(tree: &Tree) -> NodeMeta {
+fn read_node_meta(tree: &Tree) -> NodeMeta {
     let texts = |key: &str| -> BTreeMap<String, String> {
         let entries = tree.at(&["kubernetes", key]).map(Tree::entries).unwrap_or_default();
         entries.iter().filter_map(|e| Some((e.key.to_string(), e.tree.text()?.into_owned()))).collect()
@@ -120,7 +120,7 @@ fn node_meta(tree: &Tree) -> NodeMeta {
     }
 }
 
-fn disks(tree: &Tree) -> Disks {
+fn read_disks(tree: &Tree) -> Disks {
     let custom = tree.at(&["disko"]).map(list_disko_devices).unwrap_or_default();
     let mut data = get::texts(tree, &["install", "disks", "data"]);
     let mirrors = get::text(tree, &["install", "profile"]).as_deref() == Some("raid") && !data.is_empty();
@@ -133,7 +133,7 @@ fn disks(tree: &Tree) -> Disks {
         etcd: get::text(tree, &["install", "disks", "etcd"]),
         data,
         custom: custom.into_iter().map(|(device, _)| device).collect(),
-        layout: Arc::new(layout(tree)),
+        layout: Arc::new(read_layout(tree)),
     }
 }
 
@@ -171,7 +171,7 @@ pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
 }
 
 /// The settings that only an installation can change. Installed systems report the same (`nix/nixos/system.nix`).
-fn layout(tree: &Tree) -> BTreeMap<String, String> {
+fn read_layout(tree: &Tree) -> BTreeMap<String, String> {
     if let Some(disko) = tree.get("disko") {
         let mut text = String::new();
         write_canonical(disko, &mut text);

@@ -27,7 +27,7 @@ type Places = BTreeMap<&'static str, Vec<String>>;
 
 /// The right place of a key that is a level too high, such as `ha.vip`.
 pub fn find_place_below(key: &str, tables: &[&'static [Key]]) -> Option<String> {
-    below(&tables.iter().flat_map(|table| table.iter()).collect::<Vec<_>>(), key)
+    find_paths_below(&tables.iter().flat_map(|table| table.iter()).collect::<Vec<_>>(), key)
 }
 
 /// The right place of a key that is a level too low or in the wrong map, such as `clusters.prod.version`.
@@ -39,7 +39,7 @@ pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
         let keys = kind.keys();
         let found = match keys.iter().any(is_it) {
             true => key.to_owned(),
-            false => below(&keys, key)?,
+            false => find_paths_below(&keys, key)?,
         };
         let above = names[..length].iter().map(|name| (*name).to_owned());
         Some(above.chain([found]).collect::<Vec<_>>().join("."))
@@ -47,12 +47,12 @@ pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
 }
 
 /// The nearest paths of a key below these keys, unless there are too many.
-fn below(keys: &[&'static Key], wanted: &str) -> Option<String> {
+fn find_paths_below(keys: &[&'static Key], wanted: &str) -> Option<String> {
     /// Earlier results by the address and length of the table: tables never change, and thousands of keys may be wrong.
     static KNOWN: Mutex<BTreeMap<(usize, usize), Places>> = Mutex::new(BTreeMap::new());
     let table = (std::ptr::from_ref::<Key>(keys.first()?).addr(), keys.len());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    let places = known.entry(table).or_insert_with(|| places(keys)).get(wanted)?;
+    let places = known.entry(table).or_insert_with(|| index_key_paths(keys)).get(wanted)?;
     (places.len() <= PLACES_MAX).then(|| places.join(" or "))
 }
 
@@ -69,7 +69,7 @@ pub fn list_path_keys<'a>(path: &Path<'a>) -> Vec<&'a str> {
 }
 
 /// The nearest paths of all keys below these.
-fn places(keys: &[&'static Key]) -> Places {
+fn index_key_paths(keys: &[&'static Key]) -> Places {
     let inside = |(path, key): &(String, &'static Key)| {
         let own = key.kind.keys().into_iter().map(|below| (format!("{path}.{}", below.name), below));
         let named = key.kind.insides().into_iter().filter(|(mark, _)| *mark == ".*");
@@ -163,7 +163,7 @@ pub fn suggest_map_form(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<Str
             return Some("write its keys without dashes".to_owned());
         }
         (Kind::Table(_), Value::List(items)) if key == "disks" => {
-            let names: Vec<String> = items.iter().filter_map(plain).collect();
+            let names: Vec<String> = items.iter().filter_map(format_scalar).collect();
             let (main, data) = names.split_first()?;
             match data {
                 [] => format!("main: {main}"),
@@ -174,8 +174,8 @@ pub fn suggest_map_form(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<Str
             format!("{text}: {{}}")
         }
         (Kind::Table(_), _) => {
-            let known = kind.keys().into_iter().find(|known| takes(&known.kind, known.name, tree))?;
-            format!("{}: {}", known.name, plain(tree)?)
+            let known = kind.keys().into_iter().find(|known| accepts_value(&known.kind, known.name, tree))?;
+            format!("{}: {}", known.name, format_scalar(tree)?)
         }
         (Kind::Named(form, _), value) => {
             let first = match value {
@@ -191,7 +191,7 @@ pub fn suggest_map_form(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<Str
 }
 
 /// Whether a single value in the place of a map is probably meant for this key of the map.
-fn takes(kind: &Kind, name: &str, tree: &Tree) -> bool {
+fn accepts_value(kind: &Kind, name: &str, tree: &Tree) -> bool {
     match (kind, &tree.value) {
         (Kind::Flag, Value::Bool(_)) => name == "enable",
         (Kind::Words(words, _), Value::Text(text)) => words.contains(&&**text),
@@ -199,12 +199,12 @@ fn takes(kind: &Kind, name: &str, tree: &Tree) -> bool {
         // Words that are true or false in YAML 1.1.
         (_, Value::Text(text)) if matches!(&**text, "yes" | "no" | "on" | "off") => false,
         (Kind::Text(form), Value::Text(text)) => (form.check)(text).is_ok(),
-        (Kind::Either(kinds), _) => kinds.iter().any(|kind| takes(kind, name, tree)),
+        (Kind::Either(kinds), _) => kinds.iter().any(|kind| accepts_value(kind, name, tree)),
         _ => false,
     }
 }
 
-fn plain(tree: &Tree) -> Option<String> {
+fn format_scalar(tree: &Tree) -> Option<String> {
     let text = match &tree.value {
         Value::Bool(truth) => return Some(truth.to_string()),
         _ => tree.text()?,

@@ -15,7 +15,9 @@ pub fn build_json_schema() -> Value {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "A configuration of nix8s",
     });
-    if let (Value::Object(all), Value::Object(document)) = (&mut all, of(&DOCUMENT, Sentences::Given)) {
+    if let (Value::Object(all), Value::Object(document)) =
+        (&mut all, build_kind_schema(&DOCUMENT, Sentences::Given))
+    {
         all.extend(document);
     }
     all
@@ -29,7 +31,7 @@ enum Sentences {
 }
 
 /// `null` is valid for every key: it removes a setting of the template.
-fn of(kind: &Kind, sentences: Sentences) -> Value {
+fn build_kind_schema(kind: &Kind, sentences: Sentences) -> Value {
     match kind {
         Kind::Any => json!({}),
         Kind::AnyMap => json!({ "type": ["object", "null"] }),
@@ -46,17 +48,19 @@ fn of(kind: &Kind, sentences: Sentences) -> Value {
         }
         // A version such as 1.34 is accepted as a string even without quotes.
         Kind::Text(form) => json!({ "type": ["string", "number", "null"], "description": form.what }),
-        Kind::Words(words, older) => words_(words, older),
-        Kind::List(item) => json!({ "type": ["array", "null"], "items": without_null(of(item, sentences)) }),
-        Kind::Table(tables) => table(tables, sentences),
+        Kind::Words(words, older) => build_enum_schema(words, older),
+        Kind::List(item) => {
+            json!({ "type": ["array", "null"], "items": without_null(build_kind_schema(item, sentences)) })
+        }
+        Kind::Table(tables) => build_table_schema(tables, sentences),
         Kind::Named(name, below) => json!({
             "type": ["object", "null"],
             "description": format!("by name: {}", name.what),
             "patternProperties": { "^x-": true },
-            "additionalProperties": of(below, sentences),
+            "additionalProperties": build_kind_schema(below, sentences),
         }),
         Kind::Either(kinds) => {
-            let mut all: Vec<Value> = kinds.iter().map(|kind| of(kind, sentences)).collect();
+            let mut all: Vec<Value> = kinds.iter().map(|kind| build_kind_schema(kind, sentences)).collect();
             // With a bounded number as an alternative, an unquoted number is not accepted as a string.
             if kinds.iter().any(|kind| matches!(kind, Kind::Int(..))) {
                 let types = all.iter_mut().filter_map(|kind| kind["type"].as_array_mut());
@@ -67,7 +71,7 @@ fn of(kind: &Kind, sentences: Sentences) -> Value {
     }
 }
 
-fn words_(words: &[&str], older: &[&str]) -> Value {
+fn build_enum_schema(words: &[&str], older: &[&str]) -> Value {
     let word = |word: &&str| match *word {
         "true" => json!(true),
         "false" => json!(false),
@@ -91,9 +95,9 @@ fn without_null(mut schema: Value) -> Value {
     schema
 }
 
-fn table(tables: &[&[Key]], sentences: Sentences) -> Value {
+fn build_table_schema(tables: &[&[Key]], sentences: Sentences) -> Value {
     let keys = tables.iter().flat_map(|table| table.iter());
-    let one = |key: &Key| (key.name.to_owned(), property(key, sentences));
+    let one = |key: &Key| (key.name.to_owned(), build_key_schema(key, sentences));
     let properties: Map<String, Value> = keys.map(one).collect();
     json!({
         "type": ["object", "null"],
@@ -104,9 +108,9 @@ fn table(tables: &[&[Key]], sentences: Sentences) -> Value {
 }
 
 /// The schema of a key: description, format, default and status.
-fn property(key: &Key, sentences: Sentences) -> Value {
+fn build_key_schema(key: &Key, sentences: Sentences) -> Value {
     let configured = if matches!(key.note, Note::Older(_)) { Sentences::LeftOut } else { sentences };
-    let mut schema = of(&key.kind, configured);
+    let mut schema = build_kind_schema(&key.kind, configured);
     let mut sentences: Vec<String> = match configured {
         Sentences::Given => vec![key.about.to_owned()],
         Sentences::LeftOut => Vec::new(),

@@ -53,13 +53,13 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     let keys = || tables.iter().flat_map(|table| table.iter());
     let key = &*entry.key;
     if key == "<<" {
-        return merge_key(&entry.tree, path);
+        return advise_on_merge_key(&entry.tree, path);
     }
     if matches!(key, "apiVersion" | "kind") && list_path_keys(path).len() < 3 {
         return "this key belongs in Kubernetes manifests, not in a nix8s configuration: remove the line"
             .to_owned();
     }
-    if let Some(help) = own_name(entry, path) {
+    if let Some(help) = advise_on_cluster_name(entry, path) {
         return help;
     }
     if let Some((name, _)) = key.split_once(':')
@@ -73,20 +73,22 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
         return advise_nesting(key);
     }
     let singular = || {
-        let plural = |known: &&Key| letters(known.name).eq(letters(key).chain(['s']));
+        let plural = |known: &&Key| normalize_key(known.name).eq(normalize_key(key).chain(['s']));
         keys().find(plural).filter(|known| is_meant_for(&known.kind, &entry.tree))
     };
-    if let Some(same) = keys().find(|known| letters(known.name).eq(letters(key))).or_else(singular) {
+    if let Some(same) =
+        keys().find(|known| normalize_key(known.name).eq(normalize_key(key))).or_else(singular)
+    {
         return format!("did you mean {}?", same.name);
     }
-    if let Some(help) = machines(entry, path) {
+    if let Some(help) = advise_on_machines(entry, path) {
         return help;
     }
-    let synonym = advice::translate_key(&letters(key).collect::<String>());
+    let synonym = advice::translate_key(&normalize_key(key).collect::<String>());
     // A member's `address` more likely means `ip` than `power.address`.
     let below =
         advice::find_place_below(key, tables).filter(|_| !keys().any(|known| Some(known.name) == synonym));
-    if let Some(place) = below.or_else(|| by_value(entry, path)) {
+    if let Some(place) = below.or_else(|| guess_place_from_keys(entry, path)) {
         return format!("did you mean {place}?");
     }
     if let Some(managed) = synonym {
@@ -112,14 +114,14 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     }
     let near = find_nearest(key, keys().map(|known| known.name));
     let near = near.and_then(|name| keys().find(|known| known.name == name));
-    let above = above(key, path);
+    let above = find_key_above(key, path);
     // A map more likely belongs to another level than to a key here with a similar name and another kind of value.
     let is_near = near.is_some_and(|near| above.is_none() || is_meant_for(&near.kind, &entry.tree));
     if let Some(near) = near.filter(|_| is_near) {
         return format!("did you mean {}?", near.name);
     }
     match above.or_else(|| advice::find_place_above(key, path)) {
-        Some(place) => belongs(key, &place),
+        Some(place) => suggest_place(key, &place),
         None => {
             let today = keys().filter(|key| !matches!(key.note, Note::Older(_))).map(|key| key.name);
             format!("known here: {}", today.collect::<Vec<_>>().join(", "))
@@ -130,7 +132,7 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
 /// Where a key belongs that is given in place of a name: probably a setting that is a level too high or too low.
 pub fn advise_on_misplaced_setting(entry: &Entry, below: &Kind, path: &Path<'_>) -> Option<String> {
     if &*entry.key == "<<" {
-        return Some(merge_key(&entry.tree, path));
+        return Some(advise_on_merge_key(&entry.tree, path));
     }
     let Kind::Table(_) = below else { return None };
     let is_one = match &entry.tree.value {
@@ -145,12 +147,12 @@ pub fn advise_on_misplaced_setting(entry: &Entry, below: &Kind, path: &Path<'_>)
         return None;
     }
     if below.key(&entry.key).is_some_and(|known| is_meant_for(&known.kind, &entry.tree)) {
-        return Some(belongs(&entry.key, &format!("{path}.{NAME}.{}", entry.key)));
+        return Some(suggest_place(&entry.key, &format!("{path}.{NAME}.{}", entry.key)));
     }
-    above(&entry.key, path).map(|place| belongs(&entry.key, &place))
+    find_key_above(&entry.key, path).map(|place| suggest_place(&entry.key, &place))
 }
 
-fn belongs(key: &str, place: &str) -> String {
+fn suggest_place(key: &str, place: &str) -> String {
     if place == key {
         return format!("{key} belongs at the top of the document");
     }
@@ -158,7 +160,7 @@ fn belongs(key: &str, place: &str) -> String {
 }
 
 /// The nearest higher level that has this key.
-fn above(key: &str, path: &Path<'_>) -> Option<String> {
+fn find_key_above(key: &str, path: &Path<'_>) -> Option<String> {
     let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
         let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.below(name))?;
@@ -171,8 +173,8 @@ fn above(key: &str, path: &Path<'_>) -> Option<String> {
 }
 
 /// For machines under another key than `members`, in a cluster or at the top of the document.
-fn machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
-    let word: String = letters(&entry.key).collect();
+fn advise_on_machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
+    let word: String = normalize_key(&entry.key).collect();
     let cluster = match list_path_keys(path).as_slice() {
         [] => format!("clusters.{NAME}"),
         ["clusters", name] => format!("clusters.{name}"),
@@ -194,7 +196,7 @@ fn machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
 }
 
 /// For names of clusters that are not written as keys: `cluster: { name: prod }`, or `name` in a cluster.
-fn own_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
+fn advise_on_cluster_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
     match (list_path_keys(path).as_slice(), &*entry.key) {
         ([], "cluster") if matches!(entry.tree.value, Value::Map(_)) => {
             let name = entry.tree.get("name").and_then(Tree::text);
@@ -209,7 +211,7 @@ fn own_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
 }
 
 /// Guesses the place of a map from its keys: users often forget the level with the names.
-fn by_value(entry: &Entry, path: &Path<'_>) -> Option<String> {
+fn guess_place_from_keys(entry: &Entry, path: &Path<'_>) -> Option<String> {
     let has = |keys: &[&str]| keys.iter().any(|key| entry.tree.get(key).is_some());
     let above = match list_path_keys(path).as_slice() {
         // Also one level too low: a map after `provisioning:` is easily indented below it.
@@ -223,7 +225,7 @@ fn by_value(entry: &Entry, path: &Path<'_>) -> Option<String> {
 }
 
 /// YAML 1.2 has no merge keys. Machines can use templates; other settings have to be written out.
-fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
+fn advise_on_merge_key(merged: &Tree, path: &Path<'_>) -> String {
     let why = "YAML 1.2 has no merge keys";
     match list_path_keys(path).as_slice() {
         ["nodes", _] => {
@@ -252,6 +254,6 @@ fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
 }
 
 /// A key in lower case, without separators.
-fn letters(word: &str) -> impl Iterator<Item = char> {
+fn normalize_key(word: &str) -> impl Iterator<Item = char> {
     word.chars().filter(|c| !matches!(c, '-' | '_' | ' ')).flat_map(char::to_lowercase)
 }

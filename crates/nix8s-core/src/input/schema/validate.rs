@@ -27,32 +27,32 @@ pub fn check_value(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Repor
     }
     match kind {
         Kind::Any => {}
-        Kind::AnyMap => expect(matches!(tree.value, Value::Map(_)), tree, kind, path, report),
-        Kind::Flag => flag(tree, path, report),
-        Kind::Int(least, most) => int(tree, *least, *most, path, report),
-        Kind::Number(least, most) => number(tree, *least, *most, path, report),
-        Kind::Text(form) => text(tree, form, path, report),
-        Kind::Words(words, older) => words_(tree, words, older, path, report),
+        Kind::AnyMap => require_kind(matches!(tree.value, Value::Map(_)), tree, kind, path, report),
+        Kind::Flag => check_flag(tree, path, report),
+        Kind::Int(least, most) => check_integer(tree, *least, *most, path, report),
+        Kind::Number(least, most) => check_number(tree, *least, *most, path, report),
+        Kind::Text(form) => check_text(tree, form, path, report),
+        Kind::Words(words, older) => check_word(tree, words, older, path, report),
         Kind::List(item) => match &tree.value {
             Value::List(items) => {
                 for (index, tree) in items.iter().enumerate() {
                     if tree.value == Value::Null {
-                        wrong_kind(tree, item, &path.item(index), report);
+                        report_wrong_kind(tree, item, &path.item(index), report);
                     }
                     check_value(tree, item, &path.item(index), report);
                 }
             }
-            _ => wrong_kind(tree, kind, path, report),
+            _ => report_wrong_kind(tree, kind, path, report),
         },
         Kind::Table(tables) => match &tree.value {
-            Value::Map(entries) => table(entries, tables, path, report),
-            _ => wrong_kind(tree, kind, path, report),
+            Value::Map(entries) => check_table(entries, tables, path, report),
+            _ => report_wrong_kind(tree, kind, path, report),
         },
         Kind::Named(name, kind_below) => match &tree.value {
             Value::Map(entries) => {
                 for entry in entries.iter().filter(|entry| !is_extension(&entry.key)) {
                     if let Some(help) = misplaced::advise_on_misplaced_setting(entry, kind_below, path) {
-                        not_a_name(entry, help, path, report);
+                        report_setting_among_names(entry, help, path, report);
                         continue;
                     }
                     let path = &path.key(&entry.key);
@@ -64,17 +64,17 @@ pub fn check_value(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Repor
                     check_value(&entry.tree, kind_below, path, report);
                 }
             }
-            _ => wrong_kind(tree, kind, path, report),
+            _ => report_wrong_kind(tree, kind, path, report),
         },
         Kind::Either(kinds) => match find_intended_kind(kinds, tree) {
             Some(kind) => check_value(tree, kind, path, report),
-            None => wrong_kind(tree, kind, path, report),
+            None => report_wrong_kind(tree, kind, path, report),
         },
     }
 }
 
 /// Reports a setting in a map that has names as keys.
-fn not_a_name(entry: &Entry, help: String, path: &Path<'_>, report: &mut Report) {
+fn report_setting_among_names(entry: &Entry, help: String, path: &Path<'_>, report: &mut Report) {
     let message = match &*entry.key {
         "<<" => "unknown key \"<<\"".to_owned(),
         key => format!("the keys of {path} must be names, but {key} is a setting"),
@@ -86,7 +86,7 @@ fn not_a_name(entry: &Entry, help: String, path: &Path<'_>, report: &mut Report)
     report.unknown_below(table);
 }
 
-fn table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
+fn check_table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
     for entry in entries {
         let known = tables.iter().flat_map(|table| table.iter()).find(|key| *key.name == *entry.key);
         match known {
@@ -105,7 +105,7 @@ fn table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: 
                     help,
                 });
             }
-            None => unknown_key(entry, tables, path, report),
+            None => report_unknown_key(entry, tables, path, report),
         }
     }
 }
@@ -117,14 +117,14 @@ fn is_free_form(entries: &[Entry], key: &str) -> bool {
     names.any(|name| name.text().as_deref() == Some(key))
 }
 
-fn unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
+fn report_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
     let help = Some(misplaced::advise_on_unknown_key(entry, tables, path));
     let message = format!("unknown key {}", quote_for_message(&entry.key));
     let (table, path) = (path, &path.key(&entry.key));
     report.unknown_key(table, Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
 }
 
-fn flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
+fn check_flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
     if tree.truth().is_some() {
         return;
     }
@@ -134,15 +134,15 @@ fn flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
         Some("true" | "false") => Some("write it without quotes".to_owned()),
         _ => None,
     };
-    mismatch(tree, "true or false", help, path, report);
+    report_mismatch(tree, "true or false", help, path, report);
 }
 
-fn int(tree: &Tree, least: i64, most: i64, path: &Path<'_>, report: &mut Report) {
+fn check_integer(tree: &Tree, least: i64, most: i64, path: &Path<'_>, report: &mut Report) {
     let Some(number) = tree.integer() else {
         let is_length = matches!(path, Path::Key(_, "prefixLength"));
         let length = is_length.then(|| advice::parse_prefix_length(tree)).flatten();
         let help = length.map(|length| format!("write {length}"));
-        return mismatch(tree, "a whole number", help, path, report);
+        return report_mismatch(tree, "a whole number", help, path, report);
     };
     if !(least..=most).contains(&number) {
         let message = format!("{number} is not between {least} and {most}");
@@ -150,7 +150,7 @@ fn int(tree: &Tree, least: i64, most: i64, path: &Path<'_>, report: &mut Report)
     }
 }
 
-fn number(tree: &Tree, least: f64, most: f64, path: &Path<'_>, report: &mut Report) {
+fn check_number(tree: &Tree, least: f64, most: f64, path: &Path<'_>, report: &mut Report) {
     let good = match &tree.value {
         Value::Integer(_) => true,
         Value::Float(number, _) => (least..=most).contains(number),
@@ -158,16 +158,16 @@ fn number(tree: &Tree, least: f64, most: f64, path: &Path<'_>, report: &mut Repo
         Value::Null | Value::Bool(_) | Value::List(_) | Value::Map(_) => false,
     };
     if !good {
-        mismatch(tree, "a number", None, path, report);
+        report_mismatch(tree, "a number", None, path, report);
     }
 }
 
-fn text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
+fn check_text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
     let Some(text) = tree.text() else {
         // Label values are strings, but YAML reads `true` as a boolean.
         let quoted = tree.truth().map(|truth| truth.to_string()).filter(|word| (form.check)(word).is_ok());
         let help = quoted.map(|word| format!("write it in quotes: \"{word}\""));
-        return mismatch(tree, form.what, help, path, report);
+        return report_mismatch(tree, form.what, help, path, report);
     };
     if let Err(help) = (form.check)(&text) {
         let bare = text.trim();
@@ -178,13 +178,13 @@ fn text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-fn words_(tree: &Tree, words: &[&'static str], older: &[&str], path: &Path<'_>, report: &mut Report) {
+fn check_word(tree: &Tree, words: &[&'static str], older: &[&str], path: &Path<'_>, report: &mut Report) {
     let word = match tree.value {
         Value::Bool(true) => "true".into(),
         Value::Bool(false) => "false".into(),
         _ => match tree.text() {
             Some(text) => text,
-            None => return mismatch(tree, &format_alternatives(words), None, path, report),
+            None => return report_mismatch(tree, &format_alternatives(words), None, path, report),
         },
     };
     if words.contains(&&*word) || older.contains(&&*word) {
@@ -214,8 +214,8 @@ pub fn describe_kind(kind: &Kind) -> String {
             format!("a map; each key is {}, and holds {}", form.what, describe_kind(below))
         }
         Kind::Either(kinds) => kinds.iter().map(describe_kind).collect::<Vec<_>>().join(", or "),
-        Kind::Any | Kind::AnyMap => format!("{}, passed on unchanged", name(kind)),
-        Kind::Flag | Kind::Number(..) | Kind::Text(_) | Kind::Words(..) | Kind::Table(_) => name(kind),
+        Kind::Any | Kind::AnyMap => format!("{}, passed on unchanged", name_kind(kind)),
+        Kind::Flag | Kind::Number(..) | Kind::Text(_) | Kind::Words(..) | Kind::Table(_) => name_kind(kind),
     }
 }
 
@@ -234,7 +234,7 @@ pub fn find_intended_kind<'k>(kinds: &'k [Kind], tree: &Tree) -> Option<&'k Kind
 }
 
 /// The name of a kind in messages.
-fn name(kind: &Kind) -> String {
+fn name_kind(kind: &Kind) -> String {
     match kind {
         Kind::Any => "anything".to_owned(),
         Kind::AnyMap | Kind::Table(_) | Kind::Named(..) => "a map".to_owned(),
@@ -244,22 +244,22 @@ fn name(kind: &Kind) -> String {
         Kind::Text(form) => form.what.to_owned(),
         Kind::Words(words, _) => format_alternatives(words),
         Kind::List(_) => "a list".to_owned(),
-        Kind::Either(kinds) => kinds.iter().map(name).collect::<Vec<_>>().join(", or "),
+        Kind::Either(kinds) => kinds.iter().map(name_kind).collect::<Vec<_>>().join(", or "),
     }
 }
 
-fn expect(good: bool, tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
+fn require_kind(good: bool, tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
     if !good {
-        wrong_kind(tree, kind, path, report);
+        report_wrong_kind(tree, kind, path, report);
     }
 }
 
-fn wrong_kind(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
+fn report_wrong_kind(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
     let help = match kind {
         Kind::List(item) if shape_of(tree) == Shape::Scalar => Some(as_list(tree, item, path)),
         _ => advice::suggest_map_form(tree, kind, path),
     };
-    mismatch(tree, &name(kind), help, path, report);
+    report_mismatch(tree, &name_kind(kind), help, path, report);
 }
 
 fn as_list(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
@@ -277,7 +277,7 @@ fn as_list(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
     }
 }
 
-fn mismatch(tree: &Tree, wanted: &str, help: Option<String>, path: &Path<'_>, report: &mut Report) {
+fn report_mismatch(tree: &Tree, wanted: &str, help: Option<String>, path: &Path<'_>, report: &mut Report) {
     let message = match path {
         Path::Key(_, key) => format!("{} must be {wanted}, not {}", Path::Root.key(key), tree.kind()),
         Path::Root | Path::Printed(_) | Path::Item(..) => format!("must be {wanted}, not {}", tree.kind()),

@@ -87,7 +87,7 @@ pub fn build_machine_status(
     };
     status.discoverable = found.status == Truth::True;
     if let Some(probe) = &observation.seen.probe {
-        status.hardware_facts = facts(&before.hardware_facts, probe);
+        status.hardware_facts = collect_hardware_facts(&before.hardware_facts, probe);
     }
     status.conditions = update_conditions(&before.conditions, vec![found], machine.metadata.generation, now);
     status
@@ -126,7 +126,7 @@ pub fn record_applied_configuration(
 const SYSTEM_MIN: u64 = 30_000_000_000;
 
 /// What the machine reports, under the names that NIO used. The disk for the system is chosen once, and stays.
-fn facts(before: &Map<String, Value>, probe: &Probe) -> Map<String, Value> {
+fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<String, Value> {
     let (name, id) = match &probe.os {
         Os::Foreign(name) => (name.clone(), "other"),
         Os::Installer => ("NixOS installer".to_owned(), "installer"),

@@ -53,7 +53,7 @@ pub fn find_blocker(cx: &Machines<'_>, machine: Option<&MachineName>, kind: Effe
         return Some(reason.into());
     }
     if let (Some(name), EffectKind::Init | EffectKind::Join) = (machine, kind)
-        && let Some(reason) = wrong_clock(cx, name)
+        && let Some(reason) = check_clock_skew(cx, name)
     {
         return Some(reason.into());
     }
@@ -99,7 +99,7 @@ fn await_secret_files(cx: &Machines<'_>, name: &MachineName, kind: EffectKind) -
 const SKEW_MAX: i64 = 900;
 
 /// Why a machine cannot join: its clock is outside the time in which certificates and tokens are valid.
-fn wrong_clock(cx: &Machines<'_>, name: &MachineName) -> Option<Reason> {
+fn check_clock_skew(cx: &Machines<'_>, name: &MachineName) -> Option<Reason> {
     let ahead = cx.of(name)?.probe?.clock? - cx.seen.at.as_second();
     let (name, minutes) = (name.clone(), ahead.abs() / 60);
     if ahead.abs() <= SKEW_MAX {

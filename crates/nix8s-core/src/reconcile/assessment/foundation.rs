@@ -22,10 +22,10 @@ pub fn check_same_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> 
         // Only the flake knows these settings.
         return None;
     }
-    other_foundation(cluster, seen)
-        .or_else(|| other_network(cluster, seen))
-        .or_else(|| other_endpoint(cluster, seen))
-        .or_else(|| other_encryption(cluster, seen))
+    find_changed_foundation(cluster, seen)
+        .or_else(|| find_changed_pod_network(cluster, seen))
+        .or_else(|| find_changed_endpoint(cluster, seen))
+        .or_else(|| find_changed_encryption(cluster, seen))
         .or_else(|| find_changed_fixed_setting(cluster, seen))
 }
 
@@ -45,7 +45,7 @@ fn find_changed_fixed_setting(cluster: &Cluster, seen: &Observed) -> Option<Reas
 /// If encryption of Secrets is enabled on one k3s server after the other, each generates its own key, and
 /// servers without the setting cannot read what the others write. A single server can start encrypting at any
 /// time, and still reads older data.
-fn other_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+fn find_changed_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     if cluster.distribution != Distribution::K3s {
         return None;
     }
@@ -64,14 +64,14 @@ fn other_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
 
 /// The API's address is in certificates and in the kubeconfig of every kubelet. kubeadm cannot change it:
 /// after a rollout, no machine would have the old address, and every kubelet would have lost the API server.
-fn other_endpoint(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+fn find_changed_endpoint(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     let api = seen.api.known()?;
     let is = api.endpoint.as_deref()?;
     // A name can resolve to any address.
-    let address = socket(is)?;
+    let address = parse_endpoint(is)?;
     let of_control_plane = api.nodes.values().any(|node| node.control_plane && is_endpoint(api, node));
     let is_kept = match (&cluster.ha.endpoint, cluster.ha.vip) {
-        (Some(endpoint), _) => socket(endpoint).is_none_or(|endpoint| endpoint == address),
+        (Some(endpoint), _) => parse_endpoint(endpoint).is_none_or(|endpoint| endpoint == address),
         (None, Some(vip)) => SocketAddr::new(vip, cluster.ha.port) == address,
         (None, None) => of_control_plane,
     };
@@ -87,28 +87,28 @@ fn other_endpoint(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
 
 /// Whether the machines of a kubeadm cluster reach the API at the address of this node.
 pub fn is_endpoint(api: &ApiSeen, node: &NodeSeen) -> bool {
-    let endpoint = api.endpoint.as_deref().and_then(socket);
+    let endpoint = api.endpoint.as_deref().and_then(parse_endpoint);
     endpoint.is_some() && endpoint == node.ip.map(|ip| SocketAddr::new(ip, API_PORT))
 }
 
 /// Parses the endpoint of kubeadm; `None` if it is a name.
-fn socket(endpoint: &str) -> Option<SocketAddr> {
+fn parse_endpoint(endpoint: &str) -> Option<SocketAddr> {
     let alone = || Some(SocketAddr::new(endpoint.trim_matches(['[', ']']).parse().ok()?, API_PORT));
     endpoint.parse().ok().or_else(alone)
 }
 
-fn other_foundation(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+fn find_changed_foundation(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     let wanted = Foundation::of(cluster);
     let differs = |(name, made)| wanted.differs(made).filter(|_| is_member(cluster, seen, name));
-    let (key, wanted, is) = foundations(seen).find_map(differs)?;
+    let (key, wanted, is) = list_foundations(seen).find_map(differs)?;
     Some(Reason::FoundationDiffers { cluster: cluster.name.to_string(), key, wanted, is })
 }
 
 /// Two pod networks on one machine intercept each other's packets, and running pods keep their addresses. So
 /// a pod network can only be installed if there was none before, or if it is the installed one.
-fn other_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+fn find_changed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     let wanted = &cluster.network.cni;
-    if let Some(is) = removed_network(cluster, seen) {
+    if let Some(is) = find_removed_pod_network(cluster, seen) {
         let (cluster, key, wanted) = (cluster.name.to_string(), "network.cni", wanted.clone());
         return Some(Reason::FoundationDiffers { cluster, key, wanted, is });
     }
@@ -125,14 +125,14 @@ fn other_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
         Some(is) => is != wanted,
     };
     let (_, made) =
-        foundations(seen).find(|(name, made)| is_other(made) && is_member(cluster, seen, name))?;
+        list_foundations(seen).find(|(name, made)| is_other(made) && is_member(cluster, seen, name))?;
     let is = made.cni.clone().filter(|is| is != "none").unwrap_or_else(|| "another pod network".to_owned());
     let (cluster, key, wanted) = (cluster.name.to_string(), "network.cni", wanted.clone());
     Some(Reason::FoundationDiffers { cluster, key, wanted, is })
 }
 
 /// The pod network that nix8s has installed and that works, if it is not configured any more.
-fn removed_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
+fn find_removed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
     let api = seen.api.known().filter(|api| api.nodes.values().any(|node| node.ready))?;
     let is_configured = |set: &String| cluster.objects.iter().any(|other| other.name == *set);
     let networks = api
@@ -146,7 +146,7 @@ fn removed_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
 }
 
 /// The settings that the systems of machines were built for.
-fn foundations(seen: &Observed) -> impl Iterator<Item = (&MachineName, &Foundation)> {
+fn list_foundations(seen: &Observed) -> impl Iterator<Item = (&MachineName, &Foundation)> {
     let machines = seen.machines.iter();
     machines.filter_map(|(name, machine)| {
         Some((name, machine.probe.as_ref()?.running.as_ref()?.foundation.as_ref()?))

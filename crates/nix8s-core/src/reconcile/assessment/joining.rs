@@ -52,10 +52,10 @@ pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
     // another patch release.
     let same = view.is_configured_as_control_plane()
         && wanted.minor == lowest.minor
-        && held_by(cx, lowest).is_some();
+        && find_leaving_old_control_plane(cx, lowest).is_some();
     Rule::Order.forbids(wanted > lowest && !same).then(|| {
         let (name, wanted, lowest) = (view.name.clone(), wanted.clone(), lowest.clone());
-        match held_by(cx, &lowest) {
+        match find_leaving_old_control_plane(cx, &lowest) {
             Some(who) => {
                 let (leaving, minor) = (who.clone(), lowest.minor_only());
                 Reason::JoinsBeforeUpgrade { name, wanted, leaving, lowest, minor }
@@ -66,7 +66,7 @@ pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
 }
 
 /// The control plane that is being removed and is the only one with this version: it will not be upgraded.
-fn held_by<'a>(cx: &Machines<'a>, version: &Version) -> Option<&'a MachineName> {
+fn find_leaving_old_control_plane<'a>(cx: &Machines<'a>, version: &Version) -> Option<&'a MachineName> {
     let mut behind = cx
         .views
         .values()

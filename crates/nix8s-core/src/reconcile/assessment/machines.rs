@@ -67,7 +67,9 @@ impl<'a> Machines<'a> {
     /// A healthy control plane to use, other than `not`: it answers, its kubelet is active, and it is Ready,
     /// or would be if there were a pod network.
     pub fn via(&self, not: Option<&MachineName>) -> Option<&MachineView<'a>> {
-        let good = |v: &&MachineView<'a>| Some(v.name) != not && serves(v) && v.situation != Situation::Leave;
+        let good = |v: &&MachineView<'a>| {
+            Some(v.name) != not && is_usable_control_plane(v) && v.situation != Situation::Leave
+        };
         let first = self.first_server();
         self.views.get(first).filter(good).or_else(|| self.control_planes().find(good))
     }
@@ -75,7 +77,8 @@ impl<'a> Machines<'a> {
     /// A healthy control plane through which this machine can join: preferably one that stays, else one that
     /// is removed after others have joined.
     pub fn joins_via(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
-        self.via(Some(joining)).or_else(|| self.control_planes().find(|v| v.name != joining && serves(v)))
+        self.via(Some(joining))
+            .or_else(|| self.control_planes().find(|v| v.name != joining && is_usable_control_plane(v)))
     }
 
     /// A control plane that has the cluster's data and a running kubelet.
@@ -162,7 +165,7 @@ impl<'a> Machines<'a> {
 
 /// Whether it is a control plane that can be used: its kubelet is active, and it is Ready, or would be if
 /// there were a pod network.
-fn serves(view: &MachineView<'_>) -> bool {
+fn is_usable_control_plane(view: &MachineView<'_>) -> bool {
     view.node_seen().is_some_and(|n| (n.ready || n.lacks_network) && n.control_plane)
         && view.probe.is_some_and(|p| p.kubelet)
 }

@@ -118,10 +118,10 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
 
 /// The order of a built-in phase.
 pub fn look_up_order(cx: &Machines<'_>, name: &str) -> u32 {
-    order_in(cx.cluster, name)
+    find_phase_order(cx.cluster, name)
 }
 
-fn order_in(cluster: &Cluster, name: &str) -> u32 {
+fn find_phase_order(cluster: &Cluster, name: &str) -> u32 {
     let phase = |phase: &&Phase| phase.name == name;
     cluster.bootstrap.phases.iter().find(phase).expect("every cluster has the built-in phases").order
 }

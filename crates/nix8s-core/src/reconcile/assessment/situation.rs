@@ -95,22 +95,24 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -
             return if view.was_provisioned() { Situation::Silent } else { Situation::NotThereYet };
         }
     };
-    if let Some(row) = hardware_row(view) {
+    if let Some(row) = classify_changed_hardware(view) {
         return row;
     }
     let foreign_mark = probe.mark.is_some() && !view.has_our_mark(cx.cluster);
     match &probe.os {
-        Os::Installer => installer_row(view, cx),
-        Os::Foreign(_) if view.was_provisioned() => by_approval(view, cx, Situation::Unmanaged),
-        Os::Foreign(_) => foreign_row(view, cx, machine.provisioner),
-        Os::NixOs { .. } if foreign_mark => by_approval(view, cx, Situation::Unmanaged),
-        Os::NixOs { .. } if probe.mark.is_none() => unmarked_row(view, cx, machine.provisioner),
-        Os::NixOs { .. } => member_row(view, class, cx),
+        Os::Installer => classify_installer(view, cx),
+        Os::Foreign(_) if view.was_provisioned() => {
+            classify_by_erase_approval(view, cx, Situation::Unmanaged)
+        }
+        Os::Foreign(_) => classify_foreign_system(view, cx, machine.provisioner),
+        Os::NixOs { .. } if foreign_mark => classify_by_erase_approval(view, cx, Situation::Unmanaged),
+        Os::NixOs { .. } if probe.mark.is_none() => classify_unmarked_system(view, cx, machine.provisioner),
+        Os::NixOs { .. } => classify_member(view, class, cx),
     }
 }
 
 /// Whether the hardware differs from the provisioned one, or from the configured MAC address.
-fn hardware_row(view: &MachineFacts<'_>) -> Option<Situation> {
+fn classify_changed_hardware(view: &MachineFacts<'_>) -> Option<Situation> {
     let (machine, probe) = (view.machine?, view.probe?);
     let other_mac = machine.mac.is_some_and(|mac| !probe.hardware.macs.contains(&mac));
     (view.is_other_hardware() || other_mac).then_some(Situation::Unmanaged)
@@ -124,7 +126,7 @@ pub fn find_other_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<
     (mark.machine != view.name.as_str() && cx.api.is_none_or(is_node)).then_some(mark.machine.as_str())
 }
 
-fn by_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise: Situation) -> Situation {
+fn classify_by_erase_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise: Situation) -> Situation {
     if find_other_member(view, cx).is_some() {
         return Situation::Unmanaged;
     }
@@ -136,10 +138,10 @@ fn by_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise: Situation) ->
     }
 }
 
-fn installer_row(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Situation {
+fn classify_installer(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Situation {
     let marked = is_installed(view) && !view.is_half_installed(cx.cluster);
     if Rule::NeverErasedTwice.forbids(view.was_provisioned() || marked) {
-        return by_approval(view, cx, Situation::NeedsErase);
+        return classify_by_erase_approval(view, cx, Situation::NeedsErase);
     }
     match view.machine.is_some_and(|machine| machine.provisioner.takes_over()) {
         true => Situation::WrongSystem,
@@ -179,10 +181,10 @@ pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
 pub fn is_installed(view: &MachineFacts<'_>) -> bool {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return false };
     let mut erased = machine.disks.erased(EraseScope::System);
-    probe.mark.is_some() || erased.any(|path| content(probe, path) == Some(&DiskContent::Managed))
+    probe.mark.is_some() || erased.any(|path| find_disk_content(probe, path) == Some(&DiskContent::Managed))
 }
 
-fn foreign_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
+fn classify_foreign_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
     match provisioner.takes_over() {
         true => Situation::WrongSystem,
         false => match cx.erase_scope(view.name) {
@@ -200,7 +202,7 @@ fn foreign_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner
     }
 }
 
-fn unmarked_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
+fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
     match provisioner.takes_over() {
         true if find_missing_release(view).is_some() => Situation::WrongSystem,
         true => Situation::Adopt,
@@ -216,7 +218,7 @@ fn unmarked_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisione
         }
         // A person has installed it at its console, from its image.
         false if provisioner == Provisioner::Iso && has_our_layout(view) => Situation::Adopt,
-        false => foreign_row(view, cx, provisioner),
+        false => classify_foreign_system(view, cx, provisioner),
     }
 }
 
@@ -235,11 +237,11 @@ pub fn find_missing_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
     (!runs).then_some(wanted)
 }
 
-fn member_row(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
+fn classify_member(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     // `--erase` only approves what is needed; `node reinstall` requests an installation.
     if cx.erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
-        return by_approval(view, cx, Situation::Same);
+        return classify_by_erase_approval(view, cx, Situation::Same);
     }
     let may_be_member = cx.api.is_none() && view.history.joined.is_some();
     if machine.role == crate::model::Role::None && !may_be_member {
@@ -308,10 +310,10 @@ pub fn required_erase_scope(view: &MachineFacts<'_>, cx: &Facts<'_>) -> EraseSco
 
 /// Whether a disk contains data that nix8s did not create.
 pub fn is_foreign(probe: &Probe, path: &str) -> bool {
-    content(probe, path) == Some(&DiskContent::Foreign)
+    find_disk_content(probe, path) == Some(&DiskContent::Foreign)
 }
 
-fn content<'p>(probe: &'p Probe, path: &str) -> Option<&'p DiskContent> {
+fn find_disk_content<'p>(probe: &'p Probe, path: &str) -> Option<&'p DiskContent> {
     let at = |disk: &&Disk| disk.paths.iter().any(|known| known == path);
     probe.hardware.disks.iter().find(at).map(|disk| &disk.content)
 }

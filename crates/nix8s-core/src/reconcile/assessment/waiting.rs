@@ -32,14 +32,14 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
         Situation::Skip => Some(Reason::IsSkipped { name }),
         Situation::Paused => Some(Reason::IsPaused { name }),
         Situation::Away => Some(Reason::WasRemoved { name }),
-        Situation::WrongKey => other_key(view),
-        Situation::Silent => Some(silent(view, cx)),
+        Situation::WrongKey => explain_host_key(view),
+        Situation::Silent => Some(explain_silence(view, cx)),
         // Nothing creates it, which the failed step reports: waiting for it would not end.
         Situation::NotThereYet if is_given_up(view, cx) => None,
-        Situation::NotThereYet => Some(not_there_yet(view)),
-        Situation::NeedsErase => Some(needs_erase(view, cx)),
-        Situation::WrongSystem => Some(wrong_system(view)),
-        Situation::Unmanaged => Some(unmanaged(view, cx)),
+        Situation::NotThereYet => Some(explain_missing_machine(view)),
+        Situation::NeedsErase => Some(explain_needed_erasure(view, cx)),
+        Situation::WrongSystem => Some(explain_wrong_system(view)),
+        Situation::Unmanaged => Some(explain_unmanaged_machine(view, cx)),
         Situation::Unknown if is_not_started(cx) => Some(Reason::ClusterIsNotStarted { name }),
         Situation::Unknown => Some(Reason::MembershipIsUnknown { name }),
         Situation::Leave
@@ -56,7 +56,7 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
     }
 }
 
-fn other_key(view: &MachineView<'_>) -> Option<Reason> {
+fn explain_host_key(view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
     match view.reach {
         Reach::WrongKey { fingerprint } => {
@@ -80,7 +80,7 @@ pub fn find_login_error(view: &MachineView<'_>) -> Option<(String, String)> {
     Some((message.clone(), crate::tool::ssh::choose_denied_hint(message).to_owned()))
 }
 
-fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
+fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
     if let Some((message, advice)) = find_login_error(view) {
         return Reason::IsDenied { name, reported: message, advice };
@@ -132,7 +132,7 @@ fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     }
 }
 
-fn not_there_yet(view: &MachineView<'_>) -> Reason {
+fn explain_missing_machine(view: &MachineView<'_>) -> Reason {
     let name = view.name.clone();
     if let Some((message, advice)) = find_login_error(view) {
         return Reason::NewIsDenied { name, reported: message, advice };
@@ -147,7 +147,7 @@ fn not_there_yet(view: &MachineView<'_>) -> Reason {
     Reason::IsNotThereYet { name, expects }
 }
 
-fn wrong_system(view: &MachineView<'_>) -> Reason {
+fn explain_wrong_system(view: &MachineView<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
     match find_missing_release(view) {
         Some(wanted) => Reason::OtherRelease { name, os, wanted: wanted.to_owned() },
@@ -194,7 +194,7 @@ pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)
 }
 
-fn needs_erase(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
+fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
     let is_named = cx.erase_scope(view.name).is_some();
@@ -230,7 +230,7 @@ fn describe_used_disk(view: &MachineView<'_>) -> String {
     used.map_or_else(|| "unknown data".to_owned(), Disk::describe_content)
 }
 
-fn unmanaged(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
+fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
     if let Some(member) = find_other_member(view, cx) {

@@ -17,7 +17,7 @@ use crate::tool::lima;
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let managed = cx.cluster.machines.values().filter(|machine| machine.provisioner == Provisioner::Lima);
     for machine in managed.filter(|machine| !machine.skip && cx.is_named(&machine.name)) {
-        start(cx, machine, out);
+        plan_start(cx, machine, out);
     }
     for (name, machine) in &cx.seen.created.machines {
         let is_away = cx.seen.history.is_removed(name) || !cx.cluster.machines.contains_key(name);
@@ -34,7 +34,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-fn start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_, '_>) {
+fn plan_start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_, '_>) {
     let name = &machine.name;
     if cx.seen.history.is_removed(name) {
         return;

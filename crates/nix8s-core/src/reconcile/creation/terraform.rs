@@ -38,22 +38,22 @@ const ASK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
 /// Plans what Terraform does.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(terraform) = &cx.cluster.terraform else { return };
-    let wanted = wanted(cx, out);
+    let wanted = collect_wanted_machines(cx, out);
     let created = &cx.seen.created;
     let is_recorded = created.machines.values().any(|machine| machine.api.is_none());
     if wanted.is_empty() && !is_recorded && created.ordered.is_empty() {
         return;
     }
-    let digest = digest_of(terraform, &wanted);
+    let digest = digest_inputs(terraform, &wanted);
     if let Some(plan) = created.planned.as_ref().filter(|plan| plan.digest == digest) {
-        let is_refused = !apply(cx, terraform, plan, out);
+        let is_refused = !plan_apply(cx, terraform, plan, out);
         // The user may have brought the state back, or undone a change of the files.
         if is_refused && created.asked.is_some_and(|asked| cx.now > asked + ASK_AGAIN) {
             out.step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, Purpose::WasRefused);
         }
         return;
     }
-    let gone = gone(cx);
+    let gone = find_silent_machine(cx);
     if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::list_missing(cx).is_empty()
     {
         return out.wait(None, Reason::CreationLacksSecrets);
@@ -78,7 +78,10 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// The machines that Terraform should have: the configured ones, and those that have left and are not named to be
 /// erased.
-fn wanted(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> BTreeMap<MachineName, VmSettings> {
+fn collect_wanted_machines(
+    cx: &PlanContext<'_>,
+    out: &mut PlanBuilder<'_, '_>,
+) -> BTreeMap<MachineName, VmSettings> {
     let mut wanted = BTreeMap::new();
     let created = &cx.seen.created.machines;
     let is_away = |name: &MachineName| cx.seen.history.is_removed(name) && !is_member(cx, name);
@@ -108,12 +111,12 @@ fn wanted(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> BTreeMap<Machi
 }
 
 /// Identifies machines, their settings, and the files that describe them to Terraform.
-fn digest_of(terraform: &Terraform, wanted: &BTreeMap<MachineName, VmSettings>) -> String {
+fn digest_inputs(terraform: &Terraform, wanted: &BTreeMap<MachineName, VmSettings>) -> String {
     digest::of(serde_json::to_string(&(terraform, wanted)).expect("plain data").as_bytes())
 }
 
 /// A machine that has not answered since Terraform was last asked.
-fn gone<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
+fn find_silent_machine<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
     let asked = cx.seen.created.asked;
     let is_gone = |name: &&MachineName| {
         let since = cx.seen.history.machines.get(*name).and_then(|history| history.silent_since);
@@ -123,14 +126,14 @@ fn gone<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
 }
 
 /// Lets Terraform carry out its plan. Returns `false` if the plan is refused, because it destroys something that was not named.
-fn apply(
+fn plan_apply(
     cx: &PlanContext<'_>,
     terraform: &Terraform,
     plan: &TerraformPlan,
     out: &mut PlanBuilder<'_, '_>,
 ) -> bool {
     let refused: Vec<(Option<&MachineName>, Reason)> =
-        plan.changes.iter().filter_map(|change| refused(cx, terraform, change)).collect();
+        plan.changes.iter().filter_map(|change| check_change(cx, terraform, change)).collect();
     if !refused.is_empty() {
         refused.into_iter().for_each(|(machine, reason)| out.wait(machine, reason));
         return false;
@@ -151,7 +154,7 @@ fn apply(
         .into_iter()
         .filter(|name| is_member(cx, name))
         .collect();
-    if let Some(reason) = cannot_restart(cx, &updated) {
+    if let Some(reason) = find_restart_obstacle(cx, &updated) {
         out.wait(None, reason);
         return true;
     }
@@ -183,7 +186,7 @@ fn apply(
 }
 
 /// Why these members cannot be changed now: Terraform may restart all of them at once.
-fn cannot_restart(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Option<Reason> {
+fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Option<Reason> {
     let first = updated.first()?;
     if let Some(other) = cx.disruptions.granted.keys().next() {
         return Some(Reason::TerraformComesLater { other: (*other).clone() });
@@ -229,7 +232,7 @@ fn is_blank(cx: &PlanContext<'_>, name: &MachineName) -> bool {
 }
 
 /// Why a change must not happen.
-fn refused<'p>(
+fn check_change<'p>(
     cx: &PlanContext<'_>,
     terraform: &Terraform,
     change: &'p ResourceChange,

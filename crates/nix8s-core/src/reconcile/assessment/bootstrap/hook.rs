@@ -34,15 +34,15 @@ pub struct Due<'a> {
 }
 
 /// The transition that an effect starts, if hooks can run before it.
-fn begins(kind: EffectKind) -> Option<Transition> {
-    stops(kind).iter().find_map(|moment| match moment {
+fn find_started_transition(kind: EffectKind) -> Option<Transition> {
+    list_blocking_moments(kind).iter().find_map(|moment| match moment {
         Moment::Before(transition) => Some(*transition),
         _ => None,
     })
 }
 
 /// Hooks whose failure blocks an effect: those before it, and those after the previous transitions.
-fn stops(kind: EffectKind) -> &'static [Moment] {
+fn list_blocking_moments(kind: EffectKind) -> &'static [Moment] {
     use Moment::After;
     use Moment::Before;
     use Transition::Delete;
@@ -104,29 +104,29 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
     let Some(view) = machine.and_then(|name| cx.of(name)) else { return links };
     let mut all: Vec<PlannedEffect> = Vec::new();
     let goes_on = |(effect, _): &PlannedEffect| {
-        !stops(effect.kind()).is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
+        !list_blocking_moments(effect.kind()).is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
     };
     if links.iter().any(goes_on) {
-        extend(&mut all, list_overdue_hooks(cx, view));
+        append_hooks(&mut all, list_overdue_hooks(cx, view));
     }
     let updates = links.iter().find(|(effect, _)| effect.kind() == EffectKind::Switch);
     if let Some((effect, _)) = updates {
-        extend(&mut all, before(cx, view, Transition::Update, effect));
+        append_hooks(&mut all, list_hooks_before(cx, view, Transition::Update, effect));
     }
     let mut is_draining = false;
     for (effect, reason) in links {
-        match begins(effect.kind()) {
+        match find_started_transition(effect.kind()) {
             Some(Transition::Drain) if !is_draining => {
                 is_draining = true;
-                extend(&mut all, before(cx, view, Transition::Drain, &effect));
+                append_hooks(&mut all, list_hooks_before(cx, view, Transition::Drain, &effect));
             }
             Some(transition @ (Transition::Provision | Transition::Join)) => {
-                extend(&mut all, before(cx, view, transition, &effect));
+                append_hooks(&mut all, list_hooks_before(cx, view, transition, &effect));
             }
             Some(Transition::Drain | Transition::Update | Transition::Delete) | None => {}
         }
         if matches!(effect, Effect::Forget { .. }) && view.history.was_there() {
-            extend(&mut all, after(cx, view, Transition::Delete));
+            append_hooks(&mut all, list_hooks_after(cx, view, Transition::Delete));
         }
         let kind = effect.kind();
         let comes_later = matches!(effect, Effect::Switch { action: Action::Boot, .. });
@@ -140,19 +140,19 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
             _ => None,
         };
         if let Some(transition) = over {
-            extend(&mut all, after(cx, view, transition));
+            append_hooks(&mut all, list_hooks_after(cx, view, transition));
         }
     }
     all
 }
 
-fn extend(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
+fn append_hooks(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
     links.extend(due.into_iter().map(|due| plan_script(due.script, due.machine, &due.key)));
 }
 
 /// How often a transition of a machine was completed. Draining again before the first drain led to anything
 /// counts as one.
-fn count(view: &MachineView<'_>, transition: Transition) -> u32 {
+fn count_transitions(view: &MachineView<'_>, transition: Transition) -> u32 {
     match transition {
         Transition::Drain => view.history.drains,
         Transition::Provision | Transition::Join | Transition::Update | Transition::Delete => {
@@ -162,8 +162,12 @@ fn count(view: &MachineView<'_>, transition: Transition) -> u32 {
 }
 
 /// Identifies the next transition of a machine.
-fn key_before(view: &MachineView<'_>, transition: Transition, effect: Option<&Effect>) -> String {
-    let count = count(view, transition);
+fn format_next_transition_key(
+    view: &MachineView<'_>,
+    transition: Transition,
+    effect: Option<&Effect>,
+) -> String {
+    let count = count_transitions(view, transition);
     let target = match effect {
         Some(Effect::Switch { system, .. }) => Some(system),
         Some(_) | None if transition == Transition::Update => view.wanted.map(|wanted| &wanted.path),
@@ -181,7 +185,7 @@ pub fn list_hooks<'a>(cx: &Machines<'a>, moment: Moment) -> impl Iterator<Item =
 }
 
 /// Hooks before a transition of a machine: first those of the cluster.
-fn before<'a>(
+fn list_hooks_before<'a>(
     cx: &Machines<'a>,
     view: &MachineView<'a>,
     transition: Transition,
@@ -192,8 +196,8 @@ fn before<'a>(
     for scope in [Scope::Cluster, Scope::Node] {
         for script in list_hooks(cx, moment.clone()).filter(|script| script.scope == scope) {
             let (machine, key) = match scope {
-                Scope::Cluster => (None, undertaking(cx)),
-                Scope::Node => (Some(view.name), key_before(view, transition, Some(effect))),
+                Scope::Cluster => (None, format_round_key(cx)),
+                Scope::Node => (Some(view.name), format_next_transition_key(view, transition, Some(effect))),
             };
             let history = cx.seen.history.script(&script.name, machine);
             let concerned = match scope {
@@ -209,10 +213,12 @@ fn before<'a>(
 }
 
 /// Hooks of a machine after a transition that this chain completes.
-fn after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: Transition) -> Vec<Due<'a>> {
+fn list_hooks_after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: Transition) -> Vec<Due<'a>> {
     let key = match transition {
-        Transition::Drain | Transition::Delete => count(view, transition),
-        Transition::Provision | Transition::Join | Transition::Update => count(view, transition) + 1,
+        Transition::Drain | Transition::Delete => count_transitions(view, transition),
+        Transition::Provision | Transition::Join | Transition::Update => {
+            count_transitions(view, transition) + 1
+        }
     }
     .to_string();
     let mine = list_hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node);
@@ -262,14 +268,14 @@ pub fn was_configured_at(cx: &Machines<'_>, script: &Script, happened: Timestamp
 
 /// Identifies the occasion for hooks of the cluster before a transition: they run once for each round of
 /// changes.
-fn undertaking(cx: &Machines<'_>) -> String {
+fn format_round_key(cx: &Machines<'_>) -> String {
     cx.seen.history.undertakings.to_string()
 }
 
 /// Why an effect is blocked on a machine: a hook before it failed whose failure blocks the next steps.
 pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
     let view = cx.of(machine)?;
-    let (script, about) = find_failed_hook(cx, view, stops(kind))?;
+    let (script, about) = find_failed_hook(cx, view, list_blocking_moments(kind))?;
     let history = cx.seen.history.script(&script.name, about);
     let failed = history.and_then(|history| history.failed.as_ref())?;
     Some(explain_failure(cx, script, about, failed))
@@ -282,7 +288,7 @@ pub fn find_failed_update_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) ->
 
 /// A failed hook that blocks a switch.
 pub fn find_failed_switch_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
-    find_failed_hook(cx, view, stops(EffectKind::Switch)).map(|(script, _)| script)
+    find_failed_hook(cx, view, list_blocking_moments(EffectKind::Switch)).map(|(script, _)| script)
 }
 
 /// A hook for one of these moments that failed for this machine or for the cluster.
@@ -297,13 +303,13 @@ pub fn find_failed_hook<'a>(
     stopping.filter(|script| moments.contains(&script.when) && script.concerns(view.name)).find_map(
         |script| {
             let (about, key) = match (script.scope, &script.when) {
-                (Scope::Cluster, Moment::Before(_)) => (None, undertaking(cx)),
+                (Scope::Cluster, Moment::Before(_)) => (None, format_round_key(cx)),
                 (Scope::Cluster, _) => return None,
                 (Scope::Node, Moment::Before(transition)) => {
-                    (Some(view.name), key_before(view, *transition, None))
+                    (Some(view.name), format_next_transition_key(view, *transition, None))
                 }
                 (Scope::Node, Moment::After(transition)) => {
-                    (Some(view.name), count(view, *transition).to_string())
+                    (Some(view.name), count_transitions(view, *transition).to_string())
                 }
                 (Scope::Node, Moment::Absent | Moment::OnError | Moment::Phase { .. }) => return None,
             };

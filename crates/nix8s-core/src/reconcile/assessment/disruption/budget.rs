@@ -38,7 +38,7 @@ impl Budget {
     pub(super) fn of(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Self {
         let worker = |v: &&MachineView<'_>| {
             let is_down = v.role_now() == Some(Role::Worker) && v.is_down();
-            !v.machine.is_some_and(|m| m.skip) && (is_down || comes_back(v, Role::Worker))
+            !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_member(v, Role::Worker))
         };
         // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if
         // its system is the wanted one.
@@ -48,7 +48,11 @@ impl Budget {
         let is_candidate = |name: &MachineName| candidates.iter().any(|c| c.view.name == name);
         Self {
             control_plane_taken: busy.map(|v| v.name).find(|n| !is_candidate(n)).cloned(),
-            comes_back: cx.views.values().find(|v| comes_back(v, Role::ControlPlane)).map(|v| v.name.clone()),
+            comes_back: cx
+                .views
+                .values()
+                .find(|v| is_returning_member(v, Role::ControlPlane))
+                .map(|v| v.name.clone()),
             join_first: crate::reconcile::assessment::joining::find_next_join(cx).is_some(),
             workers_down: cx.views.values().filter(worker).map(|v| v.name.clone()).collect(),
             paused: cx.views.values().filter(worker).find(|v| v.is_paused()).map(|v| v.name.clone()),
@@ -103,7 +107,7 @@ impl Budget {
                 Some(Reason::JoiningComesFirst { name })
             }
             (None, None) if c.kind == Disruption::System(Class::InPlace) => None,
-            (None, None) => quorum(cx, c.view, c.kind),
+            (None, None) => check_quorum(cx, c.view, c.kind),
         };
         Rule::EtcdQuorum.refuses(reason)
     }
@@ -113,7 +117,7 @@ impl Budget {
 const NAMED_MAX: usize = 3;
 
 /// Whether a machine was a member in this role and will return: it is being reinstalled or is joining again.
-fn comes_back(view: &MachineView<'_>, role: Role) -> bool {
+fn is_returning_member(view: &MachineView<'_>, role: Role) -> bool {
     let is_on_its_way = matches!(
         view.situation,
         Situation::Provision(_)
@@ -131,14 +135,14 @@ fn comes_back(view: &MachineView<'_>, role: Role) -> bool {
 }
 
 /// Whether etcd keeps its majority without this control plane.
-fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option<Reason> {
+fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option<Reason> {
     let name = view.name.clone();
     if cx.is_data_gone() {
         return None;
     }
     let Some(members) = cx.etcd else {
         return match cx.is_without_etcd(view) {
-            true => alone(cx, name, kind),
+            true => check_only_copy(cx, name, kind),
             false => Some(Reason::EtcdIsUnknown { name }),
         };
     };
@@ -148,7 +152,7 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
         return None;
     }
     if kind == Disruption::Leave && voters == 1 {
-        return alone(cx, name, kind);
+        return check_only_copy(cx, name, kind);
     }
     if let Some(other) =
         crate::reconcile::assessment::restarts::find_interrupted_member(cx, view.name, members)
@@ -183,18 +187,18 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
     if voters >= 3 || (kind == Disruption::Leave && !spare) {
         return (!spare).then_some(Reason::BreaksMajority { name, healthy, voters, needed });
     }
-    outage(cx, view.name, Reason::OutageOfMembers { name, voters })
+    check_api_outage(cx, view.name, Reason::OutageOfMembers { name, voters })
 }
 
 /// Whether the only machine with the cluster's data may be interrupted for a while; it may never be removed.
-fn alone(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Option<Reason> {
+fn check_only_copy(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Option<Reason> {
     match kind == Disruption::Leave {
         true => Some(Reason::IsOnlyCopy { name, cluster: cx.cluster.name.to_string() }),
-        false => outage(cx, &name, Reason::OutageOfOnlyCopy { name: name.clone() }),
+        false => check_api_outage(cx, &name, Reason::OutageOfOnlyCopy { name: name.clone() }),
     }
 }
 
 /// Whether the API may be unavailable for a while.
-fn outage(cx: &Machines<'_>, name: &MachineName, reason: Reason) -> Option<Reason> {
+fn check_api_outage(cx: &Machines<'_>, name: &MachineName, reason: Reason) -> Option<Reason> {
     (!cx.approval.allows_on(name, Risk::Interrupts)).then_some(reason)
 }

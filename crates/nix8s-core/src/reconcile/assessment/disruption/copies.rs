@@ -29,7 +29,7 @@ pub(super) fn check_volume_copies(
             || cx.views.values().any(|view| is_it(view.name) && view.has_unconfirmed_switch())
     };
     let volumes = c.view.probe.map(|probe| probe.volumes.as_slice()).unwrap_or_default();
-    volumes.iter().find_map(|volume| why_not(c, volume, &goes)).or_else(|| {
+    volumes.iter().find_map(|volume| check_volume(c, volume, &goes)).or_else(|| {
         let (other, volume) = behind.iter().find(|(other, _)| !c.begun && **other != c.view.name)?;
         let (name, volume, other) = (c.view.name.clone(), (*volume).to_owned(), other.to_string());
         Some(Reason::CopyIsSyncing { name, volume, other })
@@ -51,7 +51,7 @@ pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a Machi
     all
 }
 
-fn why_not(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -> bool) -> Option<Reason> {
+fn check_volume(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -> bool) -> Option<Reason> {
     let (name, of) = (c.view.name.clone(), volume.name.clone());
     let Some(first) = volume.others.keys().next() else {
         // A user with a single copy accepts that it is away for the time of an update.

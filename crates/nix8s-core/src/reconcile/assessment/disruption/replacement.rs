@@ -20,7 +20,7 @@ pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
     let there = cx.views.values().filter(|view| view.role_now() == Some(role) && is_there(view));
     let there = there.filter(|view| leaves(view) || is_wanted(view, role)).count();
     let wanted = cx.views.values().filter(|view| is_wanted(view, role)).count();
-    let next = cx.views.values().find(|view| is_wanted(view, role) && comes(cx, view))?;
+    let next = cx.views.values().find(|view| is_wanted(view, role) && can_join_as_replacement(cx, view))?;
     Rule::MaxUnavailable
         .forbids(there <= wanted)
         .then(|| Reason::LeavesWhenReplaced { name: c.view.name.clone(), next: next.name.clone() })
@@ -39,7 +39,7 @@ fn is_wanted(view: &MachineView<'_>, role: Role) -> bool {
 
 /// Whether it is not a member yet and can join before the others are removed. A machine that answers as
 /// another member of this cluster cannot.
-fn comes(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+fn can_join_as_replacement(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let is_coming = matches!(
         view.situation,
         Situation::Provision(_)
