@@ -135,7 +135,7 @@ async fn inspect_program(world: &World, program: Program) -> ProgramSeen {
         Err(ExecError::Missing { .. }) => ProgramSeen::Missing,
         Err(error) => ProgramSeen::Failed(error.to_string()),
         Ok(output) if output.status == 0 => ProgramSeen::There(version::parse_version(&output)),
-        // The program was started by another one, which cannot find it.
+        // A wrapper started the program, and could not find it.
         Ok(output) if output.status == NOT_FOUND => ProgramSeen::Missing,
         Ok(output) => ProgramSeen::Failed(last_lines(&output.stderr)),
     }

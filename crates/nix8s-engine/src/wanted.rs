@@ -55,7 +55,7 @@ pub struct PrintedSets {
     pub skipped: KnownCharts,
 }
 
-/// What an object is called in every version of its API.
+/// The name of an object without its API version.
 pub fn format_unversioned_name(id: &ObjectId) -> String {
     format!("{} {id}", id.kind.group())
 }

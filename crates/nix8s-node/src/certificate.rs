@@ -184,7 +184,7 @@ pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result
     })
 }
 
-/// Creates an authority with exactly this name that has no link to another one: its certificate and its key, in PEM.
+/// Creates a CA with exactly this name and no link to another CA. Returns the certificate and the key, in PEM.
 pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotMade> {
     let random = SystemRandom::new();
     let (own, key) = Key::generate(&random)?;
@@ -207,7 +207,7 @@ pub fn extract_standalone_certificate(certificates: &str) -> Result<String, NotM
 
 /// A key that signs certificates.
 enum Key {
-    /// With what it signs.
+    /// An ECDSA key, with its signature algorithm.
     Ecdsa(ObjectIdentifier, EcdsaKeyPair),
     Rsa(RsaKeyPair),
 }
@@ -254,7 +254,7 @@ impl Key {
         }
     }
 
-    /// With what it signs, as certificates name it.
+    /// The signature algorithm, as certificates name it.
     fn algorithm(&self) -> AlgorithmIdentifierOwned {
         match self {
             Self::Ecdsa(oid, _) => AlgorithmIdentifierOwned { oid: *oid, parameters: None },

@@ -64,7 +64,7 @@ pub fn forget_kubelet(machine: &Machine) -> Result<(), NodeError> {
     const END: &str = "-----END CERTIFICATE-----\n";
     let pair = fs::read_to_string(machine.at(CLIENT)).unwrap_or_default();
     if let Some(at) = pair.rfind(END) {
-        // It is a link, and has to stay one.
+        // The file is a symbolic link, and has to remain a link.
         let written = fs::write(machine.at(CLIENT), &pair[..at + END.len()]);
         written.map_err(|error| failed(format!("could not write {CLIENT}")).because(error))?;
     }

@@ -70,8 +70,7 @@ fn import_ha(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
     draft.put(&[at, &["ha"]].concat(), ha);
 }
 
-/// Imports one machine. Its name is also its host name, so one that is not a DNS label is reported when the
-/// result is validated.
+/// Imports one machine. The name is also the host name, so validation reports a name that is not a DNS label.
 fn import_member(
     part: &mut Part<'_>,
     at: &[&str],
@@ -123,7 +122,7 @@ fn build_template(addresses: &[std::net::Ipv4Addr]) -> Value {
     })
 }
 
-/// Writes out what the tool hard-codes, and notes it.
+/// Adds notes about the values that the NICO flake hard-codes.
 fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
     let gateway = if is_at_gateway(addresses) {
         "gateway 192.168.1.1"

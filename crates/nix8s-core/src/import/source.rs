@@ -155,7 +155,7 @@ fn collect_leftovers(tree: &Tree, path: &str, empty: &BTreeSet<String>, all: &mu
     }
 }
 
-/// A path with one more key, as problems print it.
+/// Appends a key to a path, in the notation of diagnostics.
 fn join_path(path: &str, key: &str) -> String {
     // An item of a list that was put back: its index is not part of the name.
     let (name, index) = match key.split_once('[') {
@@ -331,7 +331,7 @@ fn is_empty(tree: &Tree) -> bool {
     }
 }
 
-/// What the Nix side reports about a value that JSON cannot express: its type and its name.
+/// The type and name that the Nix code reports for a value that JSON cannot express.
 pub fn read_mark(tree: &Tree) -> Option<String> {
     tree.get(MARK)?.text().map(std::borrow::Cow::into_owned)
 }

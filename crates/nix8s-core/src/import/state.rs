@@ -195,8 +195,8 @@ fn find_machine_by_old_name<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a
     own.or_else(|| member().map(|machine| &machine.name))
 }
 
-/// Marks the first server as joined. The layout with marker files has no such marker for it: it is the only installed
-/// control plane without one.
+/// Marks the first server as joined. The layout with marker files has no join marker for the first server, which is
+/// therefore the only installed control plane without that marker.
 fn mark_first_server_joined(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMachine>) {
     let is_control_plane = |name: &MachineName| {
         cluster.machines.get(name).is_some_and(|machine| machine.role == Role::ControlPlane)

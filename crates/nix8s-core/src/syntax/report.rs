@@ -94,7 +94,7 @@ pub fn is_secret_path(path: &str) -> bool {
     false
 }
 
-/// A message about a secret, without what it quotes.
+/// Removes the quoted values from a message about a secret.
 fn without_quotes(message: &str) -> String {
     match (message.find('"'), message.rfind('"')) {
         (Some(first), Some(last)) if first < last => {
@@ -170,8 +170,8 @@ impl Report {
         !self.misspelt.is_empty() && self.misspelt.contains(&table.to_string())
     }
 
-    /// Reports something that these tables lack, unless one of them has an unknown key: that has been reported, and may
-    /// be a misspelling of the missing one.
+    /// Reports a key that is missing from these tables, unless a table has an unknown key. The unknown key has already
+    /// been reported, and may be a misspelling of the missing key.
     pub fn missing(&mut self, tables: &[Path<'_>], problem: Problem<'_>) {
         if !tables.iter().any(|path| self.has_unknown(path)) {
             self.error(problem);

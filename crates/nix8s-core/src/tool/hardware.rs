@@ -237,7 +237,7 @@ impl<'t> Around<'t> {
             let is_swap = place == "[SWAP]";
             self.entries.iter().any(|entry| entry.place == *place || (is_swap && entry.kind == "swap"))
         };
-        // All devices of a file system have its UUID, and it is mounted from one of them.
+        // All devices of a file system share its UUID, but only one device is listed as mounted.
         let mounted: BTreeSet<&String> = all(&blockdevices)
             .into_iter()
             .filter(|block| block.mountpoints.iter().flatten().any(is_managed))

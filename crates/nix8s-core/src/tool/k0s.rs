@@ -91,7 +91,8 @@ pub fn install_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
 }
 
-/// Starts k0s, waits until it has started, and fails if the API server does not accept its kubelet: its Node would still look Ready for a while.
+/// Starts k0s, waits for the start, and fails if the API server rejects the kubelet. The Node's status cannot show
+/// that, because the Node would still look Ready for a while.
 pub fn verify_kubelet_login(machine: &Machine) -> Command {
     Command::on(machine, ["sh", "-c", LOGS_IN], super::RESTART)
 }

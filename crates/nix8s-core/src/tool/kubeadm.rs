@@ -58,8 +58,8 @@ pub fn upload_certs(via: &Machine) -> Command {
     Command::on(via, ["sh", "-c", UPLOAD_CERTS], LONG)
 }
 
-/// The script of [`upload_certs`]. A `nix8s recover` that was interrupted may have left its flag in etcd's manifest: with it, this member
-/// would leave the one that joins now at its next start.
+/// The script of [`upload_certs`]. An interrupted `nix8s recover` may have left `--force-new-cluster` in etcd's
+/// manifest. With that flag, this member would drop the joining member at its next start.
 pub const UPLOAD_CERTS: &str = r#"etcd=/etc/kubernetes/manifests/etcd.yaml
 if grep -qs -- --force-new-cluster "$etcd"; then
   grep -v -- --force-new-cluster "$etcd" >"${etcd%/*}/.etcd.yaml" && mv "${etcd%/*}/.etcd.yaml" "$etcd" || exit
@@ -268,8 +268,9 @@ done
 cat /etc/kubernetes/pki/ca.crt
 echo '# end'"#;
 
-/// Gives the kubelet what [`issue_kubelet_certificate`] printed, under a name as it chooses itself, and restarts it. The authorities stay
-/// in that file: the kubelet sends them with its certificate, so that an API server that only knows a former one accepts it.
+/// Installs the output of [`issue_kubelet_certificate`] under a file name like the kubelet's own, and restarts the
+/// kubelet. The CAs stay in that file: the kubelet sends them with its certificate, so that an API server that knows
+/// only a former CA accepts the certificate.
 pub fn install_kubelet_certificate(machine: &Machine, certificate: String) -> Command {
     Command::on(machine, ["sh", "-c", TAKE_CERTIFICATE], super::RESTART).reading(certificate)
 }

@@ -79,11 +79,10 @@ pub struct Command {
     pub environment: BTreeMap<String, String>,
     /// The machine in whose log file users can read the program's output.
     pub log: Option<MachineName>,
-    /// The file on this computer that gets its standard output, if that is too large to return. Only its
-    /// owner can read it.
+    /// The local file that receives standard output that is too large to return. Only the owner can read the file.
     pub saves: Option<String>,
-    /// How long it may take to end when nix8s is stopped, if it has to finish something: it alone is interrupted then, and
-    /// ends its own programs.
+    /// The grace period of a command that has to finish its work when nix8s is stopped. Only the command itself is
+    /// interrupted, and it ends its own child processes.
     pub finishes_in: Option<Duration>,
     /// What runs instead on a machine that does not have nix8s yet: a script for sh(1). Without it, nix8s is
     /// copied to the machine first.
@@ -112,7 +111,7 @@ impl std::fmt::Debug for Upload {
 /// The SSH connection that a command uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Connection {
-    /// An open one, if there is one.
+    /// An open connection, if there is one.
     Shared,
     /// A new one: whether it can be opened is part of the result.
     New,

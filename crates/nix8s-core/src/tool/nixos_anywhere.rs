@@ -103,8 +103,8 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     command
 }
 
-/// The installer that nixos-anywhere should boot if one is running already: should it mistake that for
-/// another system, it does not find this image and stops before it has erased anything.
+/// The image name for machines that already run an installer. If nixos-anywhere mistakes the installer for another
+/// system, it does not find this image, and stops before erasing anything.
 const RUNS_ALREADY: &str = "an-installer-runs-already";
 
 /// Boots an installer from the running system, and does nothing else: no disk is touched.

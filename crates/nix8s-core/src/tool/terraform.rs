@@ -60,7 +60,7 @@ pub const CHANGES: i32 = 2;
 /// Creating machines in a cloud takes minutes for each of them, ten at a time.
 const APPLY: Duration = Duration::from_secs(2 * 3600);
 
-/// How long it may take to end once it is interrupted.
+/// How long Terraform may take to exit after an interrupt.
 const FINISH: Duration = Duration::from_secs(10 * 60);
 
 /// Asking a cloud for every machine takes a while, and providers are downloaded first.
@@ -116,7 +116,7 @@ impl At {
     /// Carries out the saved plan, and nothing else: it refuses if the state has changed since.
     pub fn apply(&self) -> Command {
         let words = ["apply", "-input=false", "-no-color", "-lock-timeout=60s", &self.plan];
-        // It waits for what is being created, and records it.
+        // Terraform waits for the resources that are being created, and records them.
         Command { finishes_in: Some(FINISH), ..self.command(&words, APPLY) }
     }
 
@@ -129,7 +129,7 @@ impl At {
 /// The file with the variables, in [`Command::files`].
 pub const VARIABLES: &str = "machines.tfvars.json";
 
-/// What Terraform says of its plan.
+/// The summary of a Terraform plan.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Shown {
     /// What changes.
@@ -159,7 +159,8 @@ pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Re
         address: String,
         #[serde(default)]
         mode: String,
-        /// The id of an earlier object at this address. Another one has replaced it, with approval; only destroying it failed.
+        /// The id of an earlier object at this address. The object was replaced with approval, but could not be
+        /// destroyed.
         #[serde(default)]
         deposed: Option<String>,
         #[serde(default)]
@@ -180,7 +181,7 @@ pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Re
             ["create"] => Some(ResourceAction::Create),
             ["update"] => Some(ResourceAction::Update),
             ["delete"] => Some(ResourceAction::Delete),
-            // Leaving it as it is, and forgetting it, touch nothing.
+            // These actions do not change the resource.
             ["no-op" | "read" | "forget"] | [] => None,
             _ => Some(ResourceAction::Replace),
         };

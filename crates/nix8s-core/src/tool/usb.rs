@@ -22,7 +22,7 @@ pub struct Device {
     kind: String,
     /// Its size, in bytes.
     pub size: u64,
-    /// What its maker calls it.
+    /// The manufacturer's model name.
     model: Option<String>,
     ro: bool,
     /// Whether its medium can be taken out.
@@ -52,7 +52,7 @@ pub fn parse_device(stdout: &str) -> Result<Device, NotUnderstood> {
     super::json::<Listed>("lsblk", stdout)?.blockdevices.into_iter().next().ok_or_else(none)
 }
 
-/// Where a running system has its own files: a disk with one of them is this computer's.
+/// The mount points of a running system. A disk with one of these is a system disk of this computer.
 const SYSTEM: &[&str] =
     &["/", "/boot", "/boot/efi", "/efi", "/home", "/nix", "/nix/store", "/usr", "/var", "[SWAP]"];
 
@@ -73,7 +73,7 @@ pub enum NotWritten {
 }
 
 impl Device {
-    /// What it is, for people: `SanDisk Ultra, 16 GB`.
+    /// Describes the device for people: `SanDisk Ultra, 16 GB`.
     pub fn describe(&self) -> String {
         let model = self.model.as_deref().map(str::trim).filter(|model| !model.is_empty());
         let size = format!("{} GB", self.size.div_ceil(1_000_000_000));
@@ -114,7 +114,7 @@ impl Device {
         Ok(())
     }
 
-    /// Where it, or anything on it, is mounted.
+    /// The mount points of the device and of everything on the device.
     fn places(&self) -> Vec<String> {
         let own = self.mountpoints.iter().flatten().cloned();
         own.chain(self.children.iter().flat_map(Self::places)).collect()

@@ -51,7 +51,7 @@ struct Other {
 /// Whether this run may change the cluster now.
 pub(super) enum LeaseState {
     Kept,
-    /// It may, after it has observed the cluster again: another run has changed it.
+    /// The run may continue after observing the cluster again, because another run has changed the cluster.
     Regained,
     /// The run on this host does.
     HeldBy(String),
@@ -170,7 +170,7 @@ impl Exclusive {
     }
 }
 
-/// Renews the Lease until another run has taken it over, because this one could not renew it in time.
+/// Renews the Lease until a renewal comes too late and another run takes the Lease over.
 async fn renew(world: World, me: String) {
     loop {
         world.sleep(PERIOD).await;

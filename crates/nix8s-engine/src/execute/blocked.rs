@@ -1,4 +1,4 @@
-//! What blocks a running step: reported when it lasts, and again when it changes.
+//! Reports the obstacle of a running step when the obstacle persists, and again when it changes.
 
 use std::time::Duration;
 

@@ -92,7 +92,7 @@ pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
     }
 }
 
-/// A command that failed with one of its own exit codes: its last lines.
+/// The failure of a command that exited with an error, with the last lines of its output.
 pub fn unknown_output(doing: &str, output: &Output) -> Failure {
     let tail = last_lines(&output.stderr);
     let message = match tail.as_str() {

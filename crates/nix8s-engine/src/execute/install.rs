@@ -178,8 +178,7 @@ async fn ensure_system_fits(
     Err(with_hint(transient(format!("{} {}", machine.name, MisfitList(misfits))), advice))
 }
 
-/// The script that partitions the machine's disks, and its system, which must be the planned one; `None` if the machine
-/// builds them.
+/// Builds the disko script and the system, which must match the plan; `None` if the machine builds them itself.
 async fn build_disko_and_system(
     world: &World,
     name: &MachineName,
@@ -234,8 +233,8 @@ fn add_log_path(world: &World, name: &MachineName, failure: Failure) -> Failure 
     }
 }
 
-/// Makes the machine confirm that it is the planned one; returns the host key that an installer booted from it will
-/// show.
+/// Checks that the machine is the planned machine. Returns the host key that an installer booted from the machine will
+/// present.
 async fn confirm_identity(
     world: &World,
     machine: &Machine,

@@ -16,7 +16,7 @@ use super::failure::with_hint;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// How long k3s may take to act on its annotation: it checks it every few seconds, and etcd has to agree.
+/// How long k3s may take to act on the removal annotation. k3s polls every few seconds, and etcd has to agree.
 const LEAVES: Duration = Duration::from_secs(180);
 
 /// How long controllers may take to remove their finalizers from a deleted node.

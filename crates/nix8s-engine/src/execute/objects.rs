@@ -322,8 +322,8 @@ impl Apply<'_> {
         Ok(())
     }
 
-    /// Deletes what a hook left that has failed, or that has ended before its chart changed: it has to run again. One that still
-    /// runs is waited for.
+    /// Deletes the object of a hook that has to run again, because the hook failed, or ended before the chart changed.
+    /// A hook that is still running is waited for.
     async fn delete_finished_hook(&self, change: &ObjectChange, id: &ObjectId) -> Result<(), Failure> {
         let live = self.world.kube(REQUEST, self.world.ports.kube.objects().get(id)).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;

@@ -70,8 +70,8 @@ pub enum NotPaused {
     Drain(Failure),
 }
 
-/// Takes a node out of service for the user: cordons it in the user's name, then evicts its pods within
-/// budgets. If that does not succeed in time, it stays cordoned. `held` receives what blocks it.
+/// Cordons a node in the user's name, then evicts its pods within their budgets. If the drain times out, the node stays
+/// cordoned. `held` receives the obstacle of the drain.
 ///
 /// # Errors
 /// With the obstacle.
@@ -149,8 +149,8 @@ async fn wait_for_volumes(world: &World, name: &MachineName) {
 /// ([`crate::real`]).
 const AT_ONCE: usize = 16;
 
-/// Requests the eviction of every pod once; returns what blocks the drain. Of the pods that one budget blocked last
-/// time, a single one is tried first: if it is blocked again, so are the others.
+/// Requests the eviction of every pod once, and returns the obstacle of the drain. Among pods that the same budget
+/// blocked last time, one pod is tried first: if that pod is still blocked, so are the others.
 async fn try_evictions(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Counts) -> String {
     let mut queues: BTreeMap<(Option<String>, usize), Vec<&Pod>> = BTreeMap::new();
     for (at, pod) in pods.iter().enumerate() {

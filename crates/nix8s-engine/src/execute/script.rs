@@ -73,7 +73,7 @@ fn format_script_note(stderr: &str) -> Option<String> {
     (!last_output.is_empty()).then(|| format!("it says: {last_output}"))
 }
 
-/// Runs a condition; returns its status if it does not hold.
+/// Runs a condition, and returns the exit code if the condition is false.
 async fn run_condition(
     world: &World,
     script: &Script,

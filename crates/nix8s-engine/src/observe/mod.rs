@@ -203,7 +203,7 @@ async fn inspect_for_task(world: &World, history: &History, watching: Watching<'
     }
 }
 
-/// What Lima says of its machines, if the cluster has any.
+/// Lists the states of Lima's VMs, if the cluster has Lima machines.
 async fn list_lima_vms(world: &World, warnings: &mut Vec<String>) -> Option<BTreeMap<MachineName, VmState>> {
     if !world.cluster.machines.values().any(|machine| machine.provisioner == Provisioner::Lima) {
         return None;

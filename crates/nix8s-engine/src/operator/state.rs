@@ -46,8 +46,8 @@ const LOG: &str = "events.jsonl";
 /// The annotation of a Secret whose log goes on in the next one.
 const FULL: &str = "nix8s.io/full";
 
-/// The finalizer of these Secrets: whatever deletes an object with all that belongs to it, its state is there until its machines are
-/// released.
+/// The finalizer of these Secrets. It keeps the state until the machines are released, even if the owner is deleted
+/// with all its dependents.
 const KEPT: &str = "nix8s.io/state";
 
 /// The annotation that names the instance that writes.
@@ -296,7 +296,7 @@ impl SavedState {
         Ok(())
     }
 
-    /// Goes on in another Secret. Only the writer of the last one can end it, so only it begins the next one.
+    /// Continues the log in a new Secret. Only the writer of the last Secret can close it and start the next.
     async fn start_next_secret(&self, written: &mut Written) -> io::Result<()> {
         if let Some(mut last) = written.log.take() {
             last.metadata.annotations.get_or_insert_default().insert(FULL.to_owned(), "true".to_owned());
@@ -308,7 +308,7 @@ impl SavedState {
     }
 
     async fn put_files(&self, written: &mut Written) -> io::Result<()> {
-        // A file stays in the Secret that it is in, or moves to a later one: if a write fails, it is still there.
+        // A file stays in its Secret or moves to a later Secret, so that a failed write does not lose the file.
         let held = |secret: &Option<Secret>| {
             secret.as_ref().and_then(|secret| secret.data.clone()).unwrap_or_default()
         };

@@ -99,11 +99,11 @@ pub struct Pod {
     pub uid: String,
     /// Whether it is being deleted already.
     pub ending: bool,
-    /// No controller recreates it: evicting it would lose it, so it blocks the drain.
+    /// No controller would recreate the pod after an eviction, so the pod blocks the drain.
     pub bare: bool,
     /// It keeps data in emptyDir volumes, which is lost with the pod.
     pub empty_dir: bool,
-    /// It can start on a cordoned node, because it tolerates the taint of one.
+    /// The pod tolerates the cordon's taint, so it can start on a cordoned node.
     pub tolerates_cordon: bool,
 }
 

@@ -71,7 +71,7 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
             continue;
         };
         let asked = match finishes_in {
-            // It ends its own programs.
+            // The command ends its own child processes.
             Some(time) => {
                 patience = patience.max(time);
                 kill_process(group, Signal::INT)
@@ -101,7 +101,7 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
 /// How often to check whether they have ended.
 const POLL: Duration = Duration::from_millis(20);
 
-/// Whether a process is still running. If that cannot be read, it is: what ends too late is better than what is killed
+/// Whether a process is still running. An unreadable state counts as running: waiting too long is better than killing
 /// too early.
 fn is_running(id: i32) -> bool {
     if cfg!(not(target_os = "linux")) {

@@ -62,8 +62,8 @@ impl Passwords {
         Ok(password::build_askpass_environment(&path.display().to_string()).into())
     }
 
-    /// Notes that a machine refused its password: it is not tried again soon, because repeated failures lock accounts, unless
-    /// the file has another one. Returns what to tell the user.
+    /// Records that a machine refused its password, and returns the message for the user. Repeated failures lock
+    /// accounts, so the password is not retried soon, unless the file changes.
     pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, message: &str) -> Option<String> {
         let file = ssh.password_file.as_ref()?;
         // The ways to log in that the machine offers, such as `(publickey,password)`.

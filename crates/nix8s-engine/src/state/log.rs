@@ -14,8 +14,8 @@ pub struct Decoded {
     pub events: Vec<Event>,
     /// The position after them.
     pub end: StoreLocation,
-    /// The length of an incomplete last line: a killed run was writing it, and never reported it as done, so it is
-    /// dropped.
+    /// The length of an incomplete last line. The line is dropped, because the killed run that was writing it never
+    /// reported the event as done.
     pub torn: u64,
 }
 

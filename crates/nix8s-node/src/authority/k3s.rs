@@ -25,7 +25,7 @@ const AUTHORITIES: [(&str, &str); 5] = [
     ("etcd/server-ca", "etcd-server-ca"),
 ];
 
-/// The directory of the next ones until k3s has loaded them.
+/// The directory that holds the new CAs until k3s has loaded them.
 const DIRECTORY: &str = "/var/lib/nix8s/authorities";
 
 /// The tokens of k3s on this machine.
@@ -82,8 +82,8 @@ fn build_next_ca(
     match goal {
         Goal::New => {
             let made = certificate::create_successor(now, &key, called)?;
-            // k3s signs with the first one, and adds the chain to what it signs, so clients that trust only the
-            // previous one accept it too.
+            // k3s signs with the first certificate and appends the chain, so clients that trust only the previous CA
+            // accept the signed certificates too.
             Ok((format!("{}{}{now}", made.vouched, made.own), made.key))
         }
         Goal::NewAlone => Ok((certificate::extract_standalone_certificate(now)?, key)),

@@ -71,7 +71,7 @@ const PRIVATE: u32 = 0o600;
 /// Authorities, by their file names below [`PKI`].
 type Files = BTreeMap<String, Redacted>;
 
-/// Prints the authorities with which this goal is reached: those of this control plane, if it has reached it already.
+/// Prints the CAs for this goal. A control plane that has already reached the goal prints its current CAs.
 pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     let mut files = Files::new();
     for Authority { file, name, .. } in AUTHORITIES {

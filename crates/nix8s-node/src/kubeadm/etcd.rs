@@ -54,7 +54,7 @@ fn parse_configuration(text: &str) -> Result<Value, NodeError> {
     })
 }
 
-/// A ClusterConfiguration with the flag; `None` if it has a value for it already, or no etcd of its own.
+/// Adds the flag to a ClusterConfiguration; `None` if the flag is already set, or if etcd is not local.
 fn with_flag(mut configuration: Value) -> Option<Value> {
     let is_list = configuration["apiVersion"] != "kubeadm.k8s.io/v1beta3";
     let local = configuration.pointer_mut("/etcd/local")?.as_object_mut()?;

@@ -120,7 +120,8 @@ pub fn undo_killed_reset(machine: &Machine) -> Result<(), NodeError> {
     machine.status(&["systemctl", "start", "nix8s-turn.path"]).map(drop)
 }
 
-/// The command of k3s's unit, if it copies snapshots to a bucket. `unit` is its text, with that of its drop-ins.
+/// The command line of the k3s unit, if k3s copies snapshots to a bucket. `unit` is the text of the unit and its
+/// drop-ins.
 fn copies_to_bucket(unit: &str) -> Option<String> {
     let unit = unit.replace("\\\n", " ");
     let commands = unit.lines().filter_map(|line| line.trim().strip_prefix("ExecStart="));

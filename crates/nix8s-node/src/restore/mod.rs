@@ -55,8 +55,8 @@ fn unpack(machine: &Machine) -> Result<Directory, NodeError> {
     Ok(directory)
 }
 
-/// The size of the content of a gzip file, as its last four bytes say it (RFC 1952); etcd's databases are smaller than what these
-/// can count.
+/// The uncompressed size of a gzip file, from its last four bytes (RFC 1952). etcd's databases are too small to
+/// overflow that field.
 fn unpacked_size(mut file: &File) -> io::Result<u64> {
     let mut size = [0; 4];
     file.seek(SeekFrom::End(-4))?;

@@ -63,7 +63,7 @@ pub fn find_evaluation_error(stderr: &str) -> Option<String> {
     Some(error.match_indices(" at ").find_map(at_place).unwrap_or_else(|| error.clone()))
 }
 
-/// Whether Nix refuses what it evaluates, and will until that changes.
+/// Whether the evaluation failed in a way that lasts until the evaluated files change.
 pub fn is_refused(stderr: &str) -> bool {
     let error = extract_error(stderr);
     let is_evaluation = stderr.contains(TRACE) || error.starts_with("syntax error");

@@ -28,7 +28,7 @@ pub struct Expected {
 }
 
 impl Expected {
-    /// The differences between the planned machine and this one; empty if it is the planned one.
+    /// The differences between the planned machine and this machine; empty if they are the same.
     pub fn differs(&self, found: &Probe) -> Vec<String> {
         let here = &found.hardware;
         let mut differs = Vec::new();

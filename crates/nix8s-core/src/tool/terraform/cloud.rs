@@ -138,7 +138,7 @@ impl Cloud {
     }
 }
 
-/// What nix8s says of every machine, in addition to its settings.
+/// The attributes that nix8s passes for every machine, in addition to the machine's settings.
 const ALWAYS_GIVEN: &[&str] = &["ip", "name", "role"];
 
 /// What nix8s needs itself, and no setting may replace.

@@ -171,7 +171,7 @@ async fn delete_object(
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id}"), &error);
     let live = match live.get(world, id).await {
-        // Its kind was deleted before it, which deleted it too.
+        // The object's kind was deleted earlier, which deleted the object too.
         Err(KubeError::NotFound { .. }) | Ok(None) => return Ok(None),
         Ok(Some(live)) => live,
         Err(error) => return Err(doing(error)),

@@ -1,5 +1,5 @@
-//! The Lease `nix8s` in `kube-system`, which says who changes the cluster. Its holder stays when it is given back, and its
-//! `renewTime` is removed: so the next run knows whether it was the last one, too.
+//! The Lease `nix8s` in `kube-system`, which names the run that is changing the cluster. Releasing the Lease removes
+//! `renewTime` but keeps the holder, so that the next run knows whether it was also the previous holder.
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;

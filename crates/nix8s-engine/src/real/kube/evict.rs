@@ -20,7 +20,7 @@ const BUDGET: &str = "DisruptionBudget";
 /// The cause for every object in a namespace that is being deleted, pods included.
 const NAMESPACE_ENDS: &str = "NamespaceTerminating";
 
-/// Its message when a pod has another uid: the first before it deletes anything, the second while it does.
+/// The API server's messages for a pod with another uid: before the deletion starts, and during the deletion.
 const OTHER_UID: &[&str] = &["the UID in the precondition", "UID in precondition"];
 
 /// Requests a pod's eviction once.

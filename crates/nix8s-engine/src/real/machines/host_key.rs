@@ -38,7 +38,7 @@ impl Machines {
             logs_in: false,
         };
         let never: BoxFuture<'_, ()> = Box::pin(std::future::pending());
-        // It does not log in, so it always fails.
+        // The command does not log in, so it always fails.
         let _ = self.reach(target, errand, &mut { never }).await;
         let lines = std::fs::read_to_string(file).ok()?;
         let output = self.here.run(&known_hosts::print_fingerprints(&at)).await.ok()?;
@@ -104,7 +104,7 @@ pub enum NotAccepted {
     /// It showed no host key.
     #[error("the machine does not answer, so its host key cannot be read")]
     Silent,
-    /// It shows another one.
+    /// The machine presents a different host key.
     #[error("the machine presents the host key {fingerprint}")]
     Other {
         /// The fingerprint of that key.
