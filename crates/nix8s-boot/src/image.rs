@@ -110,7 +110,7 @@ impl Images {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        let Some(arguments) = one_line(&text::decode_lossy(&arguments)) else {
+        let Some(arguments) = parse_kernel_arguments(&text::decode_lossy(&arguments)) else {
             let message = format!("{name}/cmdline is not one line of at most {ARGUMENTS_MAX} characters");
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         };
@@ -142,7 +142,7 @@ impl Images {
 }
 
 /// Arguments as one line. `None` if there are several, because each further line would be a command in the script.
-fn one_line(text: &str) -> Option<String> {
+fn parse_kernel_arguments(text: &str) -> Option<String> {
     let text = text.trim();
     let is_plain = text.chars().all(|c| !c.is_control()) && text.len() <= ARGUMENTS_MAX;
     is_plain.then(|| text.to_owned())
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn arguments_are_one_line() {
-        assert_eq!(one_line(" a b\n"), Some("a b".to_owned()));
-        assert_eq!(one_line("a\nshell"), None);
+        assert_eq!(parse_kernel_arguments(" a b\n"), Some("a b".to_owned()));
+        assert_eq!(parse_kernel_arguments("a\nshell"), None);
     }
 }

@@ -38,10 +38,10 @@ impl Interface {
 
     /// What has become of it.
     pub fn condition(&self) -> Condition {
-        all(Some(&self.name)).map_or(Condition::Usable, |there| self.among(&there))
+        list_interfaces(Some(&self.name)).map_or(Condition::Usable, |there| self.find_condition(&there))
     }
 
-    fn among(&self, there: &[Self]) -> Condition {
+    fn find_condition(&self, there: &[Self]) -> Condition {
         let mut named = there.iter().filter(|it| it.name == self.name);
         match named.clone().find(|it| (it.index, it.ip()) == (self.index, self.ip())) {
             Some(same) if same.is_up => Condition::Usable,
@@ -58,7 +58,7 @@ pub enum NoInterface {
     #[error("could not list the network interfaces of this computer")]
     List(#[source] std::io::Error),
     /// No interface matches.
-    #[error("this computer has no interface {wanted}; it has {}", listed(.there))]
+    #[error("this computer has no interface {wanted}; it has {}", format_interfaces(.there))]
     None {
         /// The name and address that were searched for.
         wanted: String,
@@ -66,29 +66,29 @@ pub enum NoInterface {
         there: Vec<Interface>,
     },
     /// Several interfaces match.
-    #[error("this computer has several interfaces: {}", listed(.there))]
+    #[error("this computer has several interfaces: {}", format_interfaces(.there))]
     Several {
         /// The existing interfaces.
         there: Vec<Interface>,
     },
 }
 
-fn listed(there: &[Interface]) -> String {
+fn format_interfaces(there: &[Interface]) -> String {
     let all: Vec<String> = there.iter().map(|it| format!("{} ({})", it.name, it.ip())).collect();
     if all.is_empty() { "none with an IPv4 address".to_owned() } else { all.join(", ") }
 }
 
 /// Finds the interface with this name or address, or the only one. The loopback interface is only used if the user names it.
 pub fn find(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
-    choose(all(name).map_err(NoInterface::List)?, name, ip)
+    choose_interface(list_interfaces(name).map_err(NoInterface::List)?, name, ip)
 }
 
 /// The interfaces that are up, except for the loopback interface.
 pub fn list_active() -> std::io::Result<Vec<Interface>> {
-    Ok(all(None)?.into_iter().filter(|interface| interface.is_up).collect())
+    Ok(list_interfaces(None)?.into_iter().filter(|interface| interface.is_up).collect())
 }
 
-fn all(name: Option<&str>) -> std::io::Result<Vec<Interface>> {
+fn list_interfaces(name: Option<&str>) -> std::io::Result<Vec<Interface>> {
     let all = getifaddrs()?;
     let leads_out = |flags: InterfaceFlags| !flags.contains(InterfaceFlags::IFF_LOOPBACK);
     let named = all.filter(|it| leads_out(it.flags) || name == Some(it.interface_name.as_str()));
@@ -106,7 +106,11 @@ fn all(name: Option<&str>) -> std::io::Result<Vec<Interface>> {
     Ok(there.collect())
 }
 
-fn choose(there: Vec<Interface>, name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
+fn choose_interface(
+    there: Vec<Interface>,
+    name: Option<&str>,
+    ip: Option<Ipv4Addr>,
+) -> Result<Interface, NoInterface> {
     let is_it =
         |it: &&Interface| name.is_none_or(|name| it.name == name) && ip.is_none_or(|ip| it.ip() == ip);
     let mut found = there.iter().filter(is_it);
@@ -140,11 +144,14 @@ mod tests {
     #[test]
     fn sockets_outlast_a_pause_but_not_a_new_interface_or_address() {
         let own = &there()[0];
-        assert_eq!(own.among(&there()), Condition::Usable);
-        assert_eq!(own.among(&there()[1..]), Condition::Down);
-        assert_eq!(own.among(&[Interface { is_up: false, ..own.clone() }]), Condition::Down);
-        assert_eq!(own.among(&[Interface { index: 9, ..own.clone() }]), Condition::Replaced);
-        assert_eq!(own.among(&[Interface { net: there()[1].net, ..own.clone() }]), Condition::Replaced);
+        assert_eq!(own.find_condition(&there()), Condition::Usable);
+        assert_eq!(own.find_condition(&there()[1..]), Condition::Down);
+        assert_eq!(own.find_condition(&[Interface { is_up: false, ..own.clone() }]), Condition::Down);
+        assert_eq!(own.find_condition(&[Interface { index: 9, ..own.clone() }]), Condition::Replaced);
+        assert_eq!(
+            own.find_condition(&[Interface { net: there()[1].net, ..own.clone() }]),
+            Condition::Replaced
+        );
     }
 
     /// The address of another interface must not be announced.
@@ -152,7 +159,7 @@ mod tests {
     fn an_interface_is_found_by_name_or_address_and_never_guessed() {
         let found = |name: Option<&str>, ip: Option<&str>| {
             let ip = ip.map(|ip| ip.parse().unwrap());
-            choose(there(), name, ip)
+            choose_interface(there(), name, ip)
                 .map(|it| (it.name.clone(), it.ip().to_string()))
                 .map_err(|e| e.to_string())
         };

@@ -76,7 +76,7 @@ impl<T: Serialize> Journal<T> {
             )));
         }
         let mut lines = Vec::new();
-        entries.iter().try_for_each(|entry| line(entry, &mut lines))?;
+        entries.iter().try_for_each(|entry| write_line(entry, &mut lines))?;
         self.bytes += lines.len() as u64;
         self.file.write_all(&lines)
     }
@@ -107,7 +107,7 @@ impl<T: Serialize> Journal<T> {
         let file = File::options().create(true).append(true).mode(0o600).open(new)?;
         file.set_len(0)?;
         let mut lines = BufWriter::new(file);
-        entries.into_iter().try_for_each(|entry| line(&entry, &mut lines))?;
+        entries.into_iter().try_for_each(|entry| write_line(&entry, &mut lines))?;
         let file = lines.into_inner()?;
         file.sync_data()?;
         let bytes = file.metadata()?.len();
@@ -118,7 +118,7 @@ impl<T: Serialize> Journal<T> {
 }
 
 /// The line break comes first: a full disk may have left half a line, which must not damage this one.
-fn line(entry: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
+fn write_line(entry: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
     to.write_all(b"\n")?;
     Ok(serde_json::to_writer(to, entry)?)
 }

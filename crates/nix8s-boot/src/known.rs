@@ -92,14 +92,14 @@ impl Logins {
 impl Fleet {
     /// Adds a cluster. `approved` are machines that this run may install again.
     pub fn add(&mut self, cluster: &Cluster, history: &History, approved: &BTreeSet<MachineName>) {
-        self.taken.extend(cluster.ha.vip.and_then(v4));
+        self.taken.extend(cluster.ha.vip.and_then(to_ipv4));
         for machine in cluster.machines.values() {
-            let ip = machine.ip.and_then(v4);
+            let ip = machine.ip.and_then(to_ipv4);
             let Some(mac) = machine.mac else {
                 self.taken.extend(ip);
                 continue;
             };
-            let life = life(machine, history, approved);
+            let life = classify_life(machine, history, approved);
             let known = Known { cluster: cluster.name.clone(), name: machine.name.clone(), ip, life };
             self.machines.insert(mac, known);
         }
@@ -161,14 +161,14 @@ impl Fleet {
     }
 }
 
-fn v4(ip: IpAddr) -> Option<Ipv4Addr> {
+fn to_ipv4(ip: IpAddr) -> Option<Ipv4Addr> {
     match ip {
         IpAddr::V4(ip) => Some(ip),
         IpAddr::V6(_) => None,
     }
 }
 
-fn life(machine: &Machine, history: &History, approved: &BTreeSet<MachineName>) -> Life {
+fn classify_life(machine: &Machine, history: &History, approved: &BTreeSet<MachineName>) -> Life {
     let name = &machine.name;
     let before = history.machines.get(name).cloned().unwrap_or_default();
     let alone = |why: &str| Life::LeftAlone(why.to_owned());

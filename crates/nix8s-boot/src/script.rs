@@ -27,9 +27,9 @@ impl Start {
     /// The script for iPXE.
     pub fn for_ipxe(&self, server: SocketAddrV4) -> String {
         match self {
-            Self::Linux { title, image, arguments } => linux(server, title, image, arguments),
-            Self::Wait(why) => format!("#!ipxe\n{}", failed(why, server)),
-            Self::Next(title) => next(title),
+            Self::Linux { title, image, arguments } => render_linux_script(server, title, image, arguments),
+            Self::Wait(why) => format!("#!ipxe\n{}", render_retry_script(why, server)),
+            Self::Next(title) => render_disk_boot_script(title),
         }
     }
 
@@ -53,7 +53,7 @@ pub fn render_first_script(server: SocketAddrV4) -> String {
          chain --replace --autofree http://{server}/boot/${{netX/mac:hexhyp}}?arch=${{buildarch}}&secure=${{efi/SecureBoot:int8}}&others={} || goto failed\n\
          {}",
         others.join(","),
-        failed("could not ask nix8s what to boot", server)
+        render_retry_script("could not ask nix8s what to boot", server)
     )
 }
 
@@ -61,7 +61,7 @@ pub fn render_first_script(server: SocketAddrV4) -> String {
 const CARDS: usize = 4;
 
 /// Loads a kernel and its initrd from the server.
-fn linux(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> String {
+fn render_linux_script(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> String {
     let files = format!("http://{server}/image/{image}");
     // UEFI finds the initrd by its name in the arguments.
     format!(
@@ -71,13 +71,13 @@ fn linux(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> Str
          initrd --name initrd {files}/initrd || goto failed\n\
          boot || goto failed\n\
          {}",
-        failed("could not load the installer", server)
+        render_retry_script("could not load the installer", server)
     )
 }
 
 /// Continues with the next boot device. A BIOS gets the first disk, because some hang when a loader exits. UEFI gets an
 /// error, because some firmware opens its menu after a success.
-fn next(title: &str) -> String {
+fn render_disk_boot_script(title: &str) -> String {
     format!(
         "#!ipxe\n\
          echo nix8s: {title}\n\
@@ -87,7 +87,7 @@ fn next(title: &str) -> String {
 }
 
 /// Starts again from the first script, without the files that were loaded so far.
-fn failed(what: &str, server: SocketAddrV4) -> String {
+fn render_retry_script(what: &str, server: SocketAddrV4) -> String {
     format!(
         ":failed\n\
          echo nix8s: {what}; trying again in 10 seconds\n\
@@ -117,12 +117,12 @@ mod tests {
     #[test]
     fn scripts_ask_the_server_boot_linux_or_continue_with_the_disk() {
         assert_snapshot!(render_first_script(server()));
-        assert_snapshot!(linux(
+        assert_snapshot!(render_linux_script(
             server(),
             "lab-w1 boots its installer",
             "lab-w1",
             "init=/nix/store/x/init quiet"
         ));
-        assert_snapshot!(next("lab-w1 boots from its disk"));
+        assert_snapshot!(render_disk_boot_script("lab-w1 boots from its disk"));
     }
 }

@@ -253,11 +253,11 @@ impl State {
             Client::Ipxe | Client::Other => "iPXE".to_owned(),
         };
         let (got, why) = match file.as_deref() {
-            Ok(_) if self.ignores(packet, port) => {
+            Ok(_) if self.count_ignored_offer(packet, port) => {
                 ("the same offer again", if self.other_server { ONE_SERVER } else { NO_SERVER })
             }
             Ok(file) => (file, choice.why.as_str()),
-            Err(Missing::Boot) => (nothing(choice.boots), choice.why.as_str()),
+            Err(Missing::Boot) => (describe_no_boot(choice.boots), choice.why.as_str()),
             Err(Missing::Loader) => {
                 ("nothing", "there is no loader for it (docs/guides/network-boot.md#firmware)")
             }
@@ -270,7 +270,7 @@ impl State {
     }
 
     /// Counts offers that were not accepted. They only matter next to another DHCP server, which a client may prefer.
-    fn ignores(&mut self, packet: &Packet, port: Port) -> bool {
+    fn count_ignored_offer(&mut self, packet: &Packet, port: Port) -> bool {
         if self.settings.dhcp.mode != DhcpMode::Proxy
             || port == Port::Boot
             || Client::of(packet) == Client::Ipxe
@@ -292,7 +292,7 @@ impl State {
             (Client::Pxe(_) | Client::Raspberry | Client::UBoot, _) if !self.settings.tftp => {
                 Err(Missing::Tftp)
             }
-            // It looks for its menu next to this file, which it does not need.
+            // U-Boot looks for its menu next to this file, but does not need the file itself.
             (Client::UBoot, _) => Ok("pxelinux.0".to_owned()),
             (Client::Raspberry, _) => {
                 self.loaders.has_raspberry().then(|| "bootcode.bin".to_owned()).ok_or(Missing::Loader)
@@ -315,9 +315,9 @@ impl State {
         let name = machine.as_ref().map_or_else(|| mac.to_string(), ToString::to_string);
         let image = match boots {
             Boots::Installer | Boots::Discovery => {
-                self.bootable(machine.as_ref(), booting).map_err(|why| ("nothing", why))
+                self.find_bootable_image(machine.as_ref(), booting).map_err(|why| ("nothing", why))
             }
-            Boots::Disk | Boots::Nothing => Err((nothing(boots), why.clone())),
+            Boots::Disk | Boots::Nothing => Err((describe_no_boot(boots), why.clone())),
         };
         let logins = self.fleet.logins.keys(self.machine(mac).map(|known| &known.cluster));
         let (start, got, why) = match (image, logins) {
@@ -355,7 +355,11 @@ impl State {
     }
 
     /// The image that a machine can start, or why there is none.
-    fn bootable(&self, machine: Option<&MachineName>, booting: &Booting<'_>) -> Result<&Image, String> {
+    fn find_bootable_image(
+        &self,
+        machine: Option<&MachineName>,
+        booting: &Booting<'_>,
+    ) -> Result<&Image, String> {
         let Some(image) = self.image(machine, booting.cpu) else {
             let cpu = booting.cpu.map_or_else(|| "it".to_owned(), |cpu| cpu.to_string());
             return Err(format!(
@@ -383,7 +387,7 @@ enum Missing {
     Tftp,
 }
 
-fn nothing(boots: Boots) -> &'static str {
+fn describe_no_boot(boots: Boots) -> &'static str {
     if boots == Boots::Disk { "its own disk" } else { "nothing" }
 }
 

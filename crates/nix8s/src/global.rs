@@ -33,7 +33,7 @@ pub struct Global {
     #[arg(long, global = true, value_name = "HOW", value_enum)]
     pub faults: Option<Faults>,
     /// Slow the simulation down to at most X simulated minutes per second
-    #[arg(long, global = true, value_name = "X", value_parser = pace)]
+    #[arg(long, global = true, value_name = "X", value_parser = parse_pace)]
     pub pace: Option<f64>,
     /// Output format
     #[arg(short, long, global = true, value_name = "FORMAT", value_enum, default_value = "text")]
@@ -74,7 +74,7 @@ impl Global {
     }
 }
 
-fn pace(text: &str) -> Result<f64, String> {
+fn parse_pace(text: &str) -> Result<f64, String> {
     let pace: f64 = text.parse().map_err(|_| "expected a number".to_owned())?;
     if pace.is_finite() && pace > 0.0 { Ok(pace) } else { Err("expected a number above 0".to_owned()) }
 }

@@ -18,7 +18,7 @@ pub enum Other {
 }
 
 /// The loaders with the number of their architecture.
-fn loaders(loaders: &Loaders) -> Vec<(u16, &'static str)> {
+fn list_loaders_by_architecture(loaders: &Loaders) -> Vec<(u16, &'static str)> {
     [0, 7, 9, 11].into_iter().filter_map(|number| Some((number, loaders.of(number)?))).collect()
 }
 
@@ -26,7 +26,7 @@ fn loaders(loaders: &Loaders) -> Vec<(u16, &'static str)> {
 const HTTP_BOOT: u16 = 16;
 
 /// A number of two bytes, as dhcpd compares it: it takes `7` for a single byte.
-fn bytes(number: u16) -> String {
+fn format_two_bytes(number: u16) -> String {
     let [high, low] = number.to_be_bytes();
     format!("{high:02x}:{low:02x}")
 }
@@ -37,7 +37,7 @@ pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, fi
     let script = format!("http://{server}:{http_port}/autoexec.ipxe");
     // UEFI HTTP boot wants a URL, and an answer with its own class.
     let http = files.of(HTTP_BOOT).map(|file| format!("http://{server}:{http_port}/loader/{file}"));
-    let all = loaders(files);
+    let all = list_loaders_by_architecture(files);
     let mut text = String::new();
     let mut line = |line: String| text.push_str(&(line + "\n"));
     match other {
@@ -81,11 +81,11 @@ pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, fi
             line("if exists user-class and option user-class = \"iPXE\" {".to_owned());
             line(format!("  filename \"{script}\";"));
             for (number, file) in &all {
-                line(format!("}} elsif option arch = {} {{", bytes(*number)));
+                line(format!("}} elsif option arch = {} {{", format_two_bytes(*number)));
                 line(format!("  filename \"{file}\";"));
             }
             if let Some(file) = http {
-                line(format!("}} elsif option arch = {} {{", bytes(HTTP_BOOT)));
+                line(format!("}} elsif option arch = {} {{", format_two_bytes(HTTP_BOOT)));
                 line(format!("  filename \"{file}\";"));
                 line("  option vendor-class-identifier \"HTTPClient\";".to_owned());
             }

@@ -35,11 +35,11 @@ impl Client {
         }
         match (is_ipxe, [pxe, http]) {
             // Old firmware does not send the architecture. 0 is a BIOS.
-            (false, [true, _]) => match architecture(packet).unwrap_or(0) {
+            (false, [true, _]) => match read_architecture(packet).unwrap_or(0) {
                 0 if is_raspberry(packet) => Self::Raspberry,
                 number => Self::Pxe(number),
             },
-            (false, [_, true]) => Self::Http(architecture(packet).unwrap_or(16)),
+            (false, [_, true]) => Self::Http(read_architecture(packet).unwrap_or(16)),
             (true, _) => Self::Ipxe,
             (false, [false, false]) => Self::Other,
         }
@@ -53,7 +53,7 @@ fn is_raspberry(packet: &Packet) -> bool {
 }
 
 /// The first architecture in the option, or the one in the vendor class: `PXEClient:Arch:00007:UNDI:003016`.
-fn architecture(packet: &Packet) -> Option<u16> {
+fn read_architecture(packet: &Packet) -> Option<u16> {
     let option = packet.option(option::ARCHITECTURE).and_then(|value| value.first_chunk::<2>());
     let class = || {
         let class = std::str::from_utf8(packet.option(option::VENDOR_CLASS)?).ok()?;

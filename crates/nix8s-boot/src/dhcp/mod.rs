@@ -104,7 +104,7 @@ pub fn answer_request(
         return Answer::default();
     }
     let with = |kind, lease: Option<Lease>| Answer {
-        reply: Some(reply(request, settings, kind, lease.as_ref())),
+        reply: Some(build_reply(request, settings, kind, lease.as_ref())),
         lease,
         problem: None,
     };
@@ -127,7 +127,8 @@ pub fn answer_request(
         (DhcpMode::Proxy, ..) => Answer::default(),
         // A client that has an address sends to the server directly, also from the network of a relay.
         (DhcpMode::Full, ..)
-            if packet.client.is_unspecified() && !settings.subnet.contains(&near(packet, settings)) =>
+            if packet.client.is_unspecified()
+                && !settings.subnet.contains(&find_link_ip(packet, settings)) =>
         {
             Answer::default()
         }
@@ -135,7 +136,7 @@ pub fn answer_request(
             match leases.offer(packet.mac, packet.ip(option::REQUESTED_IP), now) {
                 // An offer need not survive a restart.
                 Some(lease) => Answer { lease: None, ..with(MessageType::Offer, Some(lease)) },
-                None => no_address(leases.reserved(packet.mac)),
+                None => explain_missing_address(leases.reserved(packet.mac)),
             }
         }
         // Clients send their choice of a server to all servers.
@@ -146,7 +147,7 @@ pub fn answer_request(
             );
             Answer::problem(Problem::OtherServer, why)
         }
-        (DhcpMode::Full, _, MessageType::Request) => match requested(packet, settings, leases, now) {
+        (DhcpMode::Full, _, MessageType::Request) => match decide_request(packet, settings, leases, now) {
             Asked::Granted(lease) => with(MessageType::Ack, Some(lease)),
             Asked::Refused => with(MessageType::Nak, None),
             Asked::Unmanaged => Answer::default(),
@@ -175,7 +176,7 @@ pub fn answer_request(
     }
 }
 
-fn no_address(reserved: Option<Ipv4Addr>) -> Answer {
+fn explain_missing_address(reserved: Option<Ipv4Addr>) -> Answer {
     match reserved {
         Some(ip) => {
             Answer::problem(Problem::AddressInUse, format!("another machine has {ip} until its lease ends"))
@@ -194,7 +195,7 @@ enum Asked {
     Unmanaged,
 }
 
-fn requested(packet: &Packet, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Asked {
+fn decide_request(packet: &Packet, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Asked {
     let server = packet.ip(option::SERVER_ID);
     let keeps = !packet.client.is_unspecified();
     let wanted = if keeps { Some(packet.client) } else { packet.ip(option::REQUESTED_IP) };
@@ -216,11 +217,11 @@ fn is_named(packet: &Packet) -> bool {
 }
 
 /// An address in the client's network: that of its relay, or of this server.
-fn near(packet: &Packet, settings: &Settings) -> Ipv4Addr {
+fn find_link_ip(packet: &Packet, settings: &Settings) -> Ipv4Addr {
     if packet.relay.is_unspecified() { settings.server } else { packet.relay }
 }
 
-fn reply(
+fn build_reply(
     request: &Request<'_>,
     settings: &Settings,
     kind: MessageType,
@@ -234,10 +235,10 @@ fn reply(
     }
     if kind != MessageType::Nak {
         if settings.mode == DhcpMode::Full && request.port == Port::Dhcp {
-            network(settings, lease.map(|_| settings.lease), &mut options);
+            add_network_options(settings, lease.map(|_| settings.lease), &mut options);
         }
         if let Some(file) = request.file {
-            boot(Client::of(asked), file, settings, &mut options);
+            add_boot_options(Client::of(asked), file, settings, &mut options);
         }
     }
     let packet = Packet {
@@ -253,12 +254,12 @@ fn reply(
         file: request.file.filter(|_| kind != MessageType::Nak).unwrap_or_default().to_owned(),
         options,
     };
-    (packet, to(request, kind))
+    (packet, choose_destination(request, kind))
 }
 
 /// The destination of a reply (RFC 2131, section 4.1). A client without an address gets a broadcast, which it receives
 /// whether it asked for one or not.
-fn to(request: &Request<'_>, kind: MessageType) -> SocketAddrV4 {
+fn choose_destination(request: &Request<'_>, kind: MessageType) -> SocketAddrV4 {
     let asked = request.packet;
     if request.port == Port::Boot {
         request.from
@@ -271,7 +272,7 @@ fn to(request: &Request<'_>, kind: MessageType) -> SocketAddrV4 {
     }
 }
 
-fn network(settings: &Settings, lease: Option<Duration>, options: &mut BTreeMap<u8, Vec<u8>>) {
+fn add_network_options(settings: &Settings, lease: Option<Duration>, options: &mut BTreeMap<u8, Vec<u8>>) {
     options.insert(option::SUBNET_MASK, settings.subnet.netmask().octets().to_vec());
     options.insert(option::BROADCAST, settings.subnet.broadcast().octets().to_vec());
     options.extend(settings.gateway.map(|gateway| (option::ROUTER, gateway.octets().to_vec())));
@@ -291,7 +292,7 @@ fn network(settings: &Settings, lease: Option<Duration>, options: &mut BTreeMap<
     }
 }
 
-fn boot(client: Client, file: &str, settings: &Settings, options: &mut BTreeMap<u8, Vec<u8>>) {
+fn add_boot_options(client: Client, file: &str, settings: &Settings, options: &mut BTreeMap<u8, Vec<u8>>) {
     // Some firmware reads on until a zero.
     let end = if matches!(client, Client::Pxe(_)) { &b"\0"[..] } else { b"" };
     options.insert(option::BOOT_FILE, [file.as_bytes(), end].concat());

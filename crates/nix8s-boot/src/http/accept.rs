@@ -35,7 +35,8 @@ pub async fn serve_connections<F>(
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let most = usize::try_from(files(CONNECTIONS_MAX * FILES_EACH) / FILES_EACH).unwrap_or(usize::MAX);
+    let most = usize::try_from(raise_open_file_limit(CONNECTIONS_MAX * FILES_EACH) / FILES_EACH)
+        .unwrap_or(usize::MAX);
     let (mut tasks, mut open) = (JoinSet::new(), BTreeMap::<IpAddr, usize>::new());
     let limit = |got: &str, why: String| News::new("a connection", got, why).is(Problem::Limit);
     loop {
@@ -83,8 +84,8 @@ where
     }
 }
 
-/// Raises the limit on open files to this number if that is allowed, and returns how many of them there may be.
-fn files(wanted: u64) -> u64 {
+/// Raises the limit on open files to `wanted` if allowed, and returns how many files may be open.
+fn raise_open_file_limit(wanted: u64) -> u64 {
     let Rlimit { current, maximum } = rustix::process::getrlimit(Resource::Nofile);
     let (current, possible) = (current.unwrap_or(u64::MAX), maximum.map_or(wanted, |most| most.min(wanted)));
     let raise = || rustix::process::setrlimit(Resource::Nofile, Rlimit { current: Some(possible), maximum });

@@ -52,7 +52,7 @@ pub struct Client(pub IpAddr);
 
 /// Serves HTTP. Errors only end the connection: the client tries again.
 pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
-    limit(&stream);
+    set_socket_timeout(&stream);
     let (handover, routes) = (&Handover::default(), TowerToHyperService::new(routes));
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
@@ -74,7 +74,7 @@ pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
     });
     loop {
         let mut connection =
-            builder().serve_connection(TokioIo::new(Wire { stream: &mut stream, handover }), &service);
+            configure_http().serve_connection(TokioIo::new(Wire { stream: &mut stream, handover }), &service);
         // The connection is only borrowed here, and nothing else waits for the notification.
         tokio::select! {
             _ = &mut connection => break,
@@ -92,14 +92,14 @@ pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
 
 /// Serves HTTPS.
 pub async fn serve_https(handshake: Accept<TcpStream>, client: Client, routes: Router) {
-    handshake.get_ref().inspect(|stream| limit(stream));
+    handshake.get_ref().inspect(|stream| set_socket_timeout(stream));
     let Ok(Ok(mut stream)) = tokio::time::timeout(PATIENCE, handshake).await else { return };
     let routes = TowerToHyperService::new(routes);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
         routes.call(request)
     });
-    let _ = builder().serve_connection(TokioIo::new(&mut stream), service).await;
+    let _ = configure_http().serve_connection(TokioIo::new(&mut stream), service).await;
     close(stream.get_mut().0).await;
 }
 
@@ -110,7 +110,7 @@ async fn close(stream: &mut TcpStream) {
     let _ = tokio::time::timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
-fn builder() -> Builder {
+fn configure_http() -> Builder {
     let mut builder = Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_MAX);
     // Some firmware knows the names of headers in their usual case only.
@@ -119,7 +119,7 @@ fn builder() -> Builder {
 }
 
 /// Makes the kernel end a connection whose client reads nothing, or was switched off. Without these options it still works.
-fn limit(stream: &TcpStream) {
+fn set_socket_timeout(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]
     let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(PATIENCE));

@@ -41,10 +41,10 @@ use crate::tls::Identity;
 /// Serves what machines boot.
 pub async fn serve_boot_files(server: Arc<Server>, listener: TcpListener) -> io::Result<()> {
     let routes = Router::new()
-        .route("/autoexec.ipxe", get(first))
-        .route("/boot/{mac}", get(script))
-        .route("/image/{name}/{part}", get(image))
-        .route("/loader/{*name}", get(loader))
+        .route("/autoexec.ipxe", get(serve_first_script))
+        .route("/boot/{mac}", get(serve_boot_script))
+        .route("/image/{name}/{part}", get(serve_image))
+        .route("/loader/{*name}", get(serve_loader))
         .with_state(Arc::clone(&server));
     accept::serve_connections(&server, listener, |stream, client| {
         connection::serve_http(stream, client, routes.clone())
@@ -64,11 +64,11 @@ pub async fn serve_reports(server: Arc<Server>, listener: TcpListener, identity:
     .await
 }
 
-async fn first(server: State<Arc<Server>>) -> Response {
-    loader(server, Path(SCRIPT.to_owned())).await
+async fn serve_first_script(server: State<Arc<Server>>) -> Response {
+    serve_loader(server, Path(SCRIPT.to_owned())).await
 }
 
-async fn loader(State(server): State<Arc<Server>>, Path(name): Path<String>) -> Response {
+async fn serve_loader(State(server): State<Arc<Server>>, Path(name): Path<String>) -> Response {
     let Some(bytes) = server.with(|state| state.loaders.get(&name).cloned()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
@@ -86,7 +86,7 @@ struct Asked {
     secure: String,
 }
 
-async fn script(
+async fn serve_boot_script(
     State(server): State<Arc<Server>>,
     Extension(Client(from)): Extension<Client>,
     Path(mac): Path<String>,
@@ -109,7 +109,7 @@ async fn script(
     ([(CONTENT_TYPE, "text/plain")], start.for_ipxe(server.with(|state| state.settings.http))).into_response()
 }
 
-async fn image(
+async fn serve_image(
     State(server): State<Arc<Server>>,
     Path((name, part)): Path<(String, String)>,
     method: Method,

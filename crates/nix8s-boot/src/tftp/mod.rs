@@ -43,7 +43,7 @@ impl Transfers {
         let news = |got: String, why: &str| News::new("TFTP", got, why).at(from.ip());
         let mut refuse = |name: &str, code, why| {
             send(&packet::encode_error(code, why));
-            news(format!("no {}", shown(name)), why)
+            news(format!("no {}", sanitise_name(name)), why)
         };
         match Packet::parse(bytes) {
             Some(Packet::Read { name, mode, options }) => {
@@ -61,7 +61,9 @@ impl Transfers {
                         );
                     }
                     // A late copy of the request must not take a transfer back to its beginning.
-                    Some(running) if running.is_flowing() && running.name == shown(name) => return None,
+                    Some(running) if running.is_flowing() && running.name == sanitise_name(name) => {
+                        return None;
+                    }
                     Some(_) | None => {}
                 }
                 let Some(file) = find(name) else {
@@ -91,7 +93,7 @@ impl Transfers {
 }
 
 /// A name for messages. Clients can send any characters.
-fn shown(name: &str) -> String {
+fn sanitise_name(name: &str) -> String {
     name.chars().take(80).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 

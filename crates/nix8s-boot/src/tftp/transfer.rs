@@ -69,7 +69,7 @@ impl Transfer {
         let granted: Vec<(&str, usize)> =
             granted.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         let mut transfer = Self {
-            name: super::shown(name),
+            name: super::sanitise_name(name),
             file: file.clone(),
             block: block.unwrap_or(512),
             window: window.unwrap_or(1),

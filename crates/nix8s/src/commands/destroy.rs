@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
         | Ending::NeedsApproval { waits }
         | Ending::TimedOut { waits }
         | Ending::InPart { waits } => {
-            return Err(left(cx, &cluster, waits));
+            return Err(explain_partial_destruction(cx, &cluster, waits));
         }
         Ending::Interrupted | Ending::Refused { .. } | Ending::Outdated { .. } | Ending::Bug { .. } => {
             return apply::choose_exit_code(&report, Approver::Policy, &cluster);
@@ -129,8 +129,8 @@ fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
     }
 }
 
-/// The error for what could not be taken down.
-fn left(cx: &Cx<'_>, cluster: &Cluster, open: &[Wait]) -> CliError {
+/// The error for a cluster that was only partly destroyed.
+fn explain_partial_destruction(cx: &Cx<'_>, cluster: &Cluster, open: &[Wait]) -> CliError {
     let name = &cluster.name;
     let message = format!("{name} was only partly destroyed, and its state was kept");
     CliError::new(ErrorKind::NotConverged, message)

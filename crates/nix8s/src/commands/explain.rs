@@ -55,7 +55,7 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
         }
         return Ok(Exit::Done);
     }
-    let pages = found(&word)?;
+    let pages = require_pages(&word)?;
     match cx.out.format {
         Format::Text => {
             let shown: Vec<String> = pages.iter().map(|page| page::render(page, cx.out.paint)).collect();
@@ -69,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn found(word: &str) -> Result<Vec<Page>, CliError> {
+fn require_pages(word: &str) -> Result<Vec<Page>, CliError> {
     let pages = explain::find_pages(word);
     if !pages.is_empty() {
         return Ok(pages);

@@ -82,8 +82,8 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
             ));
         }
         Subject::Reconcilers => graph::reconcilers::build_reconciler_graph(),
-        Subject::Topology => topology(cx, cluster.as_deref())?,
-        Subject::Plan => planned(cx, cluster.as_deref())?,
+        Subject::Topology => load_topology_graph(cx, cluster.as_deref())?,
+        Subject::Plan => load_plan_graph(cx, cluster.as_deref())?,
     };
     let format = match (format, out.as_deref().and_then(Path::extension).and_then(OsStr::to_str)) {
         (Some(format), _) => *format,
@@ -112,13 +112,13 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn topology(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
+fn load_topology_graph(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
     let fleet = project::load_fleet(cx)?;
     project::select_clusters(&fleet, cluster)?;
     Ok(graph::topology::build_topology_graph(&fleet, cluster))
 }
 
-fn planned(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
+fn load_plan_graph(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, cluster)?;
     let planned = plan::plan_with_flags(cx, &cluster, &ApprovalArgs::default())?;

@@ -81,7 +81,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
         let end = kubeconfig::read_certificate_expiry(&text)
             .map(|end| format!(" It expires at {end}."))
             .unwrap_or_default();
-        return deliver(
+        return print_or_write(
             cx,
             &cluster,
             path,
@@ -94,18 +94,18 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     let Fetched { text, previous, path } =
         fetch_and_save(cx, &cluster, merged.as_deref().or(out.as_deref()))?;
     if let Some(path) = merged {
-        tell(cx, &cluster, &path, &merge_kubeconfig(&cluster, &path, &previous, &text)?);
+        print_result(cx, &cluster, &path, &merge_kubeconfig(&cluster, &path, &previous, &text)?);
         return Ok(Exit::Done);
     }
     if let Some(path) = out {
-        return deliver(cx, &cluster, path, &text, format!("Written to {}.", path.display()));
+        return print_or_write(cx, &cluster, path, &text, format!("Written to {}.", path.display()));
     }
-    tell(cx, &cluster, &path, &[format!("export KUBECONFIG={}", path.display())]);
+    print_result(cx, &cluster, &path, &[format!("export KUBECONFIG={}", path.display())]);
     Ok(Exit::Done)
 }
 
 /// Prints a kubeconfig if the path is `-`. Otherwise writes the kubeconfig to the file, and prints the message.
-fn deliver(
+fn print_or_write(
     cx: &Cx<'_>,
     cluster: &Cluster,
     path: &Path,
@@ -117,7 +117,7 @@ fn deliver(
         cx.out.data(text);
     } else {
         write_kubeconfig(path, text)?;
-        tell(cx, cluster, path, &[message]);
+        print_result(cx, cluster, path, &[message]);
     }
     Ok(Exit::Done)
 }
@@ -145,7 +145,7 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn tell(cx: &Cx<'_>, cluster: &Cluster, path: &Path, lines: &[String]) {
+fn print_result(cx: &Cx<'_>, cluster: &Cluster, path: &Path, lines: &[String]) {
     match cx.out.format {
         Format::Json => cx.out.json(&KubeconfigOutput { cluster: &cluster.name, path }),
         Format::Text => lines.iter().for_each(|line| cx.out.data(&format!("{line}\n"))),

@@ -45,7 +45,7 @@ pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let lines = lines.to_string();
     let mut journal = vec!["journalctl", "--no-pager", "--quiet", "--lines", &lines];
-    let usual = units(&found);
+    let usual = list_kubernetes_units(&found);
     let named: Vec<&str> = unit.iter().map(String::as_str).collect();
     for unit in if named.is_empty() { usual } else { &named } {
         journal.extend(["--unit", unit]);
@@ -64,7 +64,7 @@ pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
 }
 
 /// The systemd units of Kubernetes on the machine; an empty list selects everything.
-fn units(found: &ConfiguredMachine) -> &'static [&'static str] {
+fn list_kubernetes_units(found: &ConfiguredMachine) -> &'static [&'static str] {
     match found.machine.role {
         Role::None => &[],
         Role::ControlPlane | Role::Worker => found.cluster.distribution.row().units,

@@ -64,7 +64,7 @@ pub struct ReportArgs {
 /// Writes the report.
 pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
     let ReportArgs { cluster, run, out } = args;
-    let Some(remembered) = only(cx, cluster.as_deref())? else {
+    let Some(remembered) = open_single_cluster(cx, cluster.as_deref())? else {
         known_clusters::print_no_state(cx);
         return Err(CliError::new(ErrorKind::NotKnownYet, "there is nothing to report yet"));
     };
@@ -73,7 +73,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::NotKnownYet, message));
     };
     let (runs, has_earlier_runs) = read_runs(cx, &remembered, overview.at, run.as_deref())?;
-    let configured = configured(cx, &remembered.name);
+    let configured = try_load_cluster(cx, &remembered.name);
     let planned: Option<(Arc<Cluster>, PlannedCluster)> = match configured {
         Some(cluster) if cx.global.simulate => {
             let planned = plan::plan_with_flags(cx, &cluster, &ApprovalArgs::default())?;
@@ -117,7 +117,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
 }
 
 /// The named cluster, or the only one with state.
-fn only(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<RecordedCluster>, CliError> {
+fn open_single_cluster(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<RecordedCluster>, CliError> {
     catch_up::ensure_state_exists(cx, name)?;
     let mut clusters = known_clusters::open_clusters(cx, name)?;
     if clusters.len() > 1 {
@@ -152,14 +152,14 @@ fn read_runs(
         Some(id) => runs.iter().any(|run| run.id == id && !run.is_between),
     };
     if is_enough || !has_earlier_runs {
-        return Ok((chosen(runs, which)?, has_earlier_runs && which.is_none()));
+        return Ok((select_runs(runs, which)?, has_earlier_runs && which.is_none()));
     }
     let events =
         cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
-    Ok((chosen(list_runs(&events), which)?, false))
+    Ok((select_runs(list_runs(&events), which)?, false))
 }
 
-fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
+fn select_runs(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
     match which {
         None | Some("all") => Ok(runs),
         // Requests between runs are not meant by `last`.
@@ -183,7 +183,7 @@ fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
 }
 
 /// The cluster's configuration, if it can be read: a report is possible without it.
-fn configured(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {
+fn try_load_cluster(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {
     let sources = sources::read_sources(cx).ok()?;
     let fleet = input::load(&sources).fleet?;
     fleet.clusters.values().find(|cluster| cluster.name == *name).cloned()

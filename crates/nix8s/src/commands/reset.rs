@@ -58,7 +58,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::NotKnownYet, format!("this computer has no state of {name}")));
     }
     if confirm.as_deref() != Some(name.as_str()) {
-        return Err(refused(&name, &there, confirm.as_deref()));
+        return Err(explain_missing_confirmation(&name, &there, confirm.as_deref()));
     }
     let state = state_dir::open_to_plan(cx, &name, "reset")?;
     let memory = inspect_local_state(&state)?;
@@ -74,7 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn refused(name: &ClusterName, memory: &LocalState, confirm: Option<&str>) -> CliError {
+fn explain_missing_confirmation(name: &ClusterName, memory: &LocalState, confirm: Option<&str>) -> CliError {
     let why = match confirm {
         Some(other) => format!("{name} was not forgotten: --confirm has {other:?} instead of its name"),
         None => format!("{name} can only be forgotten with --confirm {name}"),

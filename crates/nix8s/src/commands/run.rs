@@ -54,7 +54,7 @@ pub struct RunArgs {
 /// Keeps the cluster as configured until it is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let RunArgs { cluster, listen, branch, signers, unit } = args;
-    refuse(cx)?;
+    refuse_unsupported_flags(cx)?;
     // The signature is checked first, because reading a flake already evaluates its code.
     let open = |branch| UserClone::open(systems::require_project_directory(cx)?, branch, signers.clone());
     let clone = branch.as_deref().map(open).transpose()?;
@@ -68,7 +68,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
 }
 
 /// Refuses flags that do not work with a loop.
-fn refuse(cx: &Cx<'_>) -> Result<(), CliError> {
+fn refuse_unsupported_flags(cx: &Cx<'_>) -> Result<(), CliError> {
     if cx.global.simulate && cx.global.pace.is_none() {
         return Err(CliError::new(
             ErrorKind::Usage,

@@ -63,14 +63,14 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         if cx.out.format == Format::Text {
             cx.out.report(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
         }
-        return full::run(cx, fleet, &document(Some(fleet), problems));
+        return full::run(cx, fleet, &build_json_output(Some(fleet), problems));
     }
     match cx.out.format {
-        Format::Json => cx.out.json(&document(loaded.fleet.as_ref(), problems)),
+        Format::Json => cx.out.json(&build_json_output(loaded.fleet.as_ref(), problems)),
         Format::Text => {
             let mut text = diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint);
             if cx.out.detail != Detail::Quiet {
-                text.push_str(&summary(loaded.fleet.as_ref(), problems));
+                text.push_str(&format_summary(loaded.fleet.as_ref(), problems));
                 text.push('\n');
                 let first = problems.iter().find(|problem| problem.severity == Severity::Error);
                 if let Some(problem) = first.or(problems.first()) {
@@ -95,7 +95,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
     Ok(if loaded.fleet.is_some() { Exit::Done } else { Exit::Configuration })
 }
 
-fn document<'a>(fleet: Option<&Fleet>, problems: &'a [Diagnostic]) -> ValidateOutput<'a> {
+fn build_json_output<'a>(fleet: Option<&Fleet>, problems: &'a [Diagnostic]) -> ValidateOutput<'a> {
     let of = |severity| problems.iter().filter(|problem| problem.severity == severity).count();
     ValidateOutput {
         version: VERSION,
@@ -103,13 +103,13 @@ fn document<'a>(fleet: Option<&Fleet>, problems: &'a [Diagnostic]) -> ValidateOu
         errors: of(Severity::Error),
         warnings: of(Severity::Warning),
         clusters: fleet.map(|fleet| fleet.clusters.len()),
-        machines: fleet.map(machines),
+        machines: fleet.map(count_machines),
         problems,
         checks: None,
     }
 }
 
-fn summary(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> String {
+fn format_summary(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> String {
     let counts = diagnostic::format_counts(problems);
     match fleet {
         None => format!("The configuration has {}.", counts.unwrap_or_else(|| "errors".to_owned())),
@@ -118,12 +118,12 @@ fn summary(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> String {
             let clusters = pluralise(fleet.clusters.len(), "cluster");
             format!(
                 "The configuration is valid: {clusters}, {}{with}.",
-                pluralise(machines(fleet), "machine")
+                pluralise(count_machines(fleet), "machine")
             )
         }
     }
 }
 
-fn machines(fleet: &Fleet) -> usize {
+fn count_machines(fleet: &Fleet) -> usize {
     fleet.clusters.values().map(|cluster| cluster.machines.len()).sum()
 }

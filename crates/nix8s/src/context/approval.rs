@@ -158,7 +158,7 @@ fn resolve_machine_name(
     let by_name = cluster.machines.keys().chain(known).find(|machine| machine.as_str() == name);
     let by_member =
         || cluster.machines.values().find(|machine| machine.member.as_str() == name).map(|m| &m.name);
-    // One that has left the configuration has no member, but its name begins with the cluster's.
+    // A machine that is no longer configured has no member name, but its name is CLUSTER-MEMBER.
     let by_former_member = || {
         known
             .iter()

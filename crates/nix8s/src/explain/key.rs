@@ -49,11 +49,11 @@ pub fn find_pages(word: &str) -> Vec<Page> {
     if wanted.len() == 1 {
         found.retain(|page| Some(rank(page)) == first);
     }
-    together(found)
+    merge_pages(found)
 }
 
 /// Merges the pages of keys that the schema uses in several places.
-fn together(found: Vec<Page>) -> Vec<Page> {
+fn merge_pages(found: Vec<Page>) -> Vec<Page> {
     // The same key may have a default in one place and none in another.
     let says = |page: &Page| -> Vec<String> {
         page.text.iter().filter(|text| !text.starts_with(DEFAULT)).cloned().collect()
@@ -125,7 +125,7 @@ fn excerpt(tree: &Tree, path: &str) -> Option<Vec<String>> {
     }
     let lines: Vec<&str> = EVERY_KEY.lines().collect();
     let parts: Vec<&str> = path.split('.').collect();
-    let mut at = places(tree, &parts)?;
+    let mut at = find_key_lines(tree, &parts)?;
     let last = at.pop()?;
     let mut out: Vec<String> = Vec::new();
     at.dedup();
@@ -149,13 +149,13 @@ fn excerpt(tree: &Tree, path: &str) -> Option<Vec<String>> {
 }
 
 /// The line numbers, from 0, of the keys along a path.
-fn places(tree: &Tree, parts: &[&str]) -> Option<Vec<usize>> {
+fn find_key_lines(tree: &Tree, parts: &[&str]) -> Option<Vec<usize>> {
     let Some((first, rest)) = parts.split_first() else { return Some(Vec::new()) };
     let (name, is_list) = first.strip_suffix("[]").map_or((*first, false), |name| (name, true));
     for entry in tree.entries().iter().filter(|entry| name == "*" || *entry.key == *name) {
         let items: Vec<&Tree> = if is_list { entry.tree.items().iter().collect() } else { vec![&entry.tree] };
         for item in items {
-            if let Some(mut below) = places(item, rest) {
+            if let Some(mut below) = find_key_lines(item, rest) {
                 below.insert(0, usize::try_from(entry.key_span.line).ok()?.checked_sub(1)?);
                 return Some(below);
             }

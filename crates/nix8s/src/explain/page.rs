@@ -24,7 +24,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
     let _ = writeln!(out, "{}  {}", paint.bold(&page.id), page.title);
     for paragraph in &page.text {
         out.push('\n');
-        for line in wrapped(paragraph) {
+        for line in wrap_paragraph(paragraph) {
             let _ = writeln!(out, "  {line}");
         }
     }
@@ -150,7 +150,7 @@ pub enum ExampleJson<'a> {
 }
 
 /// Breaks a paragraph into lines.
-fn wrapped(text: &str) -> Vec<String> {
+fn wrap_paragraph(text: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
         let line = lines.last_mut().expect("there is always a line");

@@ -70,7 +70,7 @@ async fn run_limactl(world: &World, command: &Command) -> Result<Output, CliErro
         Ok(output) if output.status == 0 => Ok(output),
         Ok(output) => {
             let failed = wrong(&format!("Lima failed with exit code {}", output.status));
-            // What it prints as root is a panic with its stack.
+            // When run as root, limactl prints a panic with a stack trace.
             let lines = output.stderr.lines().map(str::to_owned);
             Err(match find_known_message(command, &output) {
                 Some(known) => failed

@@ -29,7 +29,8 @@ pub fn wrap_flake(
     output: &str,
     files: &mut BTreeMap<String, Vec<u8>>,
 ) -> Result<(), CliError> {
-    // An additional file may replace the repository's. On disk, there may be the one that was put around it last time.
+    // An additional file may replace the repository's flake.nix. The file on disk may be the wrapper that
+    // was written last time, so the committed file is read instead.
     let own = match files.remove(FLAKE) {
         Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         None => from.read_committed_file(place, FLAKE)?,

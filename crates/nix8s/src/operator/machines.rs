@@ -144,7 +144,8 @@ impl Operator {
     fn find_owner(&self, name: &str, machine: &Machine, chosen: Option<&String>) -> Option<String> {
         let namespace = &machine.metadata.namespace;
         let clusters = &self.known.get(namespace)?.clusters.all;
-        // It is in the cluster until it has left. After a start, nothing is known of that yet.
+        // A machine belongs to its cluster until the keeper reports that the machine has left. Right after
+        // the operator starts, the keeper has reported no stages yet.
         let has_left = |cluster: &String| {
             let report = self.keepers.get(&(namespace.clone(), cluster.clone())).map(Keeper::get_report);
             let stages = report.map(|report| report.stages).filter(|stages| !stages.is_empty());

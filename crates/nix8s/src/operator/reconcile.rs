@@ -254,10 +254,10 @@ impl Operator {
         Ok(())
     }
 
-    /// Tells the keeper of an object how that is to be, or begins one.
+    /// Sends an object's desired state to its keeper, or starts a keeper if the object has none.
     pub(super) fn send_order(&mut self, owner: (Kind, Metadata), key: Key, order: Order) {
         match self.keepers.get(&key) {
-            // It tells when it is over, and another one begins then.
+            // A stopped keeper reports when it has ended, and a new keeper starts then.
             Some(keeper) if keeper.is_stopped() => {}
             Some(keeper) => keeper.set_order(order),
             None => {

@@ -189,7 +189,7 @@ impl Output {
     pub fn report(&self, text: &str) {
         // Commands get their flags before the text is wrapped, because that makes lines longer.
         let text = redact(text);
-        let text = if self.simulate { simulated(&text) } else { Cow::Borrowed(&*text) };
+        let text = if self.simulate { add_simulate_flags(&text) } else { Cow::Borrowed(&*text) };
         self.write_stdout(&fit_terminal(&text, io::stdout()));
     }
 
@@ -197,7 +197,8 @@ impl Output {
         if self.is_unread() {
             return;
         }
-        let text = if self.simulate && self.format == Format::Text { simulated(text) } else { text.into() };
+        let text =
+            if self.simulate && self.format == Format::Text { add_simulate_flags(text) } else { text.into() };
         let written = self.hide_live_lines(|| {
             let mut out = io::stdout().lock();
             out.write_all(text.as_bytes()).and_then(|()| out.flush())
@@ -246,7 +247,7 @@ impl Output {
 
     /// Prints a message that is not data. A failure is ignored, because there is nowhere left to report it.
     pub fn say(&self, text: &str) {
-        let text = if self.simulate { simulated(text) } else { text.into() };
+        let text = if self.simulate { add_simulate_flags(text) } else { text.into() };
         let text = &*redact(&text);
         if let Some(collected) = &self.collected {
             collected.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
@@ -368,7 +369,7 @@ const BOTH: &[&str] = &[
 ];
 
 /// Changes the commands in a string for simulated machines: `nix8s apply` becomes `nix8s apply --simulate`.
-fn simulated(text: &str) -> Cow<'_, str> {
+fn add_simulate_flags(text: &str) -> Cow<'_, str> {
     if !text.contains("`nix8s ") {
         return text.into();
     }
@@ -396,7 +397,7 @@ mod tests {
 
     #[test]
     fn commands_for_simulated_machines_say_so() {
-        let rewrite = |text: &str| simulated(text).into_owned();
+        let rewrite = |text: &str| add_simulate_flags(text).into_owned();
         assert_eq!(
             rewrite("`nix8s node retry w1`, then `nix8s apply`."),
             "`nix8s node retry w1 --simulate`, then `nix8s apply --simulate`."

@@ -20,18 +20,18 @@ pub fn render_page() -> String {
     table(&mut out, &everywhere);
     out.push_str(concat!("\n", include_str!("exit_codes.txt")));
     for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
-        one(&mut out, below, "nix8s");
+        write_command(&mut out, below, "nix8s");
     }
     out
 }
 
-fn one(out: &mut String, command: &Command, above: &str) {
+fn write_command(out: &mut String, command: &Command, above: &str) {
     let name = format!("{above} {}", command.get_name());
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
     write!(out, "\n## {name}\n\n{about}.\n").expect("a string can be written to");
     if command.has_subcommands() {
         for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
-            one(out, below, &name);
+            write_command(out, below, &name);
         }
         return;
     }
@@ -56,13 +56,13 @@ fn table(out: &mut String, args: &[&Arg]) {
     out.push_str("| argument | description |\n|---|---|\n");
     for arg in args {
         let what = cell(&arg.get_help().map(ToString::to_string).unwrap_or_default());
-        writeln!(out, "| `{}` | {what}{} |", cell(&spelling(arg)), more(arg))
+        writeln!(out, "| `{}` | {what}{} |", cell(&format_argument(arg)), describe_values(arg))
             .expect("a string can be written to");
     }
 }
 
 /// The spelling of an argument: `-o, --output <FORMAT>`, `[CLUSTER]`.
-fn spelling(arg: &Arg) -> String {
+fn format_argument(arg: &Arg) -> String {
     let value = || {
         let names = arg.get_value_names().unwrap_or_default();
         names.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
@@ -77,7 +77,7 @@ fn spelling(arg: &Arg) -> String {
 }
 
 /// The possible values, the default, and the environment variable of an argument.
-fn more(arg: &Arg) -> String {
+fn describe_values(arg: &Arg) -> String {
     let mut out = String::new();
     let words: Vec<String> = if arg.get_action().takes_values() {
         let shown = arg.get_possible_values().into_iter().filter(|word| !word.is_hide_set());

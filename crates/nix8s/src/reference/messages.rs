@@ -27,7 +27,7 @@ pub fn render_page() -> String {
     ];
     for (title, introduction, kind) in sections {
         write!(out, "\n## {title}\n\n{introduction}\n").expect("a string can be written to");
-        build_all_pages().iter().filter(|page| page.kind == kind).for_each(|page| one(&mut out, page));
+        build_all_pages().iter().filter(|page| page.kind == kind).for_each(|page| write_page(&mut out, page));
     }
     out
 }
@@ -46,14 +46,14 @@ fn waits() -> String {
             .to_owned();
     for page in build_all_pages().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
-        write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
+        write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capitalise(&page.title))
             .expect("a string can be written to");
     }
     out
 }
 
-fn one(out: &mut String, page: &Page) {
-    let title = capital(page.title.trim_end_matches('.'));
+fn write_page(out: &mut String, page: &Page) {
+    let title = capitalise(page.title.trim_end_matches('.'));
     // The heading is only the id, so that links to it keep working when the title changes.
     write!(out, "\n### {}\n\n**{title}.**", page.id).expect("a string can be written to");
     for (index, paragraph) in page.text.iter().enumerate() {
@@ -68,7 +68,7 @@ fn one(out: &mut String, page: &Page) {
 }
 
 /// Names of programs and settings keep their spelling at the beginning of a sentence.
-fn capital(text: &str) -> String {
+fn capitalise(text: &str) -> String {
     let word = text.split(' ').next().unwrap_or_default();
     let is_name = word == "etcd" || word.contains(|c: char| c.is_ascii_digit() || c.is_ascii_uppercase());
     let mut rest = text.chars();

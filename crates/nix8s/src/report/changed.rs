@@ -29,7 +29,7 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for (what, names) in [("new", &are - &were), ("no longer configured", &were - &are)] {
         if !names.is_empty() {
-            lines.push(format!("{what}: {}", listed(&names.into_iter().collect::<Vec<_>>())));
+            lines.push(format!("{what}: {}", format_members(&names.into_iter().collect::<Vec<_>>())));
         }
     }
     // The settings of a new or removed chart need no lines of their own.
@@ -49,7 +49,7 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
                 .any(|name| rest.is_empty() || rest.starts_with(&format!("{name}.")))
         })
     };
-    let (old, new) = (flat(before), flat(after));
+    let (old, new) = (flatten_values(before), flatten_values(after));
     let mut common: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
     for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         let (was, is) = (old.get(path), new.get(path));
@@ -62,7 +62,7 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
         if was == is || is_of_listed_chart(path) {
             continue;
         }
-        let change = change(was, is);
+        let change = describe_change(was, is);
         match path.strip_prefix("members.").and_then(|rest| rest.split_once('.')) {
             Some((member, _)) if !were.contains(member) || !are.contains(member) => {}
             Some((member, key)) => {
@@ -71,8 +71,9 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
             None => lines.push(format!("{path}: {change}")),
         }
     }
-    let of_members =
-        common.into_iter().map(|((key, change), members)| format!("{key} of {}: {change}", listed(&members)));
+    let of_members = common
+        .into_iter()
+        .map(|((key, change), members)| format!("{key} of {}: {change}", format_members(&members)));
     lines.extend(of_members);
     if lines.len() > LINES_MAX {
         let more = pluralise(lines.len() - LINES_MAX, "more setting");
@@ -82,14 +83,14 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
     lines
 }
 
-fn listed(members: &[String]) -> String {
+fn format_members(members: &[String]) -> String {
     match members {
         few if few.len() <= MEMBERS_MAX => few.join(", "),
         many => pluralise(many.len(), "machine"),
     }
 }
 
-fn change(was: Option<&String>, is: Option<&String>) -> String {
+fn describe_change(was: Option<&String>, is: Option<&String>) -> String {
     match (was, is) {
         (Some(was), Some(is)) if was.chars().count().max(is.chars().count()) > VALUE_MAX => {
             "changed".to_owned()
@@ -103,7 +104,7 @@ fn change(was: Option<&String>, is: Option<&String>) -> String {
 }
 
 /// Every value with its path; a list counts as one value.
-fn flat(value: &Value) -> BTreeMap<String, String> {
+fn flatten_values(value: &Value) -> BTreeMap<String, String> {
     fn walk(value: &Value, path: &str, out: &mut BTreeMap<String, String>) {
         match value {
             Value::Object(entries) if !entries.is_empty() => {

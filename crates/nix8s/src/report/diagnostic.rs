@@ -34,19 +34,19 @@ pub fn render(problems: &[Diagnostic], sources: &[Source], detail: Detail, paint
     });
     let mut groups: Vec<Vec<&Diagnostic>> = match detail {
         Detail::Verbose => sorted.into_iter().map(|problem| vec![problem]).collect(),
-        Detail::Quiet | Detail::Normal => alike(sorted),
+        Detail::Quiet | Detail::Normal => group_alike_problems(sorted),
     };
     let shown = if detail == Detail::Verbose { groups.len() } else { groups.len().min(PROBLEMS_MAX) };
     let rest: usize = groups.drain(shown..).map(|group| group.len()).sum();
     let firsts: Vec<&Diagnostic> = groups.iter().map(|group| group[0]).collect();
-    let excerpts = excerpts(&firsts, sources);
+    let excerpts = collect_excerpts(&firsts, sources);
     let mut out = String::new();
     for group in groups {
-        one(&mut out, group[0], &excerpts, paint);
+        write_problem(&mut out, group[0], &excerpts, paint);
         if let [_, others @ ..] = group.as_slice()
             && !others.is_empty()
         {
-            let _ = writeln!(out, " {} {}", paint.green("also:"), places(others));
+            let _ = writeln!(out, " {} {}", paint.green("also:"), format_other_places(others));
         }
         out.push('\n');
     }
@@ -57,7 +57,7 @@ pub fn render(problems: &[Diagnostic], sources: &[Source], detail: Detail, paint
 }
 
 /// Groups problems that differ only in their position, in the order of the first of each group.
-fn alike(sorted: Vec<&Diagnostic>) -> Vec<Vec<&Diagnostic>> {
+fn group_alike_problems(sorted: Vec<&Diagnostic>) -> Vec<Vec<&Diagnostic>> {
     let (mut groups, mut known): (Vec<Vec<&Diagnostic>>, BTreeMap<_, usize>) = (Vec::new(), BTreeMap::new());
     for problem in sorted {
         let kind = (problem.severity, problem.code, &problem.message, &problem.help);
@@ -73,7 +73,7 @@ fn alike(sorted: Vec<&Diagnostic>) -> Vec<Vec<&Diagnostic>> {
 }
 
 /// The other positions of the same problem, the first few by their paths.
-fn places(problems: &[&Diagnostic]) -> String {
+fn format_other_places(problems: &[&Diagnostic]) -> String {
     /// How many positions are listed.
     const NAMED: usize = 6;
     let place = |problem: &&Diagnostic| {
@@ -101,7 +101,7 @@ pub fn format_counts(problems: &[Diagnostic]) -> Option<String> {
 /// For each position, the excerpt of its line, without secrets, and its column in the excerpt.
 type Excerpts<'a> = BTreeMap<&'a Place, (usize, String)>;
 
-fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: Paint) {
+fn write_problem(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: Paint) {
     let head = match problem.severity {
         Severity::Error => paint.red(format_args!("error[{}]", problem.code)),
         Severity::Warning => paint.yellow(format_args!("warning[{}]", problem.code)),
@@ -113,7 +113,7 @@ fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: P
             let at = format!("{}:{}:{}", escape_controls(&place.file), place.line, place.column);
             let _ = writeln!(out, " {} {}  {path}", paint.dim("-->"), paint.cyan(at));
             if let Some((column, line)) = excerpts.get(place) {
-                excerpt(out, place.line, *column, line, paint);
+                write_excerpt(out, place.line, *column, line, paint);
             }
         }
         None if path.is_empty() => {}
@@ -128,7 +128,7 @@ fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: P
 }
 
 /// The excerpts for these problems; each source is read once, however many problems it has.
-fn excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Excerpts<'a> {
+fn collect_excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Excerpts<'a> {
     let scrubber = Scrubber::new([]);
     let mut wanted: BTreeMap<&str, BTreeMap<u32, BTreeSet<&Place>>> = BTreeMap::new();
     let shown = problems.iter().filter(|problem| !is_secret_path(&problem.path));
@@ -158,13 +158,13 @@ fn excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Excerpts<'a>
             let places: Vec<&Place> = places.into_iter().collect();
             let line = line.trim_end_matches('\r');
             let mut known = SecretSearch { line, scrubber: &scrubber, range: 0..0, is_clean: true };
-            for (place, part) in places.iter().zip(near(line, &places)) {
+            for (place, part) in places.iter().zip(cut_parts_near(line, &places)) {
                 let Some(Part { range, column, text }) = part else { continue };
                 let shown = if known.is_clean(range) {
                     Some((column, text))
                         .filter(|_| names_secret == (false, false) || !unparsed.contains(place))
                 } else {
-                    presentable(column, &text, &scrubber)
+                    scrub_line(column, &text, &scrubber)
                 };
                 excerpts.extend(shown.map(|shown| (*place, shown)));
             }
@@ -218,7 +218,7 @@ type Begin = (usize, usize, Option<char>);
 
 /// For each position in a line, by column, the part of the line around it, and its column in that part: a document may
 /// be one line of several megabytes. `None` if the position is in a string that is longer than the part.
-fn near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
+fn cut_parts_near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
     let columns: Vec<usize> = places.iter().map(|place| (place.column.max(1) - 1) as usize).collect();
     // The start and the end of each part, with the quote character that is open there.
     let (mut begins, mut ends) = (Vec::new(), Vec::new());
@@ -288,7 +288,7 @@ fn without_nameless(part: &str, mut quote: Option<char>) -> Option<usize> {
 
 /// A part of a line without secrets, and the column of the problem in it. The output may be public, because CI systems
 /// keep it. `None` if the position cannot be shown without a secret.
-fn presentable(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize, String)> {
+fn scrub_line(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize, String)> {
     // The name in a reference is no secret.
     let scrub = |text: &str| scrubber.scrub(&text.replace("${secret:", "${\0")).replace("${\0", "${secret:");
     let scrubbed = scrub(line);
@@ -301,13 +301,13 @@ fn presentable(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize,
     is_there.then(|| (before.chars().count(), scrubbed))
 }
 
-fn excerpt(out: &mut String, number: u32, column: usize, line: &str, paint: Paint) {
+fn write_excerpt(out: &mut String, number: u32, column: usize, line: &str, paint: Paint) {
     // The part of the line around the position.
     let start = column.saturating_sub(LINE_MAX / 2);
     let start = if column < LINE_MAX { 0 } else { start };
     let window: String = line.chars().skip(start).take(LINE_MAX).collect();
     let before: String = window.chars().take(column - start).collect();
-    let marked = token(&window[before.len()..]);
+    let marked = find_first_token(&window[before.len()..]);
     let more = line.chars().nth(start + LINE_MAX).is_some();
     let (left, right) = (if start > 0 { "…" } else { "" }, if more { "…" } else { "" });
     let number = number.to_string();
@@ -320,7 +320,7 @@ fn excerpt(out: &mut String, number: u32, column: usize, line: &str, paint: Pain
 }
 
 /// The word at the start of a string: a quoted string, or everything up to the end of the key or value.
-fn token(text: &str) -> &str {
+fn find_first_token(text: &str) -> &str {
     let mut chars = text.char_indices();
     let end = match chars.next() {
         Some((_, quote @ ('"' | '\''))) => chars.find(|(_, c)| *c == quote).map(|(at, _)| at + 1),

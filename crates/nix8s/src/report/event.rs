@@ -17,7 +17,7 @@ use crate::report::words;
 /// One event as a line: its time, subject and result.
 pub fn render_line(event: &Event, paint: Paint) -> String {
     let at = event.at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S").to_string();
-    format!("{} {}", paint.dim(at), text(&event.what, paint))
+    format!("{} {}", paint.dim(at), describe_what(&event.what, paint))
 }
 
 /// The machine that an event is about, if it is about one.
@@ -55,23 +55,25 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
     }
 }
 
-fn text(what: &What, paint: Paint) -> String {
+fn describe_what(what: &What, paint: Paint) -> String {
     let saw = |word: &str, machine: &MachineName, text: &str| {
         format!("{} {}: {}", paint.cyan(word), paint.bold(machine), escape_controls(text))
     };
     match what {
         What::RunStarted { command } => format!("{} {}", paint.bold("run     "), escape_controls(command)),
         What::RunEnded { outcome } => format!("{} {}", paint.bold("ended   "), escape_controls(outcome)),
-        What::Started { effect } => format!("{} {}", paint.cyan("begins  "), subject(effect, paint)),
+        What::Started { effect } => {
+            format!("{} {}", paint.cyan("begins  "), format_step(effect, paint))
+        }
         What::Held { effect, why } => {
-            format!("{} {}: {}", paint.yellow("held    "), subject(effect, paint), escape_controls(why))
+            format!("{} {}: {}", paint.yellow("held    "), format_step(effect, paint), escape_controls(why))
         }
         What::Done { effect, took_ms, note } => {
             let note = note.as_ref().map(|note| format!(": {}", escape_controls(note))).unwrap_or_default();
             format!(
                 "{} {}{note}{}",
                 paint.green("done    "),
-                subject(effect, paint),
+                format_step(effect, paint),
                 format_elapsed_suffix(*took_ms)
             )
         }
@@ -79,7 +81,7 @@ fn text(what: &What, paint: Paint) -> String {
             format!(
                 "{} {}: {}",
                 paint.red("failed  "),
-                subject(effect, paint),
+                format_step(effect, paint),
                 escape_controls(&failure.message)
             )
         }
@@ -152,7 +154,7 @@ fn text(what: &What, paint: Paint) -> String {
 }
 
 /// An effect with its machine.
-fn subject(effect: &Effect, paint: Paint) -> String {
+fn format_step(effect: &Effect, paint: Paint) -> String {
     describe_step(effect, Detail::Verbose, paint)
 }
 

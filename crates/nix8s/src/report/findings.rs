@@ -31,8 +31,10 @@ pub struct Examined {
 /// The findings for several clusters. Findings about a program are printed once.
 pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
     let mut shown_findings = BTreeSet::new();
-    let shown: Vec<String> =
-        all.iter().map(|examined| one(examined, &mut shown_findings, detail, paint)).collect();
+    let shown: Vec<String> = all
+        .iter()
+        .map(|examined| render_cluster_findings(examined, &mut shown_findings, detail, paint))
+        .collect();
     shown.join("\n")
 }
 
@@ -47,7 +49,7 @@ pub fn convert_to_json(examined: &Examined) -> ClusterFindings<'_> {
     }
 }
 
-fn one<'a>(
+fn render_cluster_findings<'a>(
     examined: &'a Examined,
     shown_findings: &mut BTreeSet<&'a Finding>,
     detail: Detail,
@@ -58,23 +60,24 @@ fn one<'a>(
         .iter()
         .filter(|finding| finding.check != Check::Program || shown_findings.insert(finding))
         .collect();
-    let counts = counts(&findings);
+    let counts = format_counts(&findings);
     findings.retain(|finding| detail != Detail::Quiet || finding.verdict != Verdict::Ok);
     // Findings are grouped by check, those about this computer first.
     findings.sort_by_key(|finding| finding.check);
     let mut out = format!("{}\n", paint.bold(&cluster.name));
-    let mut folded = if detail == Detail::Normal { folded(&findings) } else { BTreeMap::new() };
+    let mut folded =
+        if detail == Detail::Normal { group_healthy_machines(&findings) } else { BTreeMap::new() };
     for finding in findings {
         let is_ok = finding.verdict == Verdict::Ok && finding.machine.is_some();
         if !is_ok || !folded.contains_key(&finding.check) {
-            out.push_str(&line(finding.verdict, finding.check, &finding.text, paint));
+            out.push_str(&format_finding_line(finding.verdict, finding.check, &finding.text, paint));
         } else if let Some(machines) = folded.get_mut(&finding.check).map(std::mem::take)
             && !machines.is_empty()
         {
-            out.push_str(&line(
+            out.push_str(&format_finding_line(
                 Verdict::Ok,
                 finding.check,
-                &together(&machines, finding.check, cluster),
+                &describe_healthy_machines(&machines, finding.check, cluster),
                 paint,
             ));
         }
@@ -86,7 +89,7 @@ fn one<'a>(
     out
 }
 
-fn line(verdict: Verdict, check: Check, text: &str, paint: Paint) -> String {
+fn format_finding_line(verdict: Verdict, check: Check, text: &str, paint: Paint) -> String {
     let word = format!("{:7}", verdict.as_str());
     let word = match verdict {
         Verdict::Ok => paint.green(word),
@@ -97,7 +100,7 @@ fn line(verdict: Verdict, check: Check, text: &str, paint: Paint) -> String {
 }
 
 /// Machines without problems, by check, if there are so many that they share a line.
-fn folded<'a>(findings: &[&'a Finding]) -> BTreeMap<Check, Vec<&'a MachineName>> {
+fn group_healthy_machines<'a>(findings: &[&'a Finding]) -> BTreeMap<Check, Vec<&'a MachineName>> {
     let mut well: BTreeMap<Check, Vec<&MachineName>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| finding.verdict == Verdict::Ok) {
         if let Some(machine) = &finding.machine {
@@ -108,7 +111,7 @@ fn folded<'a>(findings: &[&'a Finding]) -> BTreeMap<Check, Vec<&'a MachineName>>
     well
 }
 
-fn together(machines: &[&MachineName], check: Check, cluster: &Cluster) -> String {
+fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &Cluster) -> String {
     let says = match check {
         Check::Ssh => "answer",
         Check::Clock => "have the right time",
@@ -130,7 +133,7 @@ fn together(machines: &[&MachineName], check: Check, cluster: &Cluster) -> Strin
     format!("{} {says}: {names}", names::format_count_by_role(machines, cluster))
 }
 
-fn counts(findings: &[&Finding]) -> String {
+fn format_counts(findings: &[&Finding]) -> String {
     let of = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
     match (of(Verdict::Problem), of(Verdict::Warning)) {
         (0, 0) => "nothing is in the way".to_owned(),

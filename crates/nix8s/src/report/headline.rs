@@ -26,7 +26,7 @@ use crate::report::words::sentence_list;
 pub fn render(view: View<'_>, paint: Paint) -> String {
     let name = paint.bold(&view.cluster.name);
     let all: Vec<&Step> = view.plan.steps.iter().chain(view.forecast).collect();
-    let waiting = waiting(view);
+    let waiting = describe_waits(view);
     if all.is_empty() {
         return format!("{name}: nothing to do now. {waiting}").trim_end().to_owned();
     }
@@ -34,15 +34,15 @@ pub fn render(view: View<'_>, paint: Paint) -> String {
         0 => String::new(),
         more => format!(" and about {} to follow", format_thousands(more)),
     };
-    let outcome = outcome(&all);
-    let risk = risk(&all, &outcome, paint);
+    let outcome = describe_outcome(&all);
+    let risk = describe_risk(&all, &outcome, paint);
     let outcome = sentence_list(&outcome);
     let steps = pluralise(view.plan.steps.len(), "step");
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
 }
 
 /// The effect of the steps, in the order of a machine's life.
-fn outcome(steps: &[&Step]) -> Vec<String> {
+fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     let mut machines: BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>> = BTreeMap::new();
     for step in steps {
         machines.entry(step.effect.kind()).or_default().insert(step.effect.machine());
@@ -97,7 +97,7 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
             machines
                 .retain(|kind, _| steps.iter().any(|step| step.effect.kind() == *kind && !is_internal(step)));
         }
-        words = small(&machines);
+        words = describe_minor_effects(&machines);
     }
     words
 }
@@ -116,7 +116,7 @@ fn describe_removals(
 }
 
 /// The smaller effects, which are mentioned if there are no bigger ones.
-fn small(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec<String> {
+fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec<String> {
     machines
         .iter()
         .map(|(kind, on)| {
@@ -127,7 +127,7 @@ fn small(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec
 }
 
 /// The risk as a sentence, without what the outcome already says.
-fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
+fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     let mut worst: BTreeMap<&MachineName, Risk> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.risk > Risk::None) {
         if let Some(machine) = step.effect.machine() {
@@ -172,7 +172,7 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     format!(" {}", if of(Risk::Erases) > 0 { paint.red(text) } else { paint.yellow(text) })
 }
 
-fn waiting(view: View<'_>) -> String {
+fn describe_waits(view: View<'_>) -> String {
     let is_resolved = detect_resolved_waits(view);
     match waits::count_distinct(
         view.plan.waits.iter().filter(|wait| waits::needs_user(wait) && !is_resolved(wait)),

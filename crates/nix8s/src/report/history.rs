@@ -174,7 +174,7 @@ impl Run {
 
     /// Ends the latest step with this effect; if its start is not in the log, it has no duration.
     fn close(&mut self, effect: &Effect, at: Timestamp, end: End) {
-        self.over(effect.machine(), Trouble::Held(effect.kind()), at);
+        self.end_trouble(effect.machine(), Trouble::Held(effect.kind()), at);
         let words = words::describe_effect(effect);
         let row = self.row(effect);
         let open = row.iter_mut().rev().find(|span| span.end == End::Unknown && span.kind == effect.kind());
@@ -194,14 +194,14 @@ impl Run {
     }
 
     /// Records the start of a problem.
-    fn trouble(&mut self, event: &Event, text: impl Into<String>, trouble: Trouble) {
+    fn begin_trouble(&mut self, event: &Event, text: impl Into<String>, trouble: Trouble) {
         self.mark(event, text, News::Bad);
         let lasts = Lasts { trouble, to: event.at, is_over: false };
         self.marks.last_mut().expect("it was just added").lasts = Some(lasts);
     }
 
     /// Records the end of a problem.
-    fn over(&mut self, machine: Option<&MachineName>, trouble: Trouble, at: Timestamp) {
+    fn end_trouble(&mut self, machine: Option<&MachineName>, trouble: Trouble, at: Timestamp) {
         let of = self.marks.iter_mut().filter(|mark| mark.machine.as_ref() == machine);
         let all = of.filter_map(|mark| mark.lasts.as_mut());
         for lasts in all.filter(|lasts| !lasts.is_over && lasts.trouble == trouble) {
@@ -235,24 +235,24 @@ impl Run {
             }
             What::Held { effect, why } => {
                 let text = format!("{} is held up: {why}", words::describe_effect_kind(effect.kind()));
-                self.trouble(event, text, Trouble::Held(effect.kind()));
+                self.begin_trouble(event, text, Trouble::Held(effect.kind()));
             }
             What::Recognised { .. } => self.mark(event, "carries our identity mark", News::Good),
             What::Joined { role, .. } => self.mark(event, format!("is a node ({role})"), News::Good),
             What::ClusterFound => self.mark(event, "the cluster exists", News::Good),
-            What::ApiLost => self.trouble(event, "the API server does not answer", Trouble::Silent),
+            What::ApiLost => self.begin_trouble(event, "the API server does not answer", Trouble::Silent),
             What::ApiBack => {
-                self.over(None, Trouble::Silent, event.at);
+                self.end_trouble(None, Trouble::Silent, event.at);
                 self.mark(event, "the API server answers again", News::Good);
             }
-            What::LostSight { .. } => self.trouble(event, "does not answer", Trouble::Silent),
+            What::LostSight { .. } => self.begin_trouble(event, "does not answer", Trouble::Silent),
             What::Sighted { machine, .. } => {
-                self.over(Some(machine), Trouble::Silent, event.at);
+                self.end_trouble(Some(machine), Trouble::Silent, event.at);
                 self.mark(event, "answers again", News::Good);
             }
-            What::NotReady { .. } => self.trouble(event, "its node is not Ready", Trouble::NotReady),
+            What::NotReady { .. } => self.begin_trouble(event, "its node is not Ready", Trouble::NotReady),
             What::Ready { machine, .. } => {
-                self.over(Some(machine), Trouble::NotReady, event.at);
+                self.end_trouble(Some(machine), Trouble::NotReady, event.at);
                 self.mark(event, "its node is Ready again", News::Good);
             }
             What::MarkedDelete { lost: false, .. } => self.mark(event, "requested: remove it", News::Good),

@@ -83,13 +83,17 @@ impl Lines {
                 *before = std::mem::take(now);
                 (self.detail == Detail::Verbose).then(|| {
                     let steps = pluralise(plan.steps.len(), "step");
-                    format!("{} {} {steps}", time(plan.at, paint), paint.dim(format_args!("round {cycle}:")))
+                    format!(
+                        "{} {} {steps}",
+                        dim_time(plan.at, paint),
+                        paint.dim(format_args!("round {cycle}:"))
+                    )
                 })
             }
             Progress::StepStarted { at, step, .. } => self.is_printed(step).then(|| {
                 format!(
                     "{} {}  {}{}",
-                    time(*at, paint),
+                    dim_time(*at, paint),
                     paint.cyan("begins"),
                     subject(&step.effect, paint),
                     words::format_purpose(step, detail, paint)
@@ -97,7 +101,7 @@ impl Lines {
             }),
             Progress::StepHeld { at, step, why } => Some(format!(
                 "{} {}    {}: {}",
-                time(*at, paint),
+                dim_time(*at, paint),
                 paint.yellow("held"),
                 subject(&step.effect, paint),
                 escape_controls(why)
@@ -107,7 +111,7 @@ impl Lines {
                     format_duration(Duration::from_secs(at.duration_since(*since).as_secs().unsigned_abs()));
                 format!(
                     "{} {}    {}, for {elapsed} so far",
-                    time(*at, paint),
+                    dim_time(*at, paint),
                     paint.cyan("runs"),
                     subject(&step.effect, paint)
                 )
@@ -130,7 +134,7 @@ impl Lines {
                 let phase = phase.map(|phase| format!("; {phase}")).unwrap_or_default();
                 Some(format!(
                     "{} {}    {}{note}{took}{why}{phase}",
-                    time(*at, paint),
+                    dim_time(*at, paint),
                     paint.green("done"),
                     subject(&step.effect, paint)
                 ))
@@ -146,8 +150,12 @@ impl Lines {
                     .map(|hint| format!(" {}", escape_controls(hint)))
                     .unwrap_or_default();
                 let message = escape_controls(&failure.message);
-                let head =
-                    format!("{} {}  {}", time(*at, paint), paint.red("failed"), subject(&step.effect, paint));
+                let head = format!(
+                    "{} {}  {}",
+                    dim_time(*at, paint),
+                    paint.red("failed"),
+                    subject(&step.effect, paint)
+                );
                 Some(format!("{head}: {message}; {again}.{hint}"))
             }
             Progress::StepSkipped { step, why } => (self.detail == Detail::Verbose).then(|| {
@@ -158,8 +166,8 @@ impl Lines {
                     escape_controls(why)
                 )
             }),
-            Progress::Waiting { waits, until } => self.waiting(waits, *until),
-            Progress::Rested { ending, until } => self.rested(ending, *until),
+            Progress::Waiting { waits, until } => self.describe_waits(waits, *until),
+            Progress::Rested { ending, until } => self.describe_pause(ending, *until),
             Progress::Warning { text } => {
                 let is_news = !self.warned.iter().flatten().any(|message| message == text);
                 self.warned[1].push(text.clone());
@@ -186,7 +194,7 @@ impl Lines {
     }
 
     /// The state of a paused loop, if it has changed.
-    fn rested(&mut self, ending: &Ending, until: Timestamp) -> Option<String> {
+    fn describe_pause(&mut self, ending: &Ending, until: Timestamp) -> Option<String> {
         let waits: &[Wait] = match ending {
             Ending::NeedsApproval { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
                 waits
@@ -200,7 +208,7 @@ impl Lines {
         };
         let before = self.rested.replace(ending.as_str());
         if !waits.is_empty() {
-            return self.waiting(waits, until);
+            return self.describe_waits(waits, until);
         }
         self.last_waits.clear();
         let text = match ending {
@@ -225,7 +233,7 @@ impl Lines {
         })
     }
 
-    fn waiting(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
+    fn describe_waits(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
         // While machines boot for the first time, nothing can be known about them.
         let is_booting = waits.iter().any(|wait| matches!(wait.reason, Some(Reason::FirstStart { .. })));
         let serious = |wait: &&Wait| {
@@ -259,7 +267,7 @@ impl Lines {
     }
 }
 
-fn time(at: Timestamp, paint: Paint) -> String {
+fn dim_time(at: Timestamp, paint: Paint) -> String {
     paint.dim(format_time_of_day(at))
 }
 

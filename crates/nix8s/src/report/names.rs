@@ -59,17 +59,17 @@ pub fn format_list(names: &[&MachineName], detail: Detail) -> String {
     let mut names: Vec<&str> = names.iter().map(|name| name.as_str()).collect();
     names.sort_by(|a, b| compare_naturally(a, b));
     match detail {
-        Detail::Quiet | Detail::Normal => folded(&names),
+        Detail::Quiet | Detail::Normal => fold_names(&names),
         Detail::Verbose => names.join(", "),
     }
 }
 
 /// `w3, w1, … w2`, in the given order.
 pub fn list_in_order(names: &[&MachineName]) -> String {
-    folded(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>())
+    fold_names(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>())
 }
 
-fn folded(names: &[&str]) -> String {
+fn fold_names(names: &[&str]) -> String {
     match names {
         [first, second, .., last] if names.len() > NAMES_MAX => format!("{first}, {second}, … {last}"),
         few => few.join(", "),
@@ -85,7 +85,7 @@ pub fn compare_naturally(a: &str, b: &str) -> Ordering {
             (None, Some(_)) => return Ordering::Less,
             (Some(_), None) => return Ordering::Greater,
             (Some(x), Some(y)) if x.is_ascii_digit() && y.is_ascii_digit() => {
-                number(&mut left).cmp(&number(&mut right))
+                read_number(&mut left).cmp(&read_number(&mut right))
             }
             (Some(_), Some(_)) => left.next().cmp(&right.next()),
         };
@@ -96,7 +96,7 @@ pub fn compare_naturally(a: &str, b: &str) -> Ordering {
 }
 
 /// Reads digits as a value that compares like their number, however long it is.
-fn number(chars: &mut Peekable<Chars<'_>>) -> (usize, String) {
+fn read_number(chars: &mut Peekable<Chars<'_>>) -> (usize, String) {
     let mut digits = String::new();
     while let Some(digit) = chars.next_if(char::is_ascii_digit) {
         if digit != '0' || !digits.is_empty() {

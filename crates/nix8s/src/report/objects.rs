@@ -135,7 +135,11 @@ fn list_changes(changes: &[ObjectChange], most: usize, paint: Paint) -> Vec<Stri
         };
         lines.push(format!("{mark} {}", escape_controls(&change.object.to_string())));
         lines.extend(
-            change.fields.iter().take(most).map(|field| format!("  {}", escape_controls(&one(field)))),
+            change
+                .fields
+                .iter()
+                .take(most)
+                .map(|field| format!("  {}", escape_controls(&format_field_change(field)))),
         );
         if change.fields.len() > most {
             lines.push(format!(
@@ -151,7 +155,7 @@ fn list_changes(changes: &[ObjectChange], most: usize, paint: Paint) -> Vec<Stri
 }
 
 /// One changed field, for example `spec.replicas: 2 → 3 (set by kubectl-edit)`.
-fn one(field: &FieldChange) -> String {
+fn format_field_change(field: &FieldChange) -> String {
     let FieldChange { path, from, to, by } = field;
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "not set".to_owned());
     let by = by.as_ref().map(|by| format!(" (set by {by})")).unwrap_or_default();

@@ -102,8 +102,8 @@ struct Group<'a> {
 
 fn write_steps(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail, paint: Paint) {
     let groups = match detail {
-        Detail::Verbose => by_subject(steps),
-        Detail::Quiet | Detail::Normal => fold(by_subject(steps)),
+        Detail::Verbose => group_by_subject(steps),
+        Detail::Quiet | Detail::Normal => fold_groups(group_by_subject(steps)),
     };
     let id = |group: &Group<'_>, step: &Step| match group.subjects.len() {
         1 => step.id.clone(),
@@ -139,7 +139,7 @@ fn write_steps(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail
     }
 }
 
-fn by_subject<'a>(steps: &[&'a Step]) -> Vec<Group<'a>> {
+fn group_by_subject<'a>(steps: &[&'a Step]) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     let mut at: BTreeMap<Option<&MachineName>, usize> = BTreeMap::new();
     for step in steps {
@@ -154,7 +154,7 @@ fn by_subject<'a>(steps: &[&'a Step]) -> Vec<Group<'a>> {
 }
 
 /// Merges the groups of machines with the same steps, if one for each would take too many lines.
-fn fold(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
+fn fold_groups(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
     let shape = |group: &Group<'_>| -> Option<Vec<(EffectKind, Risk)>> {
         group.subjects[0]?;
         Some(group.steps.iter().map(|step| (step.effect.kind(), step.risk)).collect())
@@ -202,13 +202,17 @@ fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Det
         }
         return;
     }
-    let runs = runs(steps);
+    let runs = split_into_runs(steps);
     let (mut at, mut lines, mut listed_steps) = (0, 0, 0);
     while at < runs.len() && lines < FORECAST_MAX {
-        let (length, times) = cycle(&runs[at..]);
+        let (length, times) = find_cycle(&runs[at..]);
         let part = &runs[at..at + length * times];
         let risk = part.iter().map(|run| run.risk).max().unwrap_or(Risk::None);
-        let what = if times > 1 { round(part, length, view.cluster) } else { alone(&part[0], view.cluster) };
+        let what = if times > 1 {
+            describe_rollout(part, length, view.cluster)
+        } else {
+            describe_run(&part[0], view.cluster)
+        };
         let _ = writeln!(out, "    {} {}", words::render_risk_symbol(risk, paint), escape_controls(&what));
         listed_steps += part.iter().map(|run| run.steps.len()).sum::<usize>();
         at += part.len();
@@ -220,7 +224,7 @@ fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Det
     }
 }
 
-fn runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
+fn split_into_runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
     let mut runs: Vec<Run<'_>> = Vec::new();
     for step in steps {
         let (kind, risk) = (step.effect.kind(), step.risk);
@@ -252,7 +256,7 @@ impl Run<'_> {
 }
 
 /// The length of the repeating cycle at the start of the runs, and its number of repetitions; (1, 1) if there is none.
-fn cycle(runs: &[Run<'_>]) -> (usize, usize) {
+fn find_cycle(runs: &[Run<'_>]) -> (usize, usize) {
     /// No rollout has more kinds of steps for each machine.
     const LENGTH_MAX: usize = 12;
     for length in 2..=LENGTH_MAX.min(runs.len() / 2) {
@@ -269,15 +273,15 @@ fn cycle(runs: &[Run<'_>]) -> (usize, usize) {
     (1, 1)
 }
 
-fn round(part: &[Run<'_>], length: usize, cluster: &Cluster) -> String {
+fn describe_rollout(part: &[Run<'_>], length: usize, cluster: &Cluster) -> String {
     let verbs: Vec<String> = part[..length].iter().map(|run| words::describe_effect_kind(run.kind)).collect();
-    let machines = distinct(part.iter().flat_map(|run| &run.steps).copied());
+    let machines = list_distinct_machines(part.iter().flat_map(|run| &run.steps).copied());
     let listed = names::list_in_order(&machines);
     format!("{} in turn: {listed}: {}", names::format_count_by_role(&machines, cluster), verbs.join(", "))
 }
 
-fn alone(run: &Run<'_>, cluster: &Cluster) -> String {
-    let machines = distinct(run.steps.iter().copied());
+fn describe_run(run: &Run<'_>, cluster: &Cluster) -> String {
+    let machines = list_distinct_machines(run.steps.iter().copied());
     match (machines.as_slice(), run.steps.as_slice()) {
         ([], [step, ..]) => words::describe_effect(&step.effect),
         ([machine], [step]) => format!("{machine}: {}", words::describe_effect(&step.effect)),
@@ -307,7 +311,7 @@ fn alone(run: &Run<'_>, cluster: &Cluster) -> String {
 }
 
 /// The machines, in the order of their first steps.
-fn distinct<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<&'a MachineName> {
+fn list_distinct_machines<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<&'a MachineName> {
     let mut seen = BTreeSet::new();
     steps.filter_map(|step| step.effect.machine()).filter(|machine| seen.insert(*machine)).collect()
 }

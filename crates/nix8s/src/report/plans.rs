@@ -14,7 +14,7 @@ use crate::report::plan::write_body;
 use crate::report::view::View;
 use crate::report::words;
 
-/// Up to how many clusters are shown in full; of more, only the headlines are.
+/// The most clusters that are shown in full. With more clusters, only the headlines are shown.
 const CLUSTERS_MAX: usize = 8;
 
 /// Plans of several clusters.
@@ -49,7 +49,7 @@ struct Busy {
 pub struct Described(AtomicUsize);
 
 impl Described {
-    /// Describes a plan, which is no longer needed then.
+    /// Renders a plan as text, so that the caller can drop the plan.
     pub fn text(&self, view: View<'_>, detail: Detail, paint: Paint) -> PlanText {
         let busy = (!view.plan.is_empty()).then(|| {
             let before = self.0.fetch_add(1, Ordering::Relaxed);

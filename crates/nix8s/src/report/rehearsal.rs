@@ -44,7 +44,7 @@ fn ending_name(ending: &str) -> &str {
 /// The verdict of a rehearsal in five lines, and all results with `-v`. `replay` returns the command that shows the run of a seed again.
 pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Detail, paint: Paint) -> String {
     let mut out = String::new();
-    headline(&mut out, rehearsal, paint);
+    write_headline(&mut out, rehearsal, paint);
     if detail == Detail::Quiet {
         return out;
     }
@@ -57,31 +57,31 @@ pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Det
     }
     write_run_notes(&mut out, rehearsal);
     if !rehearsal.assumed.is_empty() {
-        section(&mut out, "Assumptions for facts that were not recorded", paint);
+        write_heading(&mut out, "Assumptions for facts that were not recorded", paint);
         for assumed in &rehearsal.assumed {
             let _ = writeln!(out, "  {}", escape_controls(assumed));
         }
     }
     if let Some(durations) = &rehearsal.durations {
-        section(&mut out, "Time until everything is as configured, simulated", paint);
-        distribution(&mut out, durations, paint);
+        write_heading(&mut out, "Time until everything is as configured, simulated", paint);
+        write_durations(&mut out, durations, paint);
     }
     if let Some(worst) = &rehearsal.worst {
         worst_run(&mut out, worst, &replay(worst.seed), paint);
     }
-    waited(&mut out, &rehearsal.waits, paint);
-    failed(&mut out, &rehearsal.failures, paint);
-    rules(&mut out, rehearsal, paint);
-    interrupted(&mut out, rehearsal, paint);
-    left(&mut out, rehearsal, replay, paint);
+    write_waits(&mut out, &rehearsal.waits, paint);
+    write_failures(&mut out, &rehearsal.failures, paint);
+    write_rules(&mut out, rehearsal, paint);
+    write_interruptions(&mut out, rehearsal, paint);
+    write_unconverged_runs(&mut out, rehearsal, replay, paint);
     out
 }
 
-fn section(out: &mut String, title: &str, paint: Paint) {
+fn write_heading(out: &mut String, title: &str, paint: Paint) {
     let _ = writeln!(out, "\n{}", paint.bold(title));
 }
 
-fn headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
+fn write_headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     let Rehearsal { cluster, runs, converged, stopped_by_rollback, .. } = rehearsal;
     let missed = runs - converged - stopped_by_rollback;
     let mut parts =
@@ -104,8 +104,10 @@ fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     };
     let faults = if rehearsal.faults == "none" { "no" } else { rehearsal.faults };
     let _ = writeln!(out, "Each run started from {from}, with {faults} faults injected.");
-    let took =
-        rehearsal.durations.as_ref().map(|took| format!("A typical run took {}. ", time(took.median_ms)));
+    let took = rehearsal
+        .durations
+        .as_ref()
+        .map(|took| format!("A typical run took {}. ", format_simulated_time(took.median_ms)));
     let _ = match &rehearsal.interrupted.api {
         _ if rehearsal.steps_done == 0 && rehearsal.converged == rehearsal.runs => {
             writeln!(out, "There was nothing to do.")
@@ -117,7 +119,7 @@ fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
             out,
             "{}The longest outage of the Kubernetes API was {}.",
             took.unwrap_or_default(),
-            time(api.longest_ms)
+            format_simulated_time(api.longest_ms)
         ),
     };
     let waits = rehearsal.not_converged.iter().flat_map(|run| &run.left);
@@ -153,17 +155,18 @@ fn write_run_notes(out: &mut String, rehearsal: &Rehearsal) {
     }
 }
 
-fn distribution(out: &mut String, durations: &Durations, paint: Paint) {
+fn write_durations(out: &mut String, durations: &Durations, paint: Paint) {
     let _ = writeln!(
         out,
         "  min {}, median {}, p90 {}, max {}",
-        time(durations.min_ms),
-        time(durations.median_ms),
-        time(durations.p90_ms),
-        time(durations.max_ms)
+        format_simulated_time(durations.min_ms),
+        format_simulated_time(durations.median_ms),
+        format_simulated_time(durations.p90_ms),
+        format_simulated_time(durations.max_ms)
     );
     let most = durations.histogram.iter().map(|bar| bar.runs).max().unwrap_or(0).max(1);
-    let from: Vec<String> = durations.histogram.iter().map(|bar| time(bar.from_ms)).collect();
+    let from: Vec<String> =
+        durations.histogram.iter().map(|bar| format_simulated_time(bar.from_ms)).collect();
     let width = from.iter().map(String::len).max().unwrap_or(0);
     for (bar, from) in durations.histogram.iter().zip(from) {
         let length = (bar.runs * BAR_MAX).div_ceil(most);
@@ -176,7 +179,7 @@ fn distribution(out: &mut String, durations: &Durations, paint: Paint) {
 fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
     // A run that converged was only slow.
     let title = if worst.ending == CONVERGED { "The longest run" } else { "The worst run" };
-    section(out, title, paint);
+    write_heading(out, title, paint);
     let applies =
         if worst.applies == 1 { String::new() } else { format!(", in {} starts of `apply`", worst.applies) };
     let _ = writeln!(
@@ -184,14 +187,14 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
         "  seed {}: {} after {}{applies}",
         worst.seed,
         ending_name(worst.ending),
-        time(worst.took_ms)
+        format_simulated_time(worst.took_ms)
     );
     for step in worst.steps.iter().take(WORST_MAX).filter(|step| step.total_ms > 0) {
         let on = step.machine.as_ref().map(|machine| format!(" on {machine}")).unwrap_or_default();
         let _ = writeln!(
             out,
             "  took {} for {}{on}",
-            time(step.total_ms),
+            format_simulated_time(step.total_ms),
             words::describe_effect_kind(step.step)
         );
     }
@@ -202,7 +205,7 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
             "  {} {} for {}: {}",
             paint.yellow("waited"),
             machine,
-            time(wait.total_ms),
+            format_simulated_time(wait.total_ms),
             escape_controls(&wait.text)
         );
     }
@@ -213,14 +216,14 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
             "  {} {}{} {times}: {}",
             paint.red("failed"),
             words::describe_effect_kind(failure.step),
-            on(failure),
+            format_machines_suffix(failure),
             escape_controls(&failure.message)
         );
     }
     let _ = writeln!(out, "  {}", paint.cyan(replay));
 }
 
-fn on(failure: &FailureRow) -> String {
+fn format_machines_suffix(failure: &FailureRow) -> String {
     let names: Vec<&MachineName> = failure.machines.iter().collect();
     if names.is_empty() {
         String::new()
@@ -229,11 +232,11 @@ fn on(failure: &FailureRow) -> String {
     }
 }
 
-fn waited(out: &mut String, rows: &[WaitRow], paint: Paint) {
+fn write_waits(out: &mut String, rows: &[WaitRow], paint: Paint) {
     if rows.is_empty() {
         return;
     }
-    section(out, "What was waited for", paint);
+    write_heading(out, "What was waited for", paint);
     let cells: Vec<Vec<Cell>> = rows
         .iter()
         .map(|row| {
@@ -242,20 +245,20 @@ fn waited(out: &mut String, rows: &[WaitRow], paint: Paint) {
                 Cell::new(waits::cause_name(row.cause)),
                 Cell::new(row.machine.as_ref().map_or("the cluster", MachineName::as_str)),
                 Cell::new(format_thousands(row.runs)),
-                Cell::new(time(each)),
-                Cell::new(time(row.longest_ms)),
+                Cell::new(format_simulated_time(each)),
+                Cell::new(format_simulated_time(row.longest_ms)),
                 Cell::new(escape_controls(&row.text)),
             ]
         })
         .collect();
-    rendered(out, &["CAUSE", "MACHINE", "RUNS", "ON AVERAGE", "LONGEST", "FOR EXAMPLE"], &cells, paint);
+    write_table(out, &["CAUSE", "MACHINE", "RUNS", "ON AVERAGE", "LONGEST", "FOR EXAMPLE"], &cells, paint);
 }
 
-fn failed(out: &mut String, rows: &[FailureRow], paint: Paint) {
+fn write_failures(out: &mut String, rows: &[FailureRow], paint: Paint) {
     if rows.is_empty() {
         return;
     }
-    section(out, "Steps that failed", paint);
+    write_heading(out, "Steps that failed", paint);
     let cells: Vec<Vec<Cell>> = rows
         .iter()
         .map(|row| {
@@ -269,17 +272,17 @@ fn failed(out: &mut String, rows: &[FailureRow], paint: Paint) {
             ]
         })
         .collect();
-    rendered(out, &["STEP", "RUNS", "TIMES", "MACHINES", "FOR EXAMPLE"], &cells, paint);
+    write_table(out, &["STEP", "RUNS", "TIMES", "MACHINES", "FOR EXAMPLE"], &cells, paint);
 }
 
-fn rendered(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: Paint) {
+fn write_table(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: Paint) {
     for line in table::render(headings, cells, "  ", paint) {
         let _ = writeln!(out, "{line}");
     }
 }
 
-fn rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
-    section(out, "Rules", paint);
+fn write_rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
+    write_heading(out, "Rules", paint);
     for bug in &rehearsal.bugs {
         let who = if bug.noticed == "world" { "in the world" } else { "in a plan that was not carried out" };
         let text = escape_controls(bug.text.lines().next().unwrap_or_default());
@@ -298,7 +301,7 @@ fn rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
             rule.number,
             rule.name,
             pluralise(rule.runs, "run"),
-            time(rule.total_ms),
+            format_simulated_time(rule.total_ms),
             escape_controls(&rule.text)
         );
     }
@@ -307,15 +310,15 @@ fn rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     }
 }
 
-fn interrupted(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
-    section(out, "Interruptions", paint);
+fn write_interruptions(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
+    write_heading(out, "Interruptions", paint);
     let seen = &rehearsal.interrupted;
-    let _ = writeln!(out, "  the API server: {}", away(&seen.api));
+    let _ = writeln!(out, "  the API server: {}", describe_downtime(&seen.api));
     for (name, workload) in &seen.workloads {
         let _ = writeln!(
             out,
             "  the example workload {name}, which exists only in the simulation: {}",
-            away(workload)
+            describe_downtime(workload)
         );
     }
     let _ = writeln!(
@@ -326,21 +329,29 @@ fn interrupted(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     );
 }
 
-fn away(away: &Away) -> String {
+fn describe_downtime(away: &Away) -> String {
     match away.seed {
         Some(seed) => {
             let runs = pluralise(away.runs, "run");
-            format!("away in {runs}, at most {} at a time (seed {seed})", time(away.longest_ms))
+            format!(
+                "away in {runs}, at most {} at a time (seed {seed})",
+                format_simulated_time(away.longest_ms)
+            )
         }
         None => "never away".to_owned(),
     }
 }
 
-fn left(out: &mut String, rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, paint: Paint) {
+fn write_unconverged_runs(
+    out: &mut String,
+    rehearsal: &Rehearsal,
+    replay: &dyn Fn(u64) -> String,
+    paint: Paint,
+) {
     if rehearsal.not_converged.is_empty() {
         return;
     }
-    section(out, "Runs that did not converge", paint);
+    write_heading(out, "Runs that did not converge", paint);
     for run in rehearsal.not_converged.iter().take(ROWS_MAX) {
         let _ = writeln!(out, "  seed {}: {}", run.seed, ending_name(run.ending));
         for wait in
@@ -364,7 +375,7 @@ fn left(out: &mut String, rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String,
 }
 
 /// A time in the simulation, without milliseconds, which carry no information.
-fn time(ms: i64) -> String {
+fn format_simulated_time(ms: i64) -> String {
     let seconds = u64::try_from((ms + 500) / 1000).unwrap_or(0);
     nix8s_core::value::size::format_duration(std::time::Duration::from_secs(seconds))
 }

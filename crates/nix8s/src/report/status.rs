@@ -33,20 +33,20 @@ use crate::report::waits;
 use crate::report::words::Mood;
 use crate::report::words::classify_stage;
 
-/// Up to this number, all machines of a cluster are listed; of more, only those with problems are.
+/// The most machines that are all listed. In a larger cluster, only machines with problems are listed.
 const MACHINES_MAX: usize = 50;
 
 /// The last observation of a cluster, with ages relative to `now`.
 pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint: Paint) -> String {
     let mut out = String::new();
-    let _ = writeln!(out, "{}", headline(overview, now, paint));
+    let _ = writeln!(out, "{}", format_headline(overview, now, paint));
     if detail == Detail::Quiet {
         return out;
     }
-    let shown = shown(overview, detail);
+    let shown = select_shown_machines(overview, detail);
     if !shown.is_empty() {
         out.push('\n');
-        for line in machines(&shown, overview.at, paint) {
+        for line in render_machine_table(&shown, overview.at, paint) {
             let _ = writeln!(out, "{line}");
         }
     }
@@ -62,7 +62,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
             }
         );
     }
-    let mut kept = kept(overview, now.unwrap_or(overview.at), paint);
+    let mut kept = describe_cluster_risks(overview, now.unwrap_or(overview.at), paint);
     kept.extend(warn_about_support(overview, now.unwrap_or(overview.at), paint));
     if let Some(git) = &overview.git {
         kept.push(format!("Git: commit {:.12} of {}", git.commit, escape_controls(&git.branch)));
@@ -74,8 +74,8 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
         let _ = writeln!(out, "\n  {}", kept.join("\n  "));
     }
     for (head, lines) in [
-        ("scripts", scripts(&overview.scripts, overview.at, paint)),
-        ("reconcilers", reconcilers(&overview.reconcilers, overview.at, paint)),
+        ("scripts", format_scripts(&overview.scripts, overview.at, paint)),
+        ("reconcilers", format_reconcilers(&overview.reconcilers, overview.at, paint)),
     ] {
         if !lines.is_empty() {
             let _ = writeln!(out, "\n  {}", paint.bold(head));
@@ -93,7 +93,7 @@ const ENDS: SignedDuration = SignedDuration::from_hours(21 * 24);
 
 /// Risks for the whole cluster: the size of its data, the age of its newest backup, and when certificates
 /// expire.
-fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
+fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
     let backup = overview.backup.as_ref().map(|last| {
         let checked = last.checked.as_ref();
         let missed = match last.missed.as_slice() {
@@ -153,7 +153,7 @@ fn warn_about_support(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<
 }
 
 /// Users' scripts that have run: results, numbers of machines, and the last time.
-fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<String> {
+fn format_scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<String> {
     let line = |script: &ScriptOverview| {
         let many = script.done + script.failed > 1;
         let number = |number: usize| if many { format!(" for {number}") } else { String::new() };
@@ -177,7 +177,7 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
 }
 
 /// The states of users' reconcilers.
-fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<String> {
+fn format_reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<String> {
     let line = |outcome: &ReconcilerStatus| {
         let ended =
             outcome.ended.map(|at| format!(", ended {} ago", format_age(now, at))).unwrap_or_default();
@@ -204,7 +204,7 @@ fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<St
 
 /// The first line of a status, for example
 /// `prod: k3s v1.34.1, 3 control planes and 12 workers: 14 ready, 1 error. Looked at …`
-fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String {
+fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String {
     let is_there = |machine: &&MachineOverview| machine.stage != Stage::Gone;
     let role = |role| {
         let is_in = |machine: &&MachineOverview| machine.joined_as.or(machine.role) == Some(role);
@@ -247,7 +247,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
     )
 }
 
-/// From which age on the age of the observation is printed.
+/// An observation that is older than this is printed with its age.
 const OLD: SignedDuration = SignedDuration::from_mins(2);
 
 /// The configured version, after the one that machines are upgraded from.
@@ -261,7 +261,7 @@ pub fn format_versions(overview: &Overview) -> String {
     }
 }
 
-fn shown(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOverview)> {
+fn select_shown_machines(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOverview)> {
     let all = detail == Detail::Verbose || overview.machines.len() <= MACHINES_MAX;
     let unwell = |machine: &MachineOverview| {
         machine.stage != Stage::Ready || machine.cordoned || !machine.errors.is_empty()
@@ -271,8 +271,12 @@ fn shown(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOver
     shown
 }
 
-fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: Paint) -> Vec<String> {
-    let rows: Vec<Vec<Cell>> = shown.iter().map(|(name, machine)| row(name, machine, now)).collect();
+fn render_machine_table(
+    shown: &[(&MachineName, &MachineOverview)],
+    now: Timestamp,
+    paint: Paint,
+) -> Vec<String> {
+    let rows: Vec<Vec<Cell>> = shown.iter().map(|(name, machine)| build_row(name, machine, now)).collect();
     let table =
         table::render(&["MACHINE", "ROLE", "STAGE", "SINCE", "VERSION", "SYSTEM"], &rows, "  ", paint);
     let mut lines = table.into_iter();
@@ -300,7 +304,7 @@ fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: P
     out
 }
 
-fn row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> Vec<Cell> {
+fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> Vec<Cell> {
     let named = |role| match role {
         Some(Role::ControlPlane) => "control plane",
         Some(Role::Worker) => "worker",

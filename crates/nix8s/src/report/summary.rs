@@ -39,12 +39,12 @@ pub struct Run<'a> {
 /// Prints how a run ended.
 pub fn print(out: &Output, run: &Run<'_>) {
     match out.format {
-        Format::Text => out.report(&text(out, run)),
-        Format::Json => out.json_line(&document(run)),
+        Format::Text => out.report(&render_summary(out, run)),
+        Format::Json => out.json_line(&build_json_message(run)),
     }
 }
 
-fn document<'a>(run: &Run<'a>) -> Message<'a> {
+fn build_json_message<'a>(run: &Run<'a>) -> Message<'a> {
     let Run { cluster, report, took_ms, real, state, .. } = run;
     Message::Ended {
         version: VERSION,
@@ -56,13 +56,13 @@ fn document<'a>(run: &Run<'a>) -> Message<'a> {
         rolled_back: report.rolled_back.iter().collect(),
         took_ms: *took_ms,
         real_ms: u64::try_from(real.as_millis()).unwrap_or(u64::MAX),
-        waits: waits(&report.ending),
+        waits: list_waits(&report.ending),
         later: &[],
-        kubeconfig: kubeconfig(state),
+        kubeconfig: find_kubeconfig_path(state),
     }
 }
 
-fn text(output: &Output, run: &Run<'_>) -> String {
+fn render_summary(output: &Output, run: &Run<'_>) -> String {
     let (detail, paint, is_simulated) = (output.detail, output.paint, output.simulate);
     let Run { cluster, report, took_ms, real, state, .. } = run;
     let mut out = String::new();
@@ -112,7 +112,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     }
     let is_in_part = matches!(report.ending, Ending::InPart { .. });
     let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != ResolvedBy::Info;
-    let open: Vec<Wait> = waits(&report.ending).iter().filter(is_open).cloned().collect();
+    let open: Vec<Wait> = list_waits(&report.ending).iter().filter(is_open).cloned().collect();
     for line in waits::render_lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");
     }
@@ -130,7 +130,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
             );
         }
         Ending::Converged => {
-            if let Some(path) = kubeconfig(state).filter(|_| report.done > 0) {
+            if let Some(path) = find_kubeconfig_path(state).filter(|_| report.done > 0) {
                 let _ =
                     writeln!(out, "Next, try `kubectl --kubeconfig {} get nodes`.", abbreviate_home(&path));
                 let _ = writeln!(out, "`nix8s kubeconfig --merge` adds the cluster to your own kubeconfig.");
@@ -159,7 +159,7 @@ pub fn describe_cordons(state: &StateDir) -> Option<String> {
     (!names.is_empty()).then(|| format!("Still cordoned, and closed to new pods: {}.", sentence_list(&names)))
 }
 
-fn waits(ending: &Ending) -> &[Wait] {
+fn list_waits(ending: &Ending) -> &[Wait] {
     match ending {
         Ending::InPart { waits }
         | Ending::NeedsApproval { waits }
@@ -173,7 +173,7 @@ fn waits(ending: &Ending) -> &[Wait] {
     }
 }
 
-fn kubeconfig(state: &StateDir) -> Option<String> {
+fn find_kubeconfig_path(state: &StateDir) -> Option<String> {
     let path = state.root().join(layout::KUBECONFIG);
     path.is_file().then(|| path.display().to_string())
 }

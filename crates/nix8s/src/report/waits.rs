@@ -28,8 +28,8 @@ struct Group<'a> {
 /// One line for each different wait: its cause and a sentence.
 pub fn render_lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
     let groups = match detail {
-        Detail::Verbose => waits.iter().map(group).collect(),
-        Detail::Quiet | Detail::Normal => grouped(waits.iter()),
+        Detail::Verbose => waits.iter().map(start_group).collect(),
+        Detail::Quiet | Detail::Normal => group_waits(waits.iter()),
     };
     let width = groups.iter().map(|group| cause_name(group.cause).len()).max().unwrap_or(0);
     let mut lines = Vec::new();
@@ -38,10 +38,10 @@ pub fn render_lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String>
         let before = if previous.0 == Some(group.cause) { previous.1 } else { 0 };
         previous = (Some(group.cause), before + 1);
         if before < SENTENCES_MAX || detail == Detail::Verbose {
-            lines.push(format!("{}  {}", name(group.cause, width, paint), sentence(group)));
+            lines.push(format!("{}  {}", paint_cause(group.cause, width, paint), format_sentence(group)));
         } else if groups.get(at + 1).is_none_or(|next| next.cause != group.cause) {
             let rest = pluralise(before + 1 - SENTENCES_MAX, "more reason");
-            lines.push(format!("{}  and {rest} (-v shows all)", name(group.cause, width, paint)));
+            lines.push(format!("{}  and {rest} (-v shows all)", paint_cause(group.cause, width, paint)));
         }
     }
     lines
@@ -82,30 +82,30 @@ pub fn write_sections(
 
 /// Each different wait, with a sentence without the full stop.
 pub fn describe_groups(waits: &[Wait]) -> Vec<(&Wait, String)> {
-    grouped(waits.iter()).iter().map(|group| (group.first, sentence(group))).collect()
+    group_waits(waits.iter()).iter().map(|group| (group.first, format_sentence(group))).collect()
 }
 
 /// The number of different waits.
 pub fn count_distinct<'a>(waits: impl Iterator<Item = &'a Wait>) -> usize {
-    grouped(waits).len()
+    group_waits(waits).len()
 }
 
 /// The different waits on one line, as short as possible.
 pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
-    let groups = grouped(waits);
+    let groups = group_waits(waits);
     let mut texts: Vec<String> = Vec::new();
     let mut at = 0;
     while at < groups.len() {
         let alike = groups[at..].iter().take_while(|group| group.cause == groups[at].cause).count();
         let more = if alike > 1 { format!(", and {} more", alike - 1) } else { String::new() };
-        texts.push(format!("{}{more}", sentence(&groups[at])));
+        texts.push(format!("{}{more}", format_sentence(&groups[at])));
         at += alike;
     }
     texts.join("; ")
 }
 
 /// The name of a cause, in a brighter colour if it is more urgent.
-fn name(cause: Cause, width: usize, paint: Paint) -> String {
+fn paint_cause(cause: Cause, width: usize, paint: Paint) -> String {
     let name = format!("{:width$}", cause_name(cause));
     match cause.ends() {
         ResolvedBy::Info | ResolvedBy::Time => paint.dim(name),
@@ -131,10 +131,10 @@ pub fn cause_in_json(cause: Cause) -> String {
 
 /// Why a machine is blocked, with its name, as a sentence without the full stop.
 pub fn sentence_of(wait: &Wait) -> String {
-    sentence(&group(wait))
+    format_sentence(&start_group(wait))
 }
 
-fn sentence(group: &Group<'_>) -> String {
+fn format_sentence(group: &Group<'_>) -> String {
     let text = escape_controls(group.first.text.trim_end_matches('.'));
     match group.machines.as_slice() {
         [] => text,
@@ -143,19 +143,19 @@ fn sentence(group: &Group<'_>) -> String {
         several => {
             let shared = escape_controls(group.shared.trim_end_matches('.'));
             let rest = shared.strip_prefix("NODE ").or(shared.strip_prefix("NODE: ")).unwrap_or(&shared);
-            format!("{}: {}", names::format_list(several, Detail::Normal), each(rest))
+            format!("{}: {}", names::format_list(several, Detail::Normal), rewrite_for_several(rest))
         }
     }
 }
 
 /// Rewrites a sentence about one machine for several; commands keep the placeholder for the name.
-fn each(text: &str) -> String {
+fn rewrite_for_several(text: &str) -> String {
     let part =
         |(at, part): (usize, &str)| if at % 2 == 0 { part.replace("NODE", "each") } else { part.to_owned() };
     text.split('`').enumerate().map(part).collect::<Vec<_>>().join("`")
 }
 
-fn group(wait: &Wait) -> Group<'_> {
+fn start_group(wait: &Wait) -> Group<'_> {
     let shared = match &wait.machine {
         Some(machine) => wait.text.replace(machine.as_str(), "NODE"),
         None => wait.text.clone(),
@@ -164,11 +164,11 @@ fn group(wait: &Wait) -> Group<'_> {
 }
 
 /// Groups by cause, then by first appearance.
-fn grouped<'a>(waits: impl Iterator<Item = &'a Wait>) -> Vec<Group<'a>> {
+fn group_waits<'a>(waits: impl Iterator<Item = &'a Wait>) -> Vec<Group<'a>> {
     let mut at = std::collections::BTreeMap::new();
     let mut groups: Vec<Group<'a>> = Vec::new();
     for wait in waits {
-        let new = group(wait);
+        let new = start_group(wait);
         match at.get(&(new.cause, new.shared.clone())) {
             Some(index) => {
                 let there: &mut Group<'a> = &mut groups[*index];

@@ -86,7 +86,7 @@ pub fn describe_effect_kind(kind: EffectKind) -> String {
 /// What an effect does, without its machine: `join as worker via cp1`.
 pub fn describe_effect(effect: &Effect) -> String {
     match effect {
-        Effect::GenerateSecrets { missing } => format!("generate {}", secrets(missing.iter())),
+        Effect::GenerateSecrets { missing } => format!("generate {}", describe_secrets(missing.iter())),
         Effect::ElectFirstServer { .. } => "select it to initialise the cluster".to_owned(),
         Effect::Install { provisioner, version, scope, remote, .. } => format!(
             "install NixOS with Kubernetes {version}{}{}{}",
@@ -129,7 +129,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::DeleteNode { .. } => "delete the Node object".to_owned(),
         Effect::Forget { tombstone: true, .. } => "record that the machine has left the cluster".to_owned(),
         Effect::Forget { tombstone: false, .. } => "remove its records".to_owned(),
-        Effect::SetMetadata { patch, .. } => metadata(patch),
+        Effect::SetMetadata { patch, .. } => describe_metadata_patch(patch),
         Effect::FetchKubeconfig { via } => format!("fetch an admin kubeconfig from {via}"),
         Effect::InstallPlatform { platform, version } => format!("install {platform} {version}"),
         Effect::RunScript { script, .. } => format!("run the script {script}"),
@@ -155,7 +155,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::PlanMachines { machines, .. } => {
             format!("ask Terraform what it would change for {}", pluralise(machines.len(), "machine"))
         }
-        Effect::ApplyMachines { changes, .. } => terraform(changes),
+        Effect::ApplyMachines { changes, .. } => describe_terraform_changes(changes),
         Effect::StartMachine { .. } => {
             "start its virtual machine, and create it first if necessary".to_owned()
         }
@@ -260,7 +260,7 @@ pub fn abbreviate_system(effect: &Effect) -> Option<&str> {
 }
 
 /// What Terraform changes: machines by name, and other resources by their address.
-fn terraform(changes: &[ResourceChange]) -> String {
+fn describe_terraform_changes(changes: &[ResourceChange]) -> String {
     let verbs = [
         (ResourceAction::Create, "create"),
         (ResourceAction::Update, "change"),
@@ -299,7 +299,7 @@ fn scope_words(scope: EraseScope) -> &'static str {
     }
 }
 
-fn secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
+fn describe_secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
     let (mut words, mut keys, mut recovery) = (Vec::new(), 0, 0);
     for secret in missing {
         match secret {
@@ -319,7 +319,7 @@ fn secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
     sentence_list(&words)
 }
 
-fn metadata(patch: &MetadataPatch) -> String {
+fn describe_metadata_patch(patch: &MetadataPatch) -> String {
     let mut words = Vec::new();
     for (noun, changes) in [("label", &patch.labels), ("annotation", &patch.annotations)] {
         // nix8s's own annotation is not part of the requested changes.
@@ -402,6 +402,6 @@ mod tests {
             add_taints: BTreeSet::from(["gpu:NoSchedule".into()]),
             remove_taints: BTreeSet::new(),
         };
-        assert_eq!(metadata(&patch), "set label a; remove label b; add taint gpu:NoSchedule");
+        assert_eq!(describe_metadata_patch(&patch), "set label a; remove label b; add taint gpu:NoSchedule");
     }
 }

@@ -27,17 +27,17 @@ pub struct Served {
 /// The routes.
 pub fn build_router(served: Served) -> Router {
     Router::new()
-        .route("/metrics", get(measured))
-        .route("/healthz", get(alive))
-        .route("/readyz", get(ready))
+        .route("/metrics", get(serve_metrics))
+        .route("/healthz", get(serve_liveness))
+        .route("/readyz", get(serve_readiness))
         .with_state(served)
 }
 
-async fn alive(State(served): State<Served>) -> impl IntoResponse {
+async fn serve_liveness(State(served): State<Served>) -> impl IntoResponse {
     build_health_response(served.board.get().is_dead(Timestamp::now()))
 }
 
-async fn ready(State(served): State<Served>) -> impl IntoResponse {
+async fn serve_readiness(State(served): State<Served>) -> impl IntoResponse {
     build_health_response(served.board.get().is_unready())
 }
 
@@ -48,7 +48,7 @@ fn build_health_response(problem: Option<String>) -> (StatusCode, String) {
     }
 }
 
-async fn measured(State(served): State<Served>) -> impl IntoResponse {
+async fn serve_metrics(State(served): State<Served>) -> impl IntoResponse {
     // Without the machines, the other metrics are still useful.
     let overview = overview::read(&*served.state).ok().flatten();
     let text = metrics::render(&served.board.get(), overview.as_ref());

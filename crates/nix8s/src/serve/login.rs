@@ -56,7 +56,7 @@ impl Logins {
             Ok(password) if is_typed(&password) => password,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => {
-                let password = word(&random()?);
+                let password = format_password(&generate_random_bytes()?);
                 file::replace_private_files(
                     &[(place.clone(), format!("{password}\n").as_bytes())],
                     Durability::Fsync,
@@ -81,7 +81,7 @@ impl Logins {
         if sha256(password.trim().as_bytes()) != sha256(self.password.as_bytes()) {
             return Ok(None);
         }
-        let (cookie, form) = (hex(&random()?), hex(&random()?));
+        let (cookie, form) = (format_hex(&generate_random_bytes()?), format_hex(&generate_random_bytes()?));
         self.sessions().add(&cookie, form, now);
         Ok(Some(cookie))
     }
@@ -153,18 +153,18 @@ pub fn is_private(from: IpAddr) -> bool {
     from.to_canonical().is_loopback()
 }
 
-fn random() -> io::Result<[u8; 16]> {
+fn generate_random_bytes() -> io::Result<[u8; 16]> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(io::Error::other)?;
     Ok(bytes)
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn format_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// A password that is easy to type: 16 letters in groups of four, 80 bits.
-fn word(bytes: &[u8; 16]) -> String {
+fn format_password(bytes: &[u8; 16]) -> String {
     let letters: Vec<char> = bytes.iter().map(|byte| char::from(LETTERS[usize::from(byte % 32)])).collect();
     letters.chunks(4).map(|group| group.iter().collect::<String>()).collect::<Vec<_>>().join("-")
 }

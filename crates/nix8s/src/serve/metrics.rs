@@ -81,10 +81,10 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         &mut all,
         "nix8s_last_look_timestamp_seconds",
         "Time of the last check (Unix time)",
-        seconds(board.probed),
+        to_unix_seconds(board.probed),
     );
     let last = "Time when everything was last as configured (Unix time), 0 if never";
-    gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));
+    gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, to_unix_seconds(board.converged));
     if let Some(git) = overview.and_then(|overview| overview.git.as_ref()) {
         let labels = vec![
             ("branch".to_owned(), git.branch.replace('"', "'")),
@@ -116,7 +116,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         waits.get_or_create(&Why { cause: cause_in_json(*cause) }).set(number);
     }
     all.register("nix8s_waits", "Blocked steps at the last check, by cause", waits);
-    all.register("nix8s_machines", "Machines by role and stage", machines(overview));
+    all.register("nix8s_machines", "Machines by role and stage", count_machines(overview));
     let mut text = String::new();
     encode(&mut text, &all).expect("writing into a string does not fail");
     text
@@ -129,25 +129,25 @@ fn backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
         all,
         "nix8s_last_backup_timestamp_seconds",
         last,
-        seconds(backup.and_then(LastBackup::complete_at)),
+        to_unix_seconds(backup.and_then(LastBackup::complete_at)),
     );
     let checked = backup.and_then(|last| Some(last.checked.as_ref()?.at));
     let last = "Time of the last successful check of a backup (Unix time), 0 if never";
-    gauge(all, "nix8s_last_backup_check_timestamp_seconds", last, seconds(checked));
+    gauge(all, "nix8s_last_backup_check_timestamp_seconds", last, to_unix_seconds(checked));
     let schedule = overview.and_then(|overview| i64::try_from(overview.backup_schedule_s?).ok());
     let text = "Configured time between backups, a day if there is no schedule";
     gauge(all, "nix8s_backup_interval_seconds", text, schedule.unwrap_or(24 * 3600));
     let machines_of = overview.into_iter().flat_map(|overview| overview.machines.values());
     let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
     let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
-    gauge(all, "nix8s_certificates_end_timestamp_seconds", first, seconds(ends));
-    let authority = seconds(overview.and_then(|overview| overview.authority_end));
+    gauge(all, "nix8s_certificates_end_timestamp_seconds", first, to_unix_seconds(ends));
+    let authority = to_unix_seconds(overview.and_then(|overview| overview.authority_end));
     let text = "Time when the certificate authority expires (Unix time), 0 if not known";
     gauge(all, "nix8s_authority_end_timestamp_seconds", text, authority);
 }
 
 /// A time as Unix time; 0 if there is none.
-fn seconds(at: Option<jiff::Timestamp>) -> i64 {
+fn to_unix_seconds(at: Option<jiff::Timestamp>) -> i64 {
     at.map_or(0, jiff::Timestamp::as_second)
 }
 
@@ -174,7 +174,7 @@ pub fn render_boot_counts(counts: &Counts) -> String {
     text
 }
 
-fn machines(overview: Option<&Overview>) -> Family<Machines, Gauge> {
+fn count_machines(overview: Option<&Overview>) -> Family<Machines, Gauge> {
     let machines = Family::<Machines, Gauge>::default();
     for machine in overview.into_iter().flat_map(|overview| overview.machines.values()) {
         let role =

@@ -60,14 +60,14 @@ WantedBy=multi-user.target
         cluster = unit.cluster,
         argv = unit.command(),
         user = unit.user,
-        directory = plain(unit.directory),
+        directory = escape_specifiers(unit.directory),
     )
 }
 
 /// The text of the unit for `nix8s pxe serve`. Every machine on the boot network can send it requests, so it may open
 /// its ports and do little else.
 pub fn render_boot_unit(unit: &Unit<'_>) -> String {
-    let writes: Vec<String> = unit.writes.iter().map(|path| quoted(path)).collect();
+    let writes: Vec<String> = unit.writes.iter().map(|path| quote_word(path)).collect();
     format!(
         "[Unit]
 Description=nix8s boots machines over the network
@@ -93,7 +93,7 @@ ProtectHome=read-only
 [Install]
 WantedBy=multi-user.target
 ",
-        directory = plain(unit.directory),
+        directory = escape_specifiers(unit.directory),
         argv = unit.command(),
         user = unit.user,
         environment = unit.environment(),
@@ -125,30 +125,30 @@ UMask=0077
 
 impl Unit<'_> {
     fn command(&self) -> String {
-        self.argv.iter().map(|word| argument(word)).collect::<Vec<_>>().join(" ")
+        self.argv.iter().map(|word| quote_argument(word)).collect::<Vec<_>>().join(" ")
     }
 
     fn environment(&self) -> String {
         let mut lines = String::new();
         for (name, value) in self.environment {
-            let _ = writeln!(lines, "Environment={}", quoted(&format!("{name}={value}")));
+            let _ = writeln!(lines, "Environment={}", quote_word(&format!("{name}={value}")));
         }
         lines
     }
 }
 
 /// A path for `WorkingDirectory=`: without quotes, but with escaped specifiers.
-fn plain(path: &str) -> String {
+fn escape_specifiers(path: &str) -> String {
     path.replace('%', "%%")
 }
 
 /// Quotes a word of a command line for systemd, which replaces variables there.
-fn argument(word: &str) -> String {
-    quoted(&word.replace('$', "$$"))
+fn quote_argument(word: &str) -> String {
+    quote_word(&word.replace('$', "$$"))
 }
 
 /// Quotes a word for systemd, with C escapes and escaped specifiers.
-fn quoted(word: &str) -> String {
+fn quote_word(word: &str) -> String {
     let mut out = String::from("\"");
     for c in word.chars() {
         match c {
@@ -164,7 +164,7 @@ fn quoted(word: &str) -> String {
 
 /// Notifies systemd that the service is ready.
 pub fn notify_ready() {
-    tell(&[NotifyState::Ready]);
+    notify_systemd(&[NotifyState::Ready]);
 }
 
 /// Notifies systemd that the loop is ready, and then regularly that it is alive. Does nothing if nix8s was not started
@@ -177,7 +177,7 @@ pub fn notify_ready_and_start_watchdog(board: &Shared) {
     let pause = limit / 2;
     std::thread::spawn(move || {
         while board.get().is_dead(Timestamp::now()).is_none() {
-            tell(&[NotifyState::Watchdog]);
+            notify_systemd(&[NotifyState::Watchdog]);
             std::thread::sleep(pause.max(Duration::from_millis(100)));
         }
     });
@@ -189,14 +189,14 @@ pub struct SystemdObserver<'a>(pub &'a mut dyn Observer);
 impl Observer for SystemdObserver<'_> {
     fn hear(&mut self, progress: &Progress) {
         if let Progress::Rested { ending, .. } = progress {
-            tell(&[NotifyState::Status(ending.as_str())]);
+            notify_systemd(&[NotifyState::Status(ending.as_str())]);
         }
         self.0.hear(progress);
     }
 }
 
 /// Failures are ignored: systemd restarts a service that it receives nothing from.
-fn tell(state: &[NotifyState<'_>]) {
+fn notify_systemd(state: &[NotifyState<'_>]) {
     let _ = sd_notify::notify(state);
 }
 
@@ -212,7 +212,7 @@ mod tests {
             ("100%n $HOME", r#""100%%n $$HOME""#, r#""100%%n $HOME""#),
             ("two\nlines", r#""two\nlines""#, r#""two\nlines""#),
         ] {
-            assert_eq!((argument(word).as_str(), quoted(word).as_str()), (command, setting));
+            assert_eq!((quote_argument(word).as_str(), quote_word(word).as_str()), (command, setting));
         }
     }
 }

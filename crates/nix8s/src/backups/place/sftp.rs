@@ -42,27 +42,27 @@ impl Sftp<'_> {
         Ok(output.stdout)
     }
 
-    fn at(&self, name: &str) -> String {
-        quoted(&format!("{}/{name}", self.directory))
+    fn format_quoted_path(&self, name: &str) -> String {
+        quote_path(&format!("{}/{name}", self.directory))
     }
 
     /// The commands that create the directory and its parents. If one exists, sftp reports a failure, which is ignored.
-    fn make(&self) -> Vec<String> {
+    fn list_mkdir_commands(&self) -> Vec<String> {
         let mut directories: Vec<&Path> = Path::new(self.directory).ancestors().collect();
         directories.retain(|directory| directory.file_name().is_some());
         directories
             .iter()
             .rev()
-            .map(|directory| format!("-mkdir {}", quoted(&directory.display().to_string())))
+            .map(|directory| format!("-mkdir {}", quote_path(&directory.display().to_string())))
             .collect()
     }
 
     /// Uploads a file.
     pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
-        let part = self.at(&format_upload_name(name));
-        let mut commands = self.make();
-        commands.push(format!("put {} {part}", quoted(&file.display().to_string())));
-        commands.push(format!("rename {part} {}", self.at(name)));
+        let part = self.format_quoted_path(&format_upload_name(name));
+        let mut commands = self.list_mkdir_commands();
+        commands.push(format!("put {} {part}", quote_path(&file.display().to_string())));
+        commands.push(format!("rename {part} {}", self.format_quoted_path(name)));
         self.run("upload the backup to", &commands).map(drop)
     }
 
@@ -74,34 +74,35 @@ impl Sftp<'_> {
                 && line.contains("No such file")
         };
         match self
-            .run("list the backups on", &[format!("cd {}", quoted(self.directory)), "ls -lan".to_owned()])
+            .run("list the backups on", &[format!("cd {}", quote_path(self.directory)), "ls -lan".to_owned()])
         {
             Err(error) if error.message.split(';').any(is_missing) => Ok(Vec::new()),
-            listing => Ok(listing?.lines().filter_map(listed).collect()),
+            listing => Ok(listing?.lines().filter_map(parse_listed_file).collect()),
         }
     }
 
     /// Downloads a file.
     pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
-        let get = format!("get {} {}", self.at(name), quoted(&into.display().to_string()));
+        let get =
+            format!("get {} {}", self.format_quoted_path(name), quote_path(&into.display().to_string()));
         self.run("fetch the backup from", &[get]).map(drop)
     }
 
     /// Removes a file.
     pub fn remove(&self, name: &str) -> Result<(), CliError> {
-        self.run("remove an old backup from", &[format!("rm {}", self.at(name))]).map(drop)
+        self.run("remove an old backup from", &[format!("rm {}", self.format_quoted_path(name))]).map(drop)
     }
 }
 
 /// Quotes a path for a command of sftp, which also expands patterns (sftp(1), Interactive commands).
-fn quoted(path: &str) -> String {
+fn quote_path(path: &str) -> String {
     let escaped: String =
         path.chars().flat_map(|c| if r#""\*?["#.contains(c) { vec!['\\', c] } else { vec![c] }).collect();
     format!("\"{escaped}\"")
 }
 
 /// A file in a line of `ls -ln`: permissions, links, owner, group, size, three words of time, the path.
-fn listed(line: &str) -> Option<Stored> {
+fn parse_listed_file(line: &str) -> Option<Stored> {
     let words: Vec<&str> = line.split_whitespace().collect();
     // The path is last, and includes the directory that was listed.
     let name = words.get(8).and(line.rsplit(['/', ' ']).next())?.trim().to_owned();
@@ -117,13 +118,16 @@ mod tests {
         let line =
             "-rw-------    ? 0        0            8224 Dec 20 23:34 /srv/b/prod-20261220T233400Z.tar.gz.age";
         let stored = Stored { name: "prod-20261220T233400Z.tar.gz.age".to_owned(), size: 8224 };
-        assert_eq!(listed(line), Some(stored));
-        assert_eq!(listed("drwx------    ? 0        0            4096 Dec 20 23:34 /srv/b/x"), None);
-        assert_eq!(listed("sftp> ls -ln /srv/b"), None);
+        assert_eq!(parse_listed_file(line), Some(stored));
+        assert_eq!(
+            parse_listed_file("drwx------    ? 0        0            4096 Dec 20 23:34 /srv/b/x"),
+            None
+        );
+        assert_eq!(parse_listed_file("sftp> ls -ln /srv/b"), None);
     }
 
     #[test]
     fn patterns_in_paths_are_escaped() {
-        assert_eq!(quoted(r#"/a b/*"x"#), r#""/a b/\*\"x""#);
+        assert_eq!(quote_path(r#"/a b/*"x"#), r#""/a b/\*\"x""#);
     }
 }

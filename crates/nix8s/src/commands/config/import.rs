@@ -105,25 +105,25 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
         (Format::Text, Some(_)) => {}
     }
     if cx.out.format == Format::Text {
-        say(cx, &imported);
+        print_notes(cx, &imported);
     }
     Ok(if imported.problems.is_empty() { Exit::Done } else { Exit::Configuration })
 }
 
 /// Lists the settings that were not imported.
-fn say(cx: &Cx<'_>, imported: &Imported) {
+fn print_notes(cx: &Cx<'_>, imported: &Imported) {
     let paint = cx.out.paint_err;
     let mut out = note::render(&imported.notes, paint);
     out.push_str(&diagnostic::render(&imported.problems, &[], cx.out.detail, paint));
     if cx.out.detail != Detail::Quiet {
-        out.push_str(&summary(imported));
+        out.push_str(&format_summary(imported));
     }
     if !out.is_empty() {
         cx.out.say(out.trim_end());
     }
 }
 
-fn summary(imported: &Imported) -> String {
+fn format_summary(imported: &Imported) -> String {
     let of = |cluster: &serde_json::Value| cluster["members"].as_object().map_or(0, serde_json::Map::len);
     let clusters = imported.document["clusters"].as_object();
     let machines = clusters.map_or(0, |clusters| clusters.values().map(of).sum());

@@ -57,14 +57,14 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
     if *print {
         return Ok(Exit::Done);
     }
-    agreed(cx, *yes, &draft.path)?;
+    confirm_writing(cx, *yes, &draft.path)?;
     draft.write(cx)?;
     let next: String = draft.next.iter().map(|next| format!("{next} ")).collect();
     cx.out.say(&format!("Wrote {}. {next}`nix8s apply` installs the machine.", draft.path.display()));
     Ok(Exit::Done)
 }
 
-fn agreed(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> {
+fn confirm_writing(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> {
     let is_agreed = match confirmation::choose_approver(yes) {
         Approver::Policy => true,
         Approver::Person => matches!(

@@ -66,7 +66,7 @@ pub struct ReplaceArgs {
     node: String,
 }
 
-/// Marks a machine as lost, and its name for reuse by another one.
+/// Marks a machine as lost, and frees its name for the replacement.
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node } = args;
     let found = catch_up::find_machine(cx, node)?;

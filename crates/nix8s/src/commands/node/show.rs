@@ -91,13 +91,21 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         }),
         Format::Text => {
             let machine = config.map(|config| config.machine);
-            cx.out.report(&text(&found, machine.as_ref(), marked, &asked, &waits, &newest, cx.out.paint));
+            cx.out.report(&render_machine(
+                &found,
+                machine.as_ref(),
+                marked,
+                &asked,
+                &waits,
+                &newest,
+                cx.out.paint,
+            ));
         }
     }
     Ok(Exit::Done)
 }
 
-fn text(
+fn render_machine(
     found: &RecordedMachine,
     machine: Option<&Machine>,
     marked: bool,

@@ -38,7 +38,7 @@ pub struct PlanArgs {
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let all = list_clusters(cx, args.namespace.as_deref(), args.cluster.as_deref())?;
     match cx.out.format {
-        Format::Text => all.iter().for_each(|cluster| cx.out.data(&text(cluster, cx.out.paint))),
+        Format::Text => all.iter().for_each(|cluster| cx.out.data(&render_cluster(cluster, cx.out.paint))),
         Format::Json => {
             let clusters = all.iter().map(|it| OperatorCluster {
                 namespace: &it.metadata.namespace,
@@ -52,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
+fn render_cluster(cluster: &KubernetesCluster, paint: Paint) -> String {
     let (status, metadata) = (&cluster.status, &cluster.metadata);
     let phase = status.phase.map_or("not seen by the operator yet", Phase::as_str);
     let mut out = format!("{}: {phase}", paint.bold(&metadata.name));
@@ -112,7 +112,7 @@ mod tests {
             },
         });
         let cluster = serde_json::from_value(cluster).unwrap();
-        insta::assert_snapshot!(text(&cluster, Paint::PLAIN), @r"
+        insta::assert_snapshot!(render_cluster(&cluster, Paint::PLAIN), @r"
         prod: Updating, 3/3 control planes, 2/2 workers
 
           blocked

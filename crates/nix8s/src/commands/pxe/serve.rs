@@ -85,7 +85,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         cluster: cluster.map(|it| it.name.clone()),
     };
     let mut keeper = BootServer::start(cx, &fleet, offer)?;
-    begin(cx, &fleet, &keeper);
+    print_startup_summary(cx, &fleet, &keeper);
     keeper.serve_page(cx, *listen)?;
     let stop = signal::stop_on_signal(|_| {})?;
     systemd::notify_ready();
@@ -101,7 +101,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
 }
 
 /// Prints where the server listens, and what each machine would boot.
-fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
+fn print_startup_summary(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
     let (interface, pxe) = (&keeper.interface, &fleet.pxe);
     let does = match pxe.dhcp.mode {
         DhcpMode::Full => "assigns addresses",

@@ -11,9 +11,9 @@ use nix8s_core::secret::rotation_plan;
 use nix8s_engine::procedure::Request;
 
 use super::Of;
-use super::as_text;
-use super::forgotten;
-use super::names;
+use super::describe_deleted_values;
+use super::format_next_steps;
+use super::list_secret_names;
 use crate::context::Cx;
 use crate::context::confirmation;
 use crate::context::project;
@@ -97,7 +97,7 @@ fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
         return cx.out.json(&DeliveryPlanOutput {
             version: VERSION,
             file: &cluster.secrets.file,
-            changed: names(changed),
+            changed: list_secret_names(changed),
             follows: &follows,
         });
     }
@@ -105,14 +105,14 @@ fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
         0 => "No secret has changed. Machines get their current keys again:".to_owned(),
         1 => format!(
             "{} has a new value, which some machines may not have yet:",
-            sentence_list(&names(changed))
+            sentence_list(&list_secret_names(changed))
         ),
         _ => format!(
             "{} have new values, which some machines may not have yet:",
-            sentence_list(&names(changed))
+            sentence_list(&list_secret_names(changed))
         ),
     };
-    cx.out.data(&format!("{why}\n{}", as_text(&follows)));
+    cx.out.data(&format!("{why}\n{}", format_next_steps(&follows)));
 }
 
 fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
@@ -122,7 +122,7 @@ fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
             version: VERSION,
             file: &cluster.secrets.file,
             machines: reached,
-            forgotten: names(completed),
+            forgotten: list_secret_names(completed),
             failed,
             steps: &plan.steps,
         }),
@@ -132,7 +132,7 @@ fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
             if !reached.is_empty() {
                 text.push_str(&format!("Delivered to {}.\n", sentence_list(&reached)));
             }
-            text.push_str(&forgotten(completed));
+            text.push_str(&describe_deleted_values(completed));
             cx.out.data(&text);
         }
     }

@@ -33,7 +33,7 @@ pub struct FilesArgs {
 /// Prints the files.
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     let FilesArgs { cluster, machine, installer_key, unlock } = args;
-    super::for_programs(cx, "files")?;
+    super::ensure_json_pipe(cx, "files")?;
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, Some(cluster))?;
     let machine = project::find_machine(&fleet, machine)?.machine;

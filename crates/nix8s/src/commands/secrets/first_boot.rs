@@ -32,7 +32,7 @@ pub struct FirstBootArgs {
 
 /// Prints the first-boot data of machines, or accepts the host keys in it.
 pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
-    super::for_programs(cx, "first-boot")?;
+    super::ensure_json_pipe(cx, "first-boot")?;
     let mut names = String::new();
     let read = std::io::stdin().lock().read_to_string(&mut names);
     let names: Option<BTreeSet<MachineName>> = read.ok().and_then(|_| serde_json::from_str(&names).ok());

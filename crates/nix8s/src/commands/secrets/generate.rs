@@ -6,7 +6,7 @@ use std::io::Read;
 use nix8s_core::secret::Secret;
 
 use super::Of;
-use super::names;
+use super::list_secret_names;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -65,7 +65,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
         Format::Json => cx.out.json(&SecretsGenerateOutput {
             version: VERSION,
             file: &vault.shown,
-            made: names(&missing),
+            made: list_secret_names(&missing),
             recipients: &recipients,
             encrypted_again: again,
         }),
@@ -74,7 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
             let mut text = if missing.is_empty() {
                 format!("Nothing is missing in {}.\n", vault.shown)
             } else {
-                format!("Made {}, in {}.\n", sentence_list(&names(&missing)), vault.shown)
+                format!("Made {}, in {}.\n", sentence_list(&list_secret_names(&missing)), vault.shown)
             };
             if again {
                 text.push_str(

@@ -24,7 +24,7 @@ pub struct LoginsArgs {
 /// Prints the keys, if there are any.
 pub fn run(cx: &Cx<'_>, args: &LoginsArgs) -> Result<Exit, CliError> {
     let LoginsArgs { cluster } = args;
-    super::for_programs(cx, "logins")?;
+    super::ensure_json_pipe(cx, "logins")?;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let keys = delivery::list_login_keys(&vault::open_vault(cx, &cluster)?.read()?.all());
     cx.out.data(&format!("{}\n", secrets::print_logins(&keys).expose()));

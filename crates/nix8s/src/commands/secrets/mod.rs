@@ -116,16 +116,16 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
 const FOR_SNAPSHOTS: &str = "for snapshots from before that time";
 
 /// Names of secrets as a list for people.
-fn names<'a>(secrets: impl IntoIterator<Item = &'a Secret>) -> Vec<String> {
+fn list_secret_names<'a>(secrets: impl IntoIterator<Item = &'a Secret>) -> Vec<String> {
     secrets.into_iter().map(ToString::to_string).collect()
 }
 
 /// A message about previous values that were deleted, because all machines have the new ones.
-fn forgotten(come: &BTreeSet<Secret>) -> String {
+fn describe_deleted_values(come: &BTreeSet<Secret>) -> String {
     if come.is_empty() {
         return String::new();
     }
-    let mut text = format!("Deleted the previous value of {}.\n", sentence_list(&names(come)));
+    let mut text = format!("Deleted the previous value of {}.\n", sentence_list(&list_secret_names(come)));
     if come.contains(&Secret::Token) {
         text.push_str("The former token stays in the file, for older snapshots.\n");
     }
@@ -133,7 +133,7 @@ fn forgotten(come: &BTreeSet<Secret>) -> String {
 }
 
 /// The next steps, a line each.
-fn as_text(follows: &[Follow]) -> String {
+fn format_next_steps(follows: &[Follow]) -> String {
     let line = |follow: &Follow| {
         let machines: Vec<String> = follow.machines.iter().map(ToString::to_string).collect();
         format!("  {}: {}\n", sentence_list(&machines), follow.does)
@@ -142,7 +142,7 @@ fn as_text(follows: &[Follow]) -> String {
 }
 
 /// Refuses to print values to a terminal: they are for programs, through a pipe.
-fn for_programs(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
+fn ensure_json_pipe(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json && !std::io::stdout().is_terminal() {
         cx.out.reveal_secrets();
         return Ok(());

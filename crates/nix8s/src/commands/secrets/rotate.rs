@@ -4,9 +4,9 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;
 
 use super::Of;
-use super::as_text;
-use super::forgotten;
-use super::names;
+use super::describe_deleted_values;
+use super::format_next_steps;
+use super::list_secret_names;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
@@ -57,12 +57,12 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
                 version: VERSION,
                 file: &cluster.secrets.file,
                 delivered: *delivered,
-                secrets: names(&chosen),
+                secrets: list_secret_names(&chosen),
                 follows: &follows,
             });
         }
         (Format::Text, true) => {
-            cx.out.data(&forgotten(&chosen));
+            cx.out.data(&describe_deleted_values(&chosen));
         }
         (Format::Text, false) => {
             let has = match chosen.len() {
@@ -71,8 +71,8 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
             };
             cx.out.data(&format!(
                 "{} {has}. What `nix8s secrets deliver` does:\n{}",
-                sentence_list(&names(&chosen)),
-                as_text(&rotation_plan::list_consequences(&cluster, &chosen)),
+                sentence_list(&list_secret_names(&chosen)),
+                format_next_steps(&rotation_plan::list_consequences(&cluster, &chosen)),
             ));
         }
     }

@@ -163,9 +163,10 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     if *reveal {
-        let secrets = chosen.iter().map(|secret| revealed(&secret.to_string(), &all.values[secret].text));
-        let former = former.iter().map(|token| revealed(&token.name(), &token.text));
-        let own = own.iter().map(|(name, value)| revealed(name, value));
+        let secrets =
+            chosen.iter().map(|secret| format_revealed_value(&secret.to_string(), &all.values[secret].text));
+        let former = former.iter().map(|token| format_revealed_value(&token.name(), &token.text));
+        let own = own.iter().map(|(name, value)| format_revealed_value(name, value));
         cx.out.data(Redacted::new(secrets.chain(own).chain(former).collect::<String>()).expose());
     } else if *public {
         let comment = |secret: &Secret| match secret {
@@ -194,7 +195,7 @@ fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former,
         vec![
             Cell::new(secret.to_string()),
             Cell::new(made),
-            Cell::new(note(value, held.fixed.contains_key(secret))),
+            Cell::new(describe_value_state(value, held.fixed.contains_key(secret))),
         ]
     };
     let history =
@@ -208,7 +209,7 @@ fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former,
     cx.out.data(&text);
 }
 
-fn note(value: &Value, is_fixed: bool) -> &'static str {
+fn describe_value_state(value: &Value, is_fixed: bool) -> &'static str {
     match (is_fixed, value.before.is_some()) {
         (true, _) => "from the configuration or the environment",
         (false, true) => "changed; the machines may still have the previous value",
@@ -217,7 +218,7 @@ fn note(value: &Value, is_fixed: bool) -> &'static str {
 }
 
 /// A value with its name; one with several lines starts on a new line.
-fn revealed(name: &str, text: &Redacted) -> String {
+fn format_revealed_value(name: &str, text: &Redacted) -> String {
     let text = text.expose().trim_end();
     if text.contains('\n') { format!("{name}:\n{text}\n") } else { format!("{name}: {text}\n") }
 }

@@ -68,7 +68,7 @@ pub fn remove_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Ex
 
 /// Prints the values for the engine.
 pub(super) fn print_values(cx: &Cx<'_>, of: &Of) -> Result<Exit, CliError> {
-    super::for_programs(cx, "values")?;
+    super::ensure_json_pipe(cx, "values")?;
     let all = of.open(cx)?.1.read()?.all();
     let salt =
         digest::sha256(all.values.get(&Secret::DeployKey).map_or("", |key| key.text.expose()).as_bytes())

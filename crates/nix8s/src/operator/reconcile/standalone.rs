@@ -79,7 +79,7 @@ impl Operator {
         self.resources.set_status(about, &to_json(&configuration.status), &to_json(&after)).await?;
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
         if configuration.is_leaving() {
-            // A machine that is not described any more, or that another one has, is left as it is.
+            // A machine that is no longer described, or that another object owns, is left unchanged.
             if is_guarded && (report.is_released || refusal.is_some()) {
                 self.release_object(about).await?;
             }

@@ -34,7 +34,7 @@ struct Position {
 
 /// Lays out boxes of these sizes with arrows between them.
 pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
-    let layers = layers(sizes.len(), edges);
+    let layers = assign_layers(sizes.len(), edges);
     let mut places: Vec<Position> = sizes
         .iter()
         .zip(&layers)
@@ -61,14 +61,14 @@ pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     for (at, place) in places.iter().enumerate() {
         rows[place.layer].push(at);
     }
-    order(&mut rows, &links, places.len());
+    order_layers(&mut rows, &links, places.len());
     straighten(&rows, &links, &mut places);
     finish(&rows, &places, sizes.len(), &passes)
 }
 
 /// The layer of each box: one below the lowest box with an arrow to it. There are no cycles; if there were one, it
 /// would be cut.
-fn layers(number: usize, edges: &[(usize, usize)]) -> Vec<usize> {
+fn assign_layers(number: usize, edges: &[(usize, usize)]) -> Vec<usize> {
     let mut layers = vec![0_usize; number];
     for _ in 0..number {
         let mut changed = false;
@@ -86,7 +86,7 @@ fn layers(number: usize, edges: &[(usize, usize)]) -> Vec<usize> {
 }
 
 /// Orders each layer by the positions of its neighbours, downwards and upwards in turn.
-fn order(rows: &mut [Vec<usize>], links: &[(usize, usize)], number: usize) {
+fn order_layers(rows: &mut [Vec<usize>], links: &[(usize, usize)], number: usize) {
     let mut at = vec![0.0; number];
     let note = |row: &[usize], at: &mut Vec<f64>| {
         for (index, place) in row.iter().enumerate() {
@@ -99,7 +99,7 @@ fn order(rows: &mut [Vec<usize>], links: &[(usize, usize)], number: usize) {
         for index in 0..rows.len() {
             let index = if downwards { index } else { rows.len() - 1 - index };
             let keys: Vec<f64> =
-                rows[index].iter().map(|place| middle(*place, links, &at, downwards)).collect();
+                rows[index].iter().map(|place| average_neighbours(*place, links, &at, downwards)).collect();
             let mut row: Vec<(f64, usize)> = keys.into_iter().zip(rows[index].iter().copied()).collect();
             row.sort_by(|a, b| a.0.total_cmp(&b.0));
             rows[index] = row.into_iter().map(|(_, place)| place).collect();
@@ -109,7 +109,7 @@ fn order(rows: &mut [Vec<usize>], links: &[(usize, usize)], number: usize) {
 }
 
 /// The mean position of the neighbours above (or below); its own position if it has none.
-fn middle(place: usize, links: &[(usize, usize)], at: &[f64], above: bool) -> f64 {
+fn average_neighbours(place: usize, links: &[(usize, usize)], at: &[f64], above: bool) -> f64 {
     let neighbours = links.iter().filter_map(|(from, to)| match above {
         true if *to == place => Some(at[*from]),
         false if *from == place => Some(at[*to]),
@@ -134,7 +134,8 @@ fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Posit
         let above = round % 2 == 0;
         let at: Vec<f64> = places.iter().map(|place| place.x).collect();
         for row in rows {
-            let wanted: Vec<f64> = row.iter().map(|place| middle(*place, links, &at, above)).collect();
+            let wanted: Vec<f64> =
+                row.iter().map(|place| average_neighbours(*place, links, &at, above)).collect();
             let apart = |a: usize, b: usize| apart(&places[row[a]], &places[row[b]]);
             // The mean of two solutions: as far left as the boxes on the left allow, and as far right as those on the
             // right allow.

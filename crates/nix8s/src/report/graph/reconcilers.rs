@@ -32,7 +32,7 @@ pub fn build_reconciler_graph() -> Graph {
     edges.retain(|edge| {
         !direct
             .iter()
-            .any(|(from, via)| *from == edge.from && *via != edge.to && leads(&direct, *via, edge.to))
+            .any(|(from, via)| *from == edge.from && *via != edge.to && has_path(&direct, *via, edge.to))
     });
     Graph {
         title: "Reconcilers, in the order of their dependencies".to_owned(),
@@ -41,7 +41,7 @@ pub fn build_reconciler_graph() -> Graph {
     }
 }
 
-/// Whether arrows lead from one to the other. The table has no cycles.
-fn leads(arrows: &[(usize, usize)], from: usize, to: usize) -> bool {
-    from == to || arrows.iter().any(|(a, b)| *a == from && leads(arrows, *b, to))
+/// Whether a path of arrows leads from `from` to `to`. The table has no cycles.
+fn has_path(arrows: &[(usize, usize)], from: usize, to: usize) -> bool {
+    from == to || arrows.iter().any(|(a, b)| *a == from && has_path(arrows, *b, to))
 }

@@ -48,7 +48,7 @@ text { fill: #e6edf3; } .note, .label { fill: #9da7b3; } .label { stroke: #0d111
 
 /// A graph as a drawing.
 pub fn render_svg(graph: &Graph) -> String {
-    let sizes: Vec<(f64, f64)> = graph.items.iter().map(size).collect();
+    let sizes: Vec<(f64, f64)> = graph.items.iter().map(measure_item).collect();
     let edges: Vec<(usize, usize)> = graph.edges.iter().map(|edge| (edge.from, edge.to)).collect();
     let placed = lay_out_boxes(&sizes, &edges);
     let title = graph.title.width() as f64 * TITLE_CHAR * 1.25;
@@ -124,9 +124,9 @@ fn draw(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
         size.0,
         size.1
     );
-    let below = words(out, &item.title, &item.note, (x + size.0 / 2.0, y));
-    let (width, height) = inner(&item.nodes);
-    let columns = columns(item.nodes.len());
+    let below = write_labels(out, &item.title, &item.note, (x + size.0 / 2.0, y));
+    let (width, height) = measure_inner_box(&item.nodes);
+    let columns = count_columns(item.nodes.len());
     let grid = columns as f64 * (width + GAP) - GAP;
     let left = x + (size.0 - grid) / 2.0;
     for (at, node) in item.nodes.iter().enumerate() {
@@ -136,48 +136,48 @@ fn draw(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
             out,
             "<rect class=\"inner\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" rx=\"5\"/>"
         );
-        words(out, &node.title, &node.note, (x + width / 2.0, y));
+        write_labels(out, &node.title, &node.note, (x + width / 2.0, y));
     }
 }
 
 /// Writes a title and a note from the top of a box; returns the position below them.
-fn words(out: &mut String, title: &str, note: &str, (x, top): (f64, f64)) -> f64 {
+fn write_labels(out: &mut String, title: &str, note: &str, (x, top): (f64, f64)) -> f64 {
     let mut y = top + PAD / 2.0 + TITLE_LINE;
     text(out, "title", x, y - 5.0, title);
-    for line in wrapped(note) {
+    for line in wrap_note(note) {
         y += NOTE_LINE;
         text(out, "note", x, y - 5.0, &line);
     }
     y + PAD / 2.0
 }
 
-fn size(item: &Item) -> (f64, f64) {
+fn measure_item(item: &Item) -> (f64, f64) {
     let (width, height) = box_of(&item.title, &item.note);
     if item.nodes.is_empty() {
         return (width, height);
     }
-    let (inner_width, inner_height) = inner(&item.nodes);
-    let columns = columns(item.nodes.len());
+    let (inner_width, inner_height) = measure_inner_box(&item.nodes);
+    let columns = count_columns(item.nodes.len());
     let rows = item.nodes.len().div_ceil(columns);
     let grid = columns as f64 * (inner_width + GAP) - GAP + 2.0 * PAD;
     (width.max(grid), height + rows as f64 * (inner_height + GAP) - GAP + PAD)
 }
 
-/// The size of every box in a box.
-fn inner(nodes: &[Node]) -> (f64, f64) {
+/// The common size of the boxes inside a box.
+fn measure_inner_box(nodes: &[Node]) -> (f64, f64) {
     let sizes = nodes.iter().map(|node| box_of(&node.title, &node.note));
     sizes.fold((0.0, 0.0), |(width, height), (w, h)| (f64::max(width, w), f64::max(height, h)))
 }
 
 fn box_of(title: &str, note: &str) -> (f64, f64) {
-    let lines = wrapped(note);
+    let lines = wrap_note(note);
     let notes = lines.iter().map(|line| line.width() as f64 * NOTE_CHAR).fold(0.0, f64::max);
     let width = (title.width() as f64 * TITLE_CHAR).max(notes) + 2.0 * PAD;
     (width, PAD + TITLE_LINE + lines.len() as f64 * NOTE_LINE)
 }
 
 /// About as wide as high, since boxes are twice as wide as high; but always a few in a row.
-fn columns(number: usize) -> usize {
+fn count_columns(number: usize) -> usize {
     let mut columns = number.clamp(1, 4);
     while columns < COLUMNS_MAX && columns * columns * 2 < number {
         columns += 1;
@@ -185,7 +185,7 @@ fn columns(number: usize) -> usize {
     columns
 }
 
-fn wrapped(note: &str) -> Vec<String> {
+fn wrap_note(note: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in note.split(' ').filter(|word| !word.is_empty()) {
         match lines.last_mut() {

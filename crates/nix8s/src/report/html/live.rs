@@ -86,10 +86,10 @@ pub fn render_home(home: &Home<'_>) -> String {
                     p.soft { "It has not been checked yet: " code { "nix8s apply" } " installs it." }
                 }
                 @match clusters.as_slice() {
-                    [one] => { (whole(one, boots)) },
+                    [one] => { (render_cluster_details(one, boots)) },
                     several => {
-                        (booting(boots))
-                        @for page in several { (part(page)) }
+                        (render_network_boot(boots))
+                        @for page in several { (render_cluster_summary(page)) }
                     },
                 }
             }
@@ -115,18 +115,18 @@ pub fn render_cluster_page(page: &Page<'_>, reader: Reader<'_>) -> String {
     render_document(&format!("nix8s: {}", page.overview.cluster), &head, &body)
 }
 
-fn whole(page: &Page<'_>, boots: &[Boots]) -> Markup {
+fn render_cluster_details(page: &Page<'_>, boots: &[Boots]) -> Markup {
     html! {
         (parts::render_waits(page.overview))
         (parts::render_machines(page.overview))
         (parts::render_plan(page.overview, page.plan))
-        (booting(boots))
+        (render_network_boot(boots))
         (history(page.runs))
     }
 }
 
 /// A cluster on a page with several: its state and its last run.
-fn part(page: &Page<'_>) -> Markup {
+fn render_cluster_summary(page: &Page<'_>) -> Markup {
     let last = page.runs.iter().rposition(|run| !run.is_between).unwrap_or(0);
     html! {
         section.cluster {
@@ -176,7 +176,7 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
 }
 
 /// What machines boot, and their last requests. If there are many, those that boot from their own disks are folded.
-fn booting(boots: &[Boots]) -> Markup {
+fn render_network_boot(boots: &[Boots]) -> Markup {
     let (first, rest): (Vec<&Boots>, Vec<&Boots>) =
         boots.iter().partition(|it| !it.is_own_disk || boots.len() <= MACHINES_MAX);
     html! {

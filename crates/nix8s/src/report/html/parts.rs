@@ -176,7 +176,7 @@ fn steps_alike(steps: &[Step]) -> Markup {
     }
     html! {
         ul.list {
-            @for (machines, step, words) in groups.iter().take(LIST_MAX) { (planned(machines, step, words)) }
+            @for (machines, step, words) in groups.iter().take(LIST_MAX) { (render_planned_step(machines, step, words)) }
         }
         @if groups.len() > LIST_MAX {
             p.soft { "and more: " code { "nix8s plan -v" } " shows all" }
@@ -184,7 +184,7 @@ fn steps_alike(steps: &[Step]) -> Markup {
     }
 }
 
-fn planned(machines: &[&MachineName], step: &Step, words: &str) -> Markup {
+fn render_planned_step(machines: &[&MachineName], step: &Step, words: &str) -> Markup {
     let class = match step.risk {
         Risk::None => "good-edge",
         Risk::Interrupts | Risk::Removes | Risk::Erases => "warn-edge",

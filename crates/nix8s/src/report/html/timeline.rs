@@ -137,7 +137,7 @@ pub fn render_timeline(run: &Run) -> Markup {
         rows.sort_by_key(|(_, spans)| well(spans));
         rows.truncate(ROWS_MAX);
     }
-    let of = extras(run);
+    let of = group_extras_by_row(run);
     html! {
         div.timeline {
             div.row.axis {
@@ -169,7 +169,7 @@ struct Extras<'a> {
 }
 
 /// The marks and waits of each row; `None` is the cluster.
-fn extras(run: &Run) -> BTreeMap<Option<&MachineName>, Extras<'_>> {
+fn group_extras_by_row(run: &Run) -> BTreeMap<Option<&MachineName>, Extras<'_>> {
     let mut of: BTreeMap<Option<&MachineName>, Extras<'_>> = BTreeMap::new();
     for mark in &run.marks {
         of.entry(mark.machine.as_ref()).or_default().marks.push(mark);
@@ -192,14 +192,14 @@ fn row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -
                     span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.at(wait.to) - left)) title=(tooltip) {}
                 }
                 @for span in spans { (bar(span, scale)) }
-                @for mark in marks { (moment(mark, scale)) }
+                @for mark in marks { (render_mark(mark, scale)) }
             }
         }
     }
 }
 
 /// A mark in a row: an observation or a request, or a problem with its duration.
-fn moment(mark: &Mark, scale: &Scale) -> Markup {
+fn render_mark(mark: &Mark, scale: &Scale) -> Markup {
     let left = scale.at(mark.at);
     let lasts = mark.lasts.map(|lasts| (lasts.trouble, scale.at(lasts.to) - left));
     let style = match lasts {

@@ -53,8 +53,8 @@ impl S3<'_> {
         let body = self.send_request(DOING, url.as_str(), "request = \"POST\"\n")?.body;
         // Servers disagree on the name and the namespace of the element around it: rclone's differs from Amazon's.
         let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
-        let (id, _) = id.ok_or_else(|| self.unclear(&body))?;
-        self.parts(file, &key, id, size).inspect_err(|_| {
+        let (id, _) = id.ok_or_else(|| self.explain_rejected_upload(&body))?;
+        self.upload_parts(file, &key, id, size).inspect_err(|_| {
             let url =
                 AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id).sign(SIGNED);
             // The first error is the one that is reported.
@@ -62,7 +62,7 @@ impl S3<'_> {
         })
     }
 
-    fn parts(&self, file: &Path, key: &str, id: &str, size: u64) -> Result<(), CliError> {
+    fn upload_parts(&self, file: &Path, key: &str, id: &str, size: u64) -> Result<(), CliError> {
         let cannot = |error: io::Error| {
             CliError::new(ErrorKind::File, format!("could not read {}", file.display())).because(error)
         };
@@ -85,10 +85,14 @@ impl S3<'_> {
         );
         let body = self.send_request(DOING, url.as_str(), &more)?.body;
         // The answer may start before the result is known, so its status is not enough.
-        if body.contains("<CompleteMultipartUploadResult") { Ok(()) } else { Err(self.unclear(&body)) }
+        if body.contains("<CompleteMultipartUploadResult") {
+            Ok(())
+        } else {
+            Err(self.explain_rejected_upload(&body))
+        }
     }
 
-    fn unclear(&self, body: &str) -> CliError {
+    fn explain_rejected_upload(&self, body: &str) -> CliError {
         let message = format!(
             "the S3 service of the bucket {} did not accept the multipart upload",
             self.bucket.name()
