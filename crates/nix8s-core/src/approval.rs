@@ -98,7 +98,7 @@ impl Approval {
     pub fn affected_max(&self, cluster: &Cluster) -> u32 {
         let workers = cluster.machines.values().filter(|m| m.role == Role::Worker).count() as u32;
         let max = self.max_affected.or(cluster.policy.max_affected).unwrap_or((workers / 2).max(5));
-        // As many as are approved one by one.
+        // The limit is never below the number of individually approved machines.
         max.max(self.approved.len() as u32)
     }
 

@@ -94,7 +94,7 @@ pub fn plan_authority_rotation(
             if !behind.is_empty() {
                 return Err(StillNeeded(behind));
             }
-            // One control plane without the old authority is enough: the others copy from it.
+            // One control plane without the old CA is enough: the other control planes copy their CAs from that machine.
             let changes = known().all(|trust| trust.former);
             Ok(Rotation { changes, follow: missing(&|trust| !trust.former) })
         }

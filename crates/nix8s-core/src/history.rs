@@ -322,8 +322,8 @@ impl History {
         }
     }
 
-    /// Virtual machines are created or destroyed. What nix8s knew of one is not true of the next; one that is
-    /// still there is recognised by its mark.
+    /// Records that virtual machines are created or destroyed. The history of a virtual machine does not apply to its
+    /// successor; a machine that still exists is recognised by its mark.
     fn created(&mut self, new: &BTreeSet<MachineName>, changes: &[ResourceChange], at: Timestamp) {
         for name in new {
             let mut all = changes.iter().filter(|change| change.machine.as_ref() == Some(name));

@@ -143,7 +143,7 @@ fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -
         return Error;
     }
     match view.situation {
-        // Nothing happens to it before its turn, or before it is approved.
+        // The machine is left alone until its turn has come and the step is approved.
         Situation::Leave | Situation::LeaveToErase
             if planned.is_empty() && !view.is_our_cordon() && view.node_seen().is_some_and(|n| n.ready) =>
         {

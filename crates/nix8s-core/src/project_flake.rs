@@ -121,7 +121,7 @@ pub const SHIPPED: &str = ".nix8s";
 pub struct Wanted<'a> {
     /// The name under `nixosConfigurations`.
     pub output: &'a str,
-    /// What the machine's cluster of one is called.
+    /// The name of the machine's single-member cluster.
     pub cluster: &'a str,
     /// The machine.
     pub machine: &'a str,

@@ -126,7 +126,7 @@ impl Foundation {
         }
     }
 
-    /// The first configuration key whose values differ: the one here, and the other one.
+    /// The first configuration key whose values differ, with the value in `self` and the value in `other`.
     pub fn differs(&self, other: &Self) -> Option<(&'static str, String, String)> {
         let net = |key, managed: Networks, theirs: Networks| {
             (managed != theirs).then(|| (key, managed.to_string(), theirs.to_string()))

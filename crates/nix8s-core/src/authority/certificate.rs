@@ -11,7 +11,7 @@ use x509_cert::ext::pkix::SubjectAltName;
 /// before that.
 pub const RENEWAL: SignedDuration = SignedDuration::from_hours(30 * 24);
 
-/// How long before it expires an authority is reported. From then on, it ends earlier than the certificates that it signs.
+/// How early the expiry of a CA is reported. From then on, the CA expires before the certificates that it signs.
 pub const AUTHORITY_WARNING: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// When the first certificate in this PEM expires, which in a chain comes before those of its authorities.

@@ -47,8 +47,7 @@ pub enum Program {
 /// What `doctor` knows about a program.
 struct ProgramRow {
     name: &'static str,
-    /// The command that prints its version, or, if it has no such option, one that shows that it is
-    /// installed.
+    /// The command that prints the program's version. If there is none, any command that shows that the program is installed.
     argv: &'static [&'static str],
     /// The oldest version that has every option that nix8s uses, and which option that is.
     least: Option<(&'static [u32], &'static str)>,

@@ -8,7 +8,7 @@ use crate::model::MachineName;
 use crate::objects::ApplyMethod;
 use crate::objects::ObjectChange;
 
-/// What tells a step from the others of a plan: cheaper to make and to compare than its id.
+/// The identity of a step within a plan, which is cheaper to build and to compare than the step's id.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StepKey {
     pub kind: EffectKind,
@@ -245,7 +245,7 @@ impl Effect {
         self.key().id()
     }
 
-    /// What its id is made of.
+    /// The parts of the step's id.
     pub(crate) fn key(&self) -> StepKey {
         let of = match self {
             // The rest of the set follows in another step.
@@ -259,7 +259,7 @@ impl Effect {
         StepKey { kind: self.kind(), machine: self.machine().cloned(), of }
     }
 
-    /// Whether its content was unknown when the first plan was approved, so that it needs an approval of its own.
+    /// Whether the effect needs a separate approval, because its content was unknown when the first plan was approved.
     pub fn is_shown_first(&self) -> bool {
         matches!(self, Self::ApplyMachines { .. })
     }

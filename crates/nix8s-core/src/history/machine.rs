@@ -21,7 +21,7 @@ use crate::model::Transition;
 pub struct MachineHistory {
     /// The installation that nix8s made or recognised.
     pub provisioned: Option<Provisioned>,
-    /// When nix8s had Terraform or Lima create it. It is there until it is named to be erased.
+    /// When Terraform or Lima created the machine for nix8s. The machine exists until the user names it for erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
     /// How many installations were started: the next one's id is derived from it.

@@ -60,7 +60,7 @@ impl<'a> Table<'a> {
         Self::new(Some(document), &DOCUMENT).below("provisioning").below(provisioner.as_str())
     }
 
-    /// A table as it is written, if it is, and its schema.
+    /// Pairs a table of the document, which may be absent, with its schema.
     pub const fn new(written: Option<&'a Tree>, schema: &'static Kind) -> Self {
         Self { written, schema }
     }

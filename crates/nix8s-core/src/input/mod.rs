@@ -48,7 +48,7 @@ pub struct Source {
 pub enum At {
     /// All of it, or a fragment with any of the top-level keys.
     Document,
-    /// All of it, as Nix printed it. Its lines and columns are not those of any file that the user wrote.
+    /// The whole document, as Nix printed it. Line and column numbers do not refer to any file that the user wrote.
     Flake,
     /// All of it, derived from Nix files that were not written for nix8s. Other sources override its values. Each
     /// setting that had to be left out or changed has its original path, a message and advice.

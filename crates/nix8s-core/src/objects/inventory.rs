@@ -95,7 +95,7 @@ pub struct Applied {
 }
 
 impl Inventory {
-    /// Whether applying the set installs it or upgrades it. Inventories of earlier versions only say whether it is settled.
+    /// Whether applying the set is an installation or an upgrade. Inventories of earlier versions only record whether the set is settled.
     pub fn during(&self) -> During {
         if self.installed || self.settled { During::Upgrade } else { During::Install }
     }

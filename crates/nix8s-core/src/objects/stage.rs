@@ -17,7 +17,7 @@ pub enum Stage {
     HookBefore,
     /// Everything else.
     Rest,
-    /// Webhooks: before the program that answers them is there, they would refuse other objects.
+    /// Webhooks, which would refuse other objects if they were applied before their server runs.
     Webhook,
     /// Hooks that a chart runs after its objects were applied, one after the other.
     HookAfter,

@@ -18,8 +18,8 @@ pub const PAUSED_ANNOTATION: &str = "nix8s.io/paused";
 /// later.
 pub const MANAGED_ANNOTATION: &str = "nix8s.io/managed-metadata";
 
-/// The content of [`MANAGED_ANNOTATION`]: what nix8s set on a Node. It is stored on the Node itself, so that
-/// what is no longer configured can be removed, and what others set is never touched.
+/// The content of [`MANAGED_ANNOTATION`]: the metadata that nix8s has set on a Node. The Node itself stores this record, so
+/// that nix8s can remove entries that are no longer configured, and never touches the entries of other programs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Managed {
     /// Keys of labels.

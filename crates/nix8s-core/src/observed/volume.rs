@@ -20,7 +20,7 @@ pub struct Volume {
 pub enum CopyState {
     /// The machine does not answer, or its disk has failed.
     Missing,
-    /// It receives what it has missed.
+    /// The copy is catching up on the writes that it has missed.
     Syncing,
     /// It has everything that was written.
     UpToDate,

@@ -53,7 +53,7 @@ struct Wanted<'a> {
     count: usize,
     /// Those that were chosen before, the oldest first.
     before: &'a [String],
-    /// Those that have the other role.
+    /// The machines that have the other role.
     others: BTreeSet<&'a String>,
     /// Whether fewer than wanted are of no use: a control plane does not begin with half of its members.
     together: bool,
@@ -123,7 +123,7 @@ struct View<'a> {
 }
 
 impl View<'_> {
-    /// Whether the cluster has this machine already. It then keeps it, even if it could not get it now.
+    /// Whether the cluster already has this machine. A cluster keeps its machines, even if it could not claim them now.
     fn has(&self, name: &str) -> bool {
         self.owners.get(name).is_some_and(|owner| owner == self.cluster)
     }

@@ -70,7 +70,7 @@ pub fn build_cluster_document(
     let settings = written.remove("cluster").unwrap_or_else(|| json!({}));
     let is_own = base.is_none();
     let mut document = base.unwrap_or_else(|| json!({ "provisioning": { "nixos-anywhere": {} } }));
-    // Other clusters of its repository are other objects, or are not the operator's.
+    // The repository's other clusters have their own KubernetesCluster, or are not managed by the operator.
     if let Some(all) = document.get_mut("clusters").and_then(Value::as_object_mut) {
         all.retain(|other, _| other == name);
     }

@@ -68,8 +68,7 @@ fn object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Valu
     object
 }
 
-/// What the operator may do in a namespace that it looks after, and nowhere else. Secrets are read by name: it cannot list
-/// them.
+/// Builds the operator's permissions for one watched namespace. The operator reads Secrets by name, and cannot list them.
 pub fn build_role_and_binding(settings: &Settings, namespace: &str) -> [Value; 2] {
     let [machines, configurations, clusters] = Kind::ALL.map(Kind::row);
     let rule = |group: &str, resources: &[String], verbs: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": verbs });

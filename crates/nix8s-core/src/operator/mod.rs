@@ -51,7 +51,7 @@ const FORMER_FINALIZER: &str = "kopf.zalando.org/KopfFinalizerMarker";
 /// The annotation that pauses an object of any kind; its value does not matter.
 pub const PAUSED: &str = "nix8s.io/paused";
 
-/// The annotation that pauses a cluster while `nix8s operator exec` has its state; its value says which one has.
+/// The annotation that pauses a cluster while `nix8s operator exec` uses the cluster's state. The value identifies that process.
 pub const EXEC: &str = "nix8s.io/exec";
 
 /// The annotation whose every new value lets what has failed be tried again.

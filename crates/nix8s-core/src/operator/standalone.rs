@@ -34,7 +34,7 @@ pub fn is_standalone(configuration: &NixosConfiguration) -> bool {
     !configuration.metadata.labels.contains_key(CLUSTER_LABEL)
 }
 
-/// Why a configuration does not get its machine. Of several that name one machine, the oldest has it.
+/// Why a configuration cannot claim its machine. If several configurations name the same machine, the oldest wins.
 pub fn check_machine_ref<'a>(
     own: &NixosConfiguration,
     all: impl Iterator<Item = &'a NixosConfiguration>,
@@ -56,7 +56,7 @@ pub fn check_machine_ref<'a>(
     Some(Refusal::own("spec.machineRef.name", message))
 }
 
-/// The name under `nixosConfigurations` of the system that the machine is to have now; `None`: it keeps what it has.
+/// The name under `nixosConfigurations` of the system that the machine should run now; `None` if the machine keeps its system.
 pub fn find_flake_output(configuration: &NixosConfiguration) -> Option<String> {
     let spec = &configuration.spec;
     let named = match configuration.is_leaving() {
@@ -111,11 +111,11 @@ pub fn read_file_content(
     }
 }
 
-/// Settings of a Machine that say how it is reached, and not what its system is.
+/// Settings of a Machine that configure the connection, and not the system.
 const REACHING: [&str; 2] = ["ssh", "skip"];
 
-/// Converts a configuration to the document that nix8s.yaml would hold. `base` is what its flake says of it; `None`: the machine
-/// is simulated, or keeps its system.
+/// Converts a configuration to the document that nix8s.yaml would hold. `base` holds the settings from the configuration's
+/// flake, and is `None` if the machine is simulated or keeps its system.
 ///
 /// # Errors
 /// Every value that cannot be used.

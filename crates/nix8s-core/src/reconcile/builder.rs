@@ -295,8 +295,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 }
 
-/// What a step of a chain does to running workloads: some steps only accompany those that interrupt them. A system that is
-/// activated on a node without its pods (`is_out`) restarts what is left there.
+/// The risk of one step in a chain: steps that only accompany an interruption have no risk. Activating a system on a
+/// drained node (`is_out`) restarts the pods that are left there.
 fn risk_of(effect: &Effect, chain: Risk, is_out: bool) -> Risk {
     let interrupts =
         effect.interrupts() || matches!(effect, Effect::Switch { restarts, .. } if is_out || *restarts);

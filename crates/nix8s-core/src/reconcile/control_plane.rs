@@ -231,8 +231,7 @@ fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::Init { machine: first.clone() }, Purpose::NoDatastore);
 }
 
-/// The first server: the one elected before, as long as it is configured as a control plane; else the configured
-/// one.
+/// The previously elected first server, as long as it is configured as a control plane; else the configured first server.
 fn choose_first_server<'a>(cx: &Machines<'a>) -> &'a MachineName {
     let stored = cx.first_server();
     let still = cx.cluster.machines.get(stored).is_some_and(|m| m.role == Role::ControlPlane);

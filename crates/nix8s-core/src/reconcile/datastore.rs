@@ -23,7 +23,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let members =
         cx.views.values().filter(|view| view.is_control_plane_node() || view.joined_as_control_plane());
     let mut all: Vec<_> = members.filter_map(|view| Some((view, data(view)?))).collect();
-    // Every member reports that one is full. Those that gain by it come first.
+    // Every member reports the alarm of a full member. Members that gain space by defragmentation come first.
     all.sort_by_key(|(_, data)| !etcd::is_worth_defragmenting(data.size, data.used));
     for (view, EtcdData { size, used, is_full }) in all {
         let unused = size.saturating_sub(used);

@@ -33,7 +33,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             | Situation::Update
             | Situation::Same
             | Situation::Unknown => true,
-            // Its pods communicate with those of other nodes until it is removed.
+            // The machine's pods communicate with pods on other nodes until the machine is removed.
             Situation::Leave => view.node_seen().is_some() && !cx.disruptions.granted.contains_key(view.name),
             _ => false,
         };
@@ -85,7 +85,7 @@ fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Opt
     let has_joined = |other: &MachineView<'_>| {
         votes(other) || (cx.member(other.name).is_some() && other.node_seen().is_some_and(|node| node.ready))
     };
-    // One whose configured address is another than that of its Node does not answer there.
+    // A machine does not answer at its configured address if its Node has a different address.
     let stays = |other: &&MachineView<'a>| {
         other.name != view.name && !leaves(other) && has_joined(other) && other.moves().is_none()
     };

@@ -73,7 +73,7 @@ fn format_managed_annotation(wanted: &NodeMeta) -> String {
     serde_json::to_string(&managed).expect("three lists of strings")
 }
 
-/// The changes that a Node needs, if it needs any. `note` is what will be noted on it.
+/// The changes that a Node needs, if any. `note` is the new value of the annotation that lists the managed metadata.
 fn compute_patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch> {
     let is_noted = node.annotations.get(MANAGED_ANNOTATION).is_some_and(|there| there == note);
     let has = |wanted: &BTreeMap<String, String>, there: &BTreeMap<String, String>| {

@@ -32,7 +32,7 @@ use crate::plan::Reason;
 
 /// Plans the differences between configured and existing objects.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    // What is configured for another cluster is not for this one: its pod network, for example.
+    // Objects that are configured for another cluster, such as its pod network, must not be applied to this cluster.
     let Some(api) = cx.api.filter(|_| cx.other_cluster.is_none()) else { return };
     let unseen = SetSeen::default();
     let pending: Vec<_> =

@@ -35,8 +35,8 @@ pub const INSTALLER_KEYS: &str = "root/.ssh/authorized_keys2";
 pub struct File {
     /// Its content. It may be a secret, so it cannot be printed.
     pub text: Redacted,
-    /// Its permissions on this computer, which programs that copy it preserve; no other user can access it in
-    /// any case. On a machine only its owner can read it.
+    /// The file's permissions on this computer, which copying programs preserve. Other users cannot access the file in any
+    /// case. On a machine, only the owner can read the file.
     pub mode: u32,
 }
 

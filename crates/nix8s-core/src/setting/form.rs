@@ -293,7 +293,6 @@ fn schedule(text: &str) -> Result<(), Option<String>> {
     Err(Some(format!("write the time between two backups: {time}")))
 }
 
-/// udev escapes everything else in the names below /dev/disk.
 fn nixpkgs_branch(text: &str) -> Result<(), Option<String>> {
     let name = text.strip_prefix("nixos-").filter(|_| word(text).is_ok() && plain(text)).ok_or(None)?;
     let month = name.split('-').next().and_then(|number| number.split('.').nth(1));
@@ -305,6 +304,7 @@ fn nixpkgs_branch(text: &str) -> Result<(), Option<String>> {
     Ok(())
 }
 
+/// udev escapes everything else in the names below /dev/disk.
 fn device(text: &str) -> Result<(), Option<String>> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"/-_.:+@=,#".contains(&b);
     let Some(rest) = text.strip_prefix("/dev/") else {

@@ -204,7 +204,7 @@ impl<'d> Common<'_, 'd> {
         let provisioner = self.provisioner(entry, path, report);
         let name = self.name(entry, path, report);
         let ip = read_ip(entry, provisioner, path, report);
-        // Without a provisioner the fleet is invalid, and the other checks need one. This one asks for the least.
+        // Without a provisioner the fleet is invalid, but the other checks need a provisioner. `Manual` has the fewest requirements.
         let provisioner = provisioner.unwrap_or(Provisioner::Manual);
         let (settings, role, name) = (settings?, role?, name?);
         let settings = with_usual_disk(settings, provisioner);

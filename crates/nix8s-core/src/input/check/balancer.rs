@@ -20,7 +20,7 @@ const OTHERS: &[&str] =
 /// Checks the load balancers of a cluster.
 pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
     let asks = |key: &str| cx.tree.get(key).is_some_and(is_asked_for);
-    // `metallb` switches off the one of k3s, and Cozystack has its own. kubeadm and k0s never had one.
+    // `metallb` switches off the load balancer of k3s, and Cozystack has its own. kubeadm and k0s have no load balancer.
     if asks("cozystack") || asks("metallb") || cx.distribution != Distribution::K3s {
         return;
     }

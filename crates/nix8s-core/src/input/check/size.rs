@@ -96,7 +96,7 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
     if room >= nodes {
         return;
     }
-    // Other pod networks than that of k3s may divide it differently, and Cozystack's does.
+    // Only the built-in pod network of k3s is known to divide the range this way. Cozystack's network does not.
     let is_certain = room == 0 || cx.network.connects_pods;
     if !is_certain && cx.tree.get("cozystack").is_some_and(is_asked_for) {
         return;

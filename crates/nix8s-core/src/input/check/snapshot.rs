@@ -55,7 +55,7 @@ impl<'d> Place<'d> {
         Some(Self { cluster, tree, endpoint: endpoint.unwrap_or_default(), bucket, prefix })
     }
 
-    /// Whether one cluster would take the snapshots of the other for its own.
+    /// Whether either cluster would mistake the other cluster's snapshots for its own.
     fn overlaps(&self, other: &Self) -> bool {
         (&self.endpoint, &self.bucket) == (&other.endpoint, &other.bucket)
             && (self.prefix.starts_with(&other.prefix) || other.prefix.starts_with(&self.prefix))

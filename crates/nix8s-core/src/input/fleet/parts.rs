@@ -1,6 +1,6 @@
 //! Digests of the settings of a machine's system, by the part of the system that they affect.
 //!
-//! They leave out what depends on other members, and what needs no new system, such as labels and taints.
+//! The digests leave out settings that depend on other members, and settings that need no new system, such as labels and taints.
 
 use super::super::get;
 use super::super::get::is_asked_for;

@@ -23,7 +23,7 @@ pub fn read_settings(document: &Tree) -> Option<Terraform> {
     Some(Terraform { program: get::word(terraform, &["binary"], &programs).unwrap_or_default(), files })
 }
 
-/// What describes a machine to the program that creates it: its own settings, over those that all share.
+/// Reads the settings for the program that creates a machine. The machine's own settings override the shared settings.
 pub fn read_vm_settings(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<VmSettings> {
     let (shared, own) = match provisioner {
         Provisioner::Terraform => (document.at(&["provisioning", "terraform", "defaults"]), "terraform"),

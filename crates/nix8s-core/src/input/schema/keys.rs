@@ -41,7 +41,7 @@ pub struct KeyAtPath {
     pub path: String,
     /// The key.
     pub key: &'static Key,
-    /// Its description. `None` for deprecated keys and all below them; the current keys have it.
+    /// The key's description. `None` for deprecated keys and the keys below them, because only current keys are described.
     pub about: Option<&'static str>,
 }
 

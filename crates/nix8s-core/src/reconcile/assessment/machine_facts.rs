@@ -88,12 +88,12 @@ impl<'a> MachineFacts<'a> {
         self.probe?.running.as_ref()
     }
 
-    /// What only an installation could give it: it keeps its system.
+    /// A change of the disk layout, which only an installation could apply. The machine keeps its current system.
     pub fn other_layout(&self) -> Option<OtherLayout<'a>> {
         self.probe?.other_layout(self.wanted?, &self.machine?.disks)
     }
 
-    /// The version of its kubelet. Its Node may not report yet that it was upgraded.
+    /// The version of the machine's kubelet. The Node may not report an upgrade yet.
     pub fn kubelet(&self) -> Option<&'a Version> {
         let runs = self.running().and_then(|system| system.version.as_ref());
         self.node_seen().map(|node| &node.version).into_iter().chain(runs).max()
@@ -116,7 +116,7 @@ impl<'a> MachineFacts<'a> {
             && self.find_boot_to_end().is_none()
     }
 
-    /// Whether its wanted system failed its health checks on it.
+    /// Whether the wanted system has failed the health checks on this machine.
     pub fn wanted_is_bad(&self) -> bool {
         self.why_bad().is_some()
     }
@@ -160,7 +160,7 @@ impl<'a> MachineFacts<'a> {
         }
     }
 
-    /// The address that its Node uses and the configured one, if they differ.
+    /// The Node's current address and the configured address, if they differ.
     pub fn moves(&self) -> Option<(IpAddr, IpAddr)> {
         let node = self.node_seen().filter(|node| node.ready)?;
         let (is, wanted) = (node.ip?, self.machine?.ip?);

@@ -42,7 +42,7 @@ pub enum Situation {
     WrongSystem,
     /// It is not the machine that nix8s installed.
     Unmanaged,
-    /// It was named with `--erase` while it is a member: it is removed from the cluster first.
+    /// The user has named a member with `--erase`, so the machine is removed from the cluster first.
     LeaveToErase,
     /// The API server did not answer, so it is unknown whether it is a member.
     Unknown,
@@ -71,7 +71,7 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -
         return Situation::Leave;
     }
     if view.history.removed {
-        // Its Node exists again after it had left: it is removed again.
+        // If the Node has reappeared after the machine left, the machine is removed again.
         return if view.node_seen().is_some() { Situation::Leave } else { Situation::Away };
     }
     if machine.skip {
@@ -216,7 +216,7 @@ fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner
         {
             Situation::Adopt
         }
-        // A person has installed it at its console, from its image.
+        // The user has installed the machine at the console, from the ISO image.
         false if provisioner == Provisioner::Iso && has_our_layout(view) => Situation::Adopt,
         false => classify_foreign_system(view, cx, provisioner),
     }

@@ -41,7 +41,7 @@ fn find_started_transition(kind: EffectKind) -> Option<Transition> {
     })
 }
 
-/// Hooks whose failure blocks an effect: those before it, and those after the previous transitions.
+/// The moments at which a failed hook blocks an effect: before the effect, and after the previous transitions.
 fn list_blocking_moments(kind: EffectKind) -> &'static [Moment] {
     use Moment::After;
     use Moment::Before;
