@@ -114,7 +114,7 @@ pub async fn wait_until_healthy(
     let tries = gates.retries.max(1);
     let mut last = Answer::NotAsked("no check was started".to_owned());
     for _ in 0..tries {
-        last = one_try(world, machine, hold).await;
+        last = wait_for_checks(world, machine, hold).await;
         if matches!(last, Answer::Yes) {
             return Ok(None);
         }
@@ -132,7 +132,7 @@ pub async fn wait_until_healthy(
 }
 
 /// One try: repeats the checks until all pass or the time for one try is over.
-pub(super) async fn one_try(world: &World, machine: &Machine, hold: &mut ObstacleReporter) -> Answer {
+pub(super) async fn wait_for_checks(world: &World, machine: &Machine, hold: &mut ObstacleReporter) -> Answer {
     let gates = &world.cluster.gates;
     let deadline = world.ports.clock.now() + gates.timeout;
     loop {
@@ -154,7 +154,7 @@ pub(super) async fn one_try(world: &World, machine: &Machine, hold: &mut Obstacl
 /// The user's own checks come last: most of them expect a machine that works.
 async fn run_all_checks(world: &World, machine: &Machine) -> Answer {
     match run_built_in_checks(world, machine).await {
-        Answer::Yes => users::until_one_fails(world, machine).await,
+        Answer::Yes => users::run_until_failure(world, machine).await,
         answer => answer,
     }
 }

@@ -91,7 +91,7 @@ impl Login {
     }
 
     /// Why the deploy key cannot be used, if there is a problem.
-    pub async fn why_not(&self) -> Option<String> {
+    pub async fn deploy_key_problem(&self) -> Option<String> {
         match &*self.agent.lock().await {
             DeployKey::Nothing(why) => why.clone(),
             DeployKey::Unasked | DeployKey::Agent(_) => None,
@@ -99,7 +99,7 @@ impl Login {
     }
 
     /// Drops the deploy key after a local command that may have created another one.
-    pub async fn noted(&self, command: &Command) {
+    pub async fn drop_stale_key(&self, command: &Command) {
         if command.changes_keys {
             *self.agent.lock().await = DeployKey::Unasked;
         }
@@ -124,7 +124,7 @@ impl Login {
     }
 
     /// Records that sudo on a machine refused to run a command.
-    pub fn refused(&self, name: &MachineName) {
+    pub fn record_refusal(&self, name: &MachineName) {
         self.refused.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone());
     }
 }

@@ -36,7 +36,7 @@ use super::login::Login;
 use super::login::LoginCredentials;
 use super::password::Passwords;
 use super::process::Processes;
-use super::process::to_its_end;
+use super::process::run_to_completion;
 use super::programs::Programs;
 use super::programs::find_own_binary;
 use super::ssh_options::Ways;
@@ -84,7 +84,7 @@ impl Machines {
     }
 
     /// Gives nix8s these variables when it is run on this computer.
-    pub fn telling(self, env: Vec<(&'static str, String)>) -> Self {
+    pub fn with_environment(self, env: Vec<(&'static str, String)>) -> Self {
         Self { env, ..self }
     }
 
@@ -283,9 +283,12 @@ impl Machines {
                 Err(ExecError::UnknownKey { fingerprint })
             }
             Err(ExecError::Denied { message }) => {
-                let password = self.passwords.refused(target.name, target.ssh, &message);
-                let key =
-                    self.login.why_not().await.map(|why| format!("the deploy key could not be used: {why}"));
+                let password = self.passwords.record_refusal(target.name, target.ssh, &message);
+                let key = self
+                    .login
+                    .deploy_key_problem()
+                    .await
+                    .map(|why| format!("the deploy key could not be used: {why}"));
                 let locked = self.find_locked_key(target.ssh, &message).await;
                 let all: Vec<String> = [Some(message), locked, key, password].into_iter().flatten().collect();
                 Err(ExecError::Denied { message: all.join("; ") })
@@ -307,7 +310,7 @@ impl Machines {
         match target.ssh.sudo {
             _ if left.status == 255 => ExecError::Lost,
             Sudo::Password => {
-                self.login.refused(target.name);
+                self.login.record_refusal(target.name);
                 ExecError::Denied { message: format!("{SUDO_REFUSES}: {stderr}") }
             }
             Sudo::Passwordless => ExecError::Denied { message: format!("{SUDO_ASKS}: {stderr}") },
@@ -327,7 +330,7 @@ struct Target<'a> {
 #[async_trait]
 impl Exec for Machines {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
-        to_its_end(self, command).await
+        run_to_completion(self, command).await
     }
 
     async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {
@@ -344,7 +347,7 @@ impl Exec for Machines {
                 Ok(mut completed) => {
                     self.add_agent(&mut completed).await;
                     let outcome = self.here.run_until(&completed, stop).await;
-                    self.login.noted(command).await;
+                    self.login.drop_stale_key(command).await;
                     outcome
                 }
                 Err(error) => Some(Ok(build_start_failure("read the known host keys", &error))),

@@ -53,7 +53,7 @@ pub fn create_ports(
 ) -> Ports {
     let machines = Machines::new(Processes::on_record(directory, Arc::clone(&store)), state);
     Ports {
-        exec: Arc::new(machines.telling(env).logging_in(given)),
+        exec: Arc::new(machines.with_environment(env).logging_in(given)),
         kube: Arc::new(Api::new(store.clone()).or_at(servers)),
         clock: Arc::new(SystemClock),
         store,

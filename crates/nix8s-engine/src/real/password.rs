@@ -64,7 +64,7 @@ impl Passwords {
 
     /// Records that a machine refused its password, and returns the message for the user. Repeated failures lock
     /// accounts, so the password is not retried soon, unless the file changes.
-    pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, message: &str) -> Option<String> {
+    pub(super) fn record_refusal(&self, name: &MachineName, ssh: &Ssh, message: &str) -> Option<String> {
         let file = ssh.password_file.as_ref()?;
         // The ways to log in that the machine offers, such as `(publickey,password)`.
         let offers = message.split_once("Permission denied (")?.1;
@@ -146,17 +146,18 @@ mod tests {
         {
             assert_eq!(asked(other), "", "{other}");
         }
-        let message = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
+        let message =
+            passwords.record_refusal(&name, &ssh, "Permission denied (publickey,password).").unwrap();
         assert!(message.contains("the password in pass was refused"), "{message}");
         assert_eq!(answer(), "");
         let program = fs::File::open(directory.path().join("state/passwords/cp1")).unwrap();
         program.set_modified(std::time::SystemTime::now() - REST * 2).unwrap();
         assert_eq!(answer(), "old", "the machine may accept it by now");
-        passwords.refused(&name, &ssh, "Permission denied (publickey,password).");
+        passwords.record_refusal(&name, &ssh, "Permission denied (publickey,password).");
         assert!(!fs::read_to_string(directory.path().join("state/passwords/cp1")).unwrap().contains("old"));
         fs::write(directory.path().join("pass"), "new").unwrap();
         assert_eq!(answer(), "new");
-        let message = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
+        let message = passwords.record_refusal(&name, &ssh, "Permission denied (publickey).").unwrap();
         assert!(message.contains("does not allow password login"), "{message}");
         assert_eq!(answer(), "new");
     }

@@ -75,7 +75,7 @@ impl Processes {
 }
 
 /// Runs a command that is never asked to stop.
-pub(super) async fn to_its_end(exec: &impl Exec, command: &Command) -> Result<Output, ExecError> {
+pub(super) async fn run_to_completion(exec: &impl Exec, command: &Command) -> Result<Output, ExecError> {
     let never = Box::pin(std::future::pending());
     let ended = exec.run_until(command, never).await;
     ended.expect("only a stop leaves no answer, and none is asked for")
@@ -84,7 +84,7 @@ pub(super) async fn to_its_end(exec: &impl Exec, command: &Command) -> Result<Ou
 #[async_trait]
 impl Exec for Processes {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
-        to_its_end(self, command).await
+        run_to_completion(self, command).await
     }
 
     async fn run_until(

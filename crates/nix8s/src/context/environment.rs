@@ -199,7 +199,9 @@ pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliE
     let made = || {
         let here = Processes::in_directory(std::path::absolute(sources::find_project_directory(cx)?)?);
         let machines = Machines::new(here, state);
-        Ok(machines.telling(build_child_env(cx, Some(&base))?).logging_in(gather_credentials(cx, cluster)))
+        Ok(machines
+            .with_environment(build_child_env(cx, Some(&base))?)
+            .logging_in(gather_credentials(cx, cluster)))
     };
     made().map_err(|error: std::io::Error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)

@@ -19,7 +19,7 @@ use crate::world::World;
 const NOT_STARTED: [i32; 2] = [126, 127];
 
 /// Runs every check for a machine, until one does not pass.
-pub(super) async fn until_one_fails(world: &World, machine: &Machine) -> Answer {
+pub(super) async fn run_until_failure(world: &World, machine: &Machine) -> Answer {
     for check in &world.cluster.gates.script {
         if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = run_script_check(world, machine, check).await
         {

@@ -48,7 +48,7 @@ pub(super) async fn take_lease(
 }
 
 /// Leaves the Lease to others, if `me` has it.
-pub(super) async fn give_back(client: &Client, me: &str) -> Result<(), KubeError> {
+pub(super) async fn release_lease(client: &Client, me: &str) -> Result<(), KubeError> {
     let api: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
     let is_mine = |lease: &Lease| holder(lease).is_some_and(|(_, id)| id == id_of(me));
     let mut conflicts = 0;

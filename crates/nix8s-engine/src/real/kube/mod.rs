@@ -219,7 +219,7 @@ impl Kube for Api {
     }
 
     async fn release(&self, me: &str) -> Result<(), KubeError> {
-        claim::give_back(&self.client().await?, me).await
+        claim::release_lease(&self.client().await?, me).await
     }
 
     fn objects(&self) -> &dyn Objects {
