@@ -39,7 +39,7 @@ nodes:
       swapSize: 8G
       rootSize: 100G
       filesystem: { type: ext4, options: [noatime] }
-      encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.0.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
+      encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.9.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
       disks:
         main: /dev/disk/by-id/nvme-main
         etcd: /dev/disk/by-id/nvme-etcd
@@ -345,7 +345,7 @@ clusters:
           swapSize: none
           rootSize: 100G
           filesystem: { type: xfs, options: [noatime] }
-          encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.0.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
+          encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.9.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
           disks: { main: /dev/disk/by-id/nvme-all, etcd: /dev/disk/by-id/nvme-all-etcd, data: [/dev/disk/by-id/ata-all] }
         extensions:
           drbd: { enable: true, devices: [/dev/disk/by-id/ata-drbd] }

@@ -88,7 +88,11 @@ fn deprecated_keys_and_secrets_are_marked() {
     assert_eq!(cluster["secrets"]["properties"]["token"]["writeOnly"], true);
     assert_eq!(cluster["secrets"]["properties"]["file"].get("writeOnly"), None);
     let description_of = |key: &str| cluster[key]["description"].as_str().unwrap_or_default().to_owned();
-    assert!(description_of("helmPackages").contains("today: helm"), "{}", description_of("helmPackages"));
+    assert!(
+        description_of("helmPackages").contains("replaced by helm"),
+        "{}",
+        description_of("helmPackages")
+    );
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn a_torn_last_line_is_dropped_with_a_warning_and_cut_off_by_the_next_append() {
         fs::write(log_of(&base), bytes).unwrap();
         let dir = planner(&base, StateKind::Real);
         assert_eq!(dir.events().unwrap(), events(1, 2), "{torn:?}");
-        assert!(dir.take_warnings()[0].contains("torn"), "{torn:?}");
+        assert!(dir.take_warnings()[0].contains("incomplete"), "{torn:?}");
         dir.append(&events(3, 1)).unwrap();
         assert_eq!(planner_after(dir, &base).events().unwrap(), events(1, 3), "{torn:?}");
     }

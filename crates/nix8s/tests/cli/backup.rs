@@ -150,5 +150,9 @@ fn no_cluster_is_started_while_its_backups_cannot_be_listed() {
     }
     desk.well(&["secrets", "generate"]);
     let refused = desk.run(&["apply", "--yes"]);
-    assert!(refused.code != 0 && refused.stderr.contains("whether prod has backups"), "{}", refused.all());
+    assert!(
+        refused.code != 0 && refused.stderr.contains("could not check for backups of prod"),
+        "{}",
+        refused.all()
+    );
 }

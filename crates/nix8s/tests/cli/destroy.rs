@@ -220,7 +220,9 @@ fn a_machine_is_in_one_cluster_at_a_time() {
     project.write("nix8s.yaml", moved.as_bytes());
     let ran = project.run(&["apply", "dev", "--simulate", "--yes"]);
     assert!(
-        ran.stderr.contains("10.0.0.22 is configured as dev-w2 of dev, but is prod-w2 of prod"),
+        ran.stderr.contains(
+            "10.0.0.22 is configured as dev-w2 of dev, but that machine is already prod-w2 of prod"
+        ),
         "{}",
         ran.all()
     );

@@ -60,7 +60,7 @@ fn is_away_no_longer_than_announced(distribution: Distribution) {
     kubectl(&lab, &["taint", "node", "prod-w1", "example.com/gpu=yes:NoSchedule"]);
     edit(&lab, |configuration| configuration.replace(&before, &after) + "policy: { interrupt: true }\n");
     let plan = nix8s(&lab, &["plan"], 0);
-    let api_line = plan.lines().find(|line| line.contains("the API does not answer")).expect(&plan);
+    let api_line = plan.lines().find(|line| line.contains("the Kubernetes API is unavailable")).expect(&plan);
     let words: Vec<&str> = api_line.split(' ').collect();
     let minutes = words.windows(2).find(|pair| pair[1].starts_with("minutes")).expect(api_line)[0];
     let watch = Watch::begin(&lab);

@@ -128,7 +128,7 @@ async fn a_system_that_is_not_the_planned_one_is_not_installed() {
     fakes.exec.on("nix build", [says("/nix/store/disko".to_owned()), says(system("b").to_string())]);
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert_eq!(failure.class, FailureClass::Permanent);
-    assert!(failure.message.contains("building gave /nix/store/b"), "{failure:?}");
+    assert!(failure.message.contains("the build produced /nix/store/b"), "{failure:?}");
     assert!(fakes.exec.ran("confirm").is_empty());
 }
 
