@@ -52,8 +52,8 @@ clusters:
     ha:
       vip: 192.168.1.10
 
-    # The members: a machine's name is the cluster's and the key, here home-server1. A key that you take away is a
-    # machine that leaves: drained, removed from etcd, and the plan says so.
+    # The machines. Each name starts with the cluster's name, such as home-server1. If you delete a member,
+    # nix8s plans to drain and remove that machine.
     # The disk is erased when the machine is installed; nix8s asks first. `ls -l /dev/disk/by-id` on the machine shows
     # its name, which contains its serial number.
     members:
@@ -99,8 +99,8 @@ provisioning:
   nixos-anywhere:
     ssh: { user: root }
 
-# What may happen without a person, with `apply --yes`. Machines leave without being asked about only if you say so here,
-# and are erased again only when you name them: `--erase NODE`.
+# What `apply --yes` may do without asking. Removing a machine needs `remove`, and erasing an installed
+# machine always needs `--erase NODE`.
 policy:
   interrupt: true
   remove: false

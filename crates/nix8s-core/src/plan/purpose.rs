@@ -108,9 +108,9 @@ sentences! {
     BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";
 
     // Procedures.
-    ProgressIsShared "so that any computer can see the procedure and finish it";
+    ProgressIsShared "so that every computer knows how far the procedure has got";
     OnlyOneClusterRuns "the old members must not continue as a second cluster";
-    ClusterRestartsHere "the cluster restarts on this control plane";
+    ClusterRestartsHere "this control plane will bring the cluster back";
     JoinsRestartedCluster "the machine will join the restarted cluster";
     BackupHasFormerAddress "the backup may have the address of a former machine";
     NodesRegisterAgain "these machines register again when they join";

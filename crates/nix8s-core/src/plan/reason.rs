@@ -218,7 +218,7 @@ add_upkeep_reasons! {
     [Unknown] IsNotEvaluated { name: MachineName } "{name} waits until its system is evaluated";
     [Unknown] SystemsAreUnknown "the systems of the machines are unknown, because evaluating them failed";
     [Unknown] MembershipIsUnknown { name: MachineName }
-        "it is unknown whether {name} is a member, because the API server does not answer";
+        "the API server does not answer, so the membership of {name} cannot be checked";
     [Unknown] ClusterIsNotStarted { name: MachineName } "{name}: the cluster has not been started yet";
     [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
         "{name} waits: {other} did not report its etcd version, and Kubernetes 1.34 (etcd 3.6) needs etcd 3.5.26 or later on every member \

@@ -6,7 +6,7 @@ macro_rules! add_upkeep_reasons {
 
     // Reboots.
     [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: `nix8s reboot {name}`";
-    [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by `nix8s run` or by the next `nix8s apply`";
+    [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by the service or by the next `nix8s apply`";
     [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
     [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
         "{name} tests {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";

@@ -61,7 +61,6 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["resume", "uncordon", "undrain"],
         "`nix8s node undrain NODE` resumes a machine after `nix8s node drain NODE`.",
     ),
-    (&["reboot", "restart"], "Use `nix8s reboot NODE`, which is not part of `nix8s node`."),
     (&["halt", "poweroff", "stop"], POWER_OFF),
     (&["delete", "remove", "rm"], DELETE),
     (

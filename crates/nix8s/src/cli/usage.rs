@@ -58,9 +58,16 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
     let hint = hint.or_else(|| {
         if is_command && command.get_bin_name().is_some_and(|name| name.contains(' ')) {
             let is_similar = error.get(ContextKind::SuggestedSubcommand).is_some();
-            let group = format!("`{}", command.get_bin_name().unwrap_or_default());
+            let group = format!("`{} ", command.get_bin_name().unwrap_or_default());
             let equivalent = hints::find_command_hint(&invalid).filter(|hint| hint.contains(&group));
-            equivalent.map(str::to_owned).or_else(|| (!is_similar).then(|| list_subcommands(&command)))
+            // `nix8s node restart` must not lead to `nix8s node reinstall`.
+            let top = Cli::command();
+            let moved =
+                top.find_subcommand(&invalid).map(|it| format!("Did you mean `nix8s {}`?", it.get_name()));
+            equivalent
+                .map(str::to_owned)
+                .or(moved)
+                .or_else(|| (!is_similar).then(|| list_subcommands(&command)))
         } else if is_command {
             hints::find_command_hint(&invalid).map(str::to_owned)
         } else {

@@ -201,7 +201,7 @@ fn describe_current_data(survey: &Survey) -> String {
     let with_data = survey.control_planes.iter().filter(|present| present.probe.datastore);
     let names = List::of(with_data.map(Present::name));
     if names.is_empty() {
-        return "The control planes that take part in the restore have no etcd data to replace.".to_owned();
+        return "These control planes have no etcd data, so nothing is overwritten.".to_owned();
     }
     format!("The current etcd data is kept on {names}, in {REPLACED} or next to the new data.")
 }

@@ -27,14 +27,14 @@ pub fn render(
         asked.iter().filter(|(_, gates)| holds(gates)).map(|(name, _)| name).collect();
     if detail != Detail::Verbose && !well.is_empty() {
         let names = names::describe_machines(&well, cluster, detail);
-        let _ = writeln!(out, "  {}  {names}", paint.green("all hold"));
+        let _ = writeln!(out, "  {}  {names}", paint.green("all passed"));
     }
     for (name, gates) in asked.iter().filter(|(_, gates)| detail == Detail::Verbose || !holds(gates)) {
         let _ = writeln!(out, "  {}", paint.bold(name));
         for HealthCheck { gate, answer } in gates {
             let (word, why) = match answer {
                 Answer::Yes if detail != Detail::Verbose => continue,
-                Answer::Yes => (paint.green("holds    "), String::new()),
+                Answer::Yes => (paint.green("passed   "), String::new()),
                 Answer::No(why) => (paint.red("fails    "), format!(": {}", escape_controls(why))),
                 Answer::NotAsked(why) => (paint.yellow("not asked"), format!(": {}", escape_controls(why))),
             };

@@ -130,6 +130,15 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     if view.plan.steps.iter().chain(view.forecast).any(|step| step.effect.kind() == EffectKind::PowerOff) {
         lines.push("all workloads and the Kubernetes API stop until you run `nix8s start`".to_owned());
     }
+    let built = view.plan.steps.iter().chain(view.forecast).filter_map(|step| match &step.effect {
+        Effect::Build { version, .. } => Some(version),
+        _ => None,
+    });
+    if let Some(first) =
+        built.min().filter(|it| it.minor < view.cluster.version.minor && !impact.loses_empty_dir.is_empty())
+    {
+        lines.push(format!("Kubernetes is upgraded to {first} first, and every further minor release interrupts the machines again"));
+    }
     if impact.leaves_two {
         lines.push("2 control planes are left: if either is lost, etcd stops".to_owned());
     }

@@ -12,7 +12,7 @@ use nix8s_core::model::Role;
 use crate::output::Detail;
 
 /// How many names are written out before a list is folded.
-const NAMES_MAX: usize = 4;
+pub const NAMES_MAX: usize = 4;
 
 /// `prod-w1`, or `12 workers: prod-w1, prod-w2, … prod-w12`.
 pub fn describe_machines(names: &[&MachineName], cluster: &Cluster, detail: Detail) -> String {

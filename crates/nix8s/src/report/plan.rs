@@ -276,7 +276,19 @@ fn find_cycle(runs: &[Run<'_>]) -> (usize, usize) {
 fn describe_rollout(part: &[Run<'_>], length: usize, cluster: &Cluster) -> String {
     let verbs: Vec<String> = part[..length].iter().map(|run| words::describe_effect_kind(run.kind)).collect();
     let machines = list_distinct_machines(part.iter().flat_map(|run| &run.steps).copied());
-    let listed = names::list_in_order(&machines);
+    let role = |name: &MachineName| cluster.machines.get(name).map(|machine| machine.role);
+    let groups: Vec<&[&MachineName]> = machines.chunk_by(|a, b| role(a) == role(b)).collect();
+    // A shortened list of names would hide where the control planes come.
+    let listed = match groups.as_slice() {
+        [first, second] if machines.len() > names::NAMES_MAX => {
+            format!(
+                "{}, then {}",
+                names::format_count_by_role(first, cluster),
+                names::format_count_by_role(second, cluster)
+            )
+        }
+        _ => names::list_in_order(&machines),
+    };
     format!("{} in turn: {listed}: {}", names::format_count_by_role(&machines, cluster), verbs.join(", "))
 }
 

@@ -12,6 +12,7 @@ use nix8s_core::effect::Cause;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::end_of_support::Release;
 use nix8s_core::lifecycle::Stage;
+use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::value::format_age;
@@ -63,6 +64,13 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
         );
     }
     let mut kept = describe_cluster_risks(overview, now.unwrap_or(overview.at), paint);
+    if detail == Detail::Verbose && !overview.nixos_releases.is_empty() {
+        kept.push(format!(
+            "{}: {}",
+            paint.bold("NixOS"),
+            escape_controls(&List::of(&overview.nixos_releases).to_string())
+        ));
+    }
     kept.extend(warn_about_support(overview, now.unwrap_or(overview.at), paint));
     if let Some(git) = &overview.git {
         kept.push(format!("Git: commit {:.12} of {}", git.commit, escape_controls(&git.branch)));
@@ -229,6 +237,7 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
             paint.red(" A restore, recovery or rotation is unfinished.")
         }
         0 => String::new(),
+        1 => " 1 step was ready to run.".to_owned(),
         steps => format!(" {} were ready to run.", pluralise(steps, "step")),
     };
     // An older observation may no longer be true, so its date is shown as well.

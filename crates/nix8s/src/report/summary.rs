@@ -126,7 +126,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         Ending::Converged if is_simulated => {
             let _ = writeln!(
                 out,
-                "These machines were simulated. To change real machines, run `nix8s apply` without --simulate."
+                "These machines were simulated. To change real machines, leave out --simulate."
             );
         }
         Ending::Converged => {

@@ -104,7 +104,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::Join { role, via, .. } => format!("join as {role} via {via}"),
         Effect::Build { version, remote, .. } => {
             let place = if *remote { "the machine" } else { "this computer" };
-            format!("build the system for Kubernetes {version} on {place}")
+            format!("build the system with Kubernetes {version} on {place}")
         }
         Effect::Copy { .. } => "copy the system".to_owned(),
         Effect::Cordon { .. } => "cordon".to_owned(),

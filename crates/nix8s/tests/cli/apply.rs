@@ -47,7 +47,7 @@ fn an_upgrade_to_a_version_without_packages_does_not_begin() {
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stdout.contains("there is no package of k3s 1.99. There are: 1.28"), "{}", ran.all());
-    assert!(!ran.stdout.contains("build the system for Kubernetes 1.35"), "{}", ran.all());
+    assert!(!ran.stdout.contains("build the system with Kubernetes 1.35"), "{}", ran.all());
 }
 
 #[test]

@@ -46,8 +46,8 @@ fn auto_builds_on_the_machines_that_this_computer_cannot_build_for() {
     assert_eq!(
         apply(&project),
         [
-            "prod-arm: build the system for Kubernetes 1.36 on the machine",
-            "prod-cp1: build the system for Kubernetes 1.36 on this computer",
+            "prod-arm: build the system with Kubernetes 1.36 on the machine",
+            "prod-cp1: build the system with Kubernetes 1.36 on this computer",
             "prod-cp1: copy the system",
         ]
     );
@@ -61,8 +61,8 @@ fn remote_builds_every_update_on_its_machine() {
     assert_eq!(
         apply(&project),
         [
-            "prod-arm: build the system for Kubernetes 1.36 on the machine",
-            "prod-cp1: build the system for Kubernetes 1.36 on the machine",
+            "prod-arm: build the system with Kubernetes 1.36 on the machine",
+            "prod-cp1: build the system with Kubernetes 1.36 on the machine",
         ]
     );
 }

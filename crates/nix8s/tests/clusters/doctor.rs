@@ -40,8 +40,8 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     let certificates = nix8s(&lab, &["certs", "check"], 0);
     assert!(certificates.contains("The certificate authority of prod expires on 20"), "{certificates}");
     let gates = nix8s(&lab, &["status", "--probe", "-v"], 0);
-    let own = ["holds      kubectl get node", "holds      systemctl is-active k3s.service"];
-    for gate in ["holds      installed", "holds      Ready", "holds      etcd"].iter().chain(&own) {
+    let own = ["passed     kubectl get node", "passed     systemctl is-active k3s.service"];
+    for gate in ["passed     installed", "passed     Ready", "passed     etcd"].iter().chain(&own) {
         assert!(gates.contains(gate), "{gates}");
     }
     edit(&lab, |text| text.replace("is-active, k3s.service", "is-active, no-such.service"));

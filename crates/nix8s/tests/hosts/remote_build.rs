@@ -62,7 +62,7 @@ fn a_machine_builds_its_updates_and_keeps_them_until_the_switch() {
     configure(&lab, "26.11", "build: remote", "interrupt: false");
     let output = run(&lab, "", &["apply", "--yes"], 4);
     assert!(
-        output.contains("done    prod-w1: build the system for Kubernetes 1.36 on the machine"),
+        output.contains("done    prod-w1: build the system with Kubernetes 1.36 on the machine"),
         "{output}"
     );
     let system = done(&lab, r#"nix eval --raw './flake#nix8sSystems.prod."1.36".prod-w1.path'"#);

@@ -35,7 +35,10 @@ impl Resolver {
         resolve: fn(&str, &UserSecrets) -> Result<Redacted, MissingSecret>,
     ) -> Result<Redacted, CliError> {
         let decrypt = || {
-            let vault = self.vault.as_ref().ok_or("simulated machines have no secrets")?;
+            let vault = self
+                .vault
+                .as_ref()
+                .ok_or("--simulate does not read secrets: run the command without --simulate")?;
             vault.read().map(|content| content.kept.user).map_err(|error| error.to_string())
         };
         let secrets =
