@@ -68,7 +68,7 @@ mod tests {
             ),
             (
                 &["nix8s", "secrets", "generate", "prod"],
-                "error: no recipient is given for the secrets",
+                "error: the secrets have no recipient",
                 Some(FailureClass::Permanent),
             ),
             (&["nix", "build"], "something new", None),

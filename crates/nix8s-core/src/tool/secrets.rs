@@ -217,9 +217,12 @@ pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redac
     Ok(all.into_iter().map(|(name, text)| (name, text.into())).collect())
 }
 
+/// The error of `nix8s secrets` if nobody could decrypt new secrets.
+pub const NO_RECIPIENT: &str = "the secrets have no recipient";
+
 /// Known error messages of `nix8s secrets`.
 pub(super) const MESSAGES: &[ErrorMessage] = &[permanent(
-    "no recipient is given for the secrets",
+    NO_RECIPIENT,
     "run `nix8s secrets generate` to create an identity, or list recipients in `secrets.recipients`",
 )];
 

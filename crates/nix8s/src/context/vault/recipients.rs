@@ -2,6 +2,7 @@
 //! it.
 
 use nix8s_core::model::SecretProvider;
+use nix8s_core::tool::secrets::NO_RECIPIENT;
 use nix8s_core::tool::sops_yaml;
 use nix8s_core::tool::sops_yaml::Unusable;
 
@@ -17,7 +18,7 @@ pub fn choose_recipients(vault: &Vault, own: &[String], before: &[String]) -> Re
         if own.is_empty() {
             let hint = "`nix8s secrets generate` creates an identity for you; or list recipients in \
                         `secrets.recipients`.";
-            return Err(CliError::new(ErrorKind::Configuration, "the secrets have no recipient").hint(hint));
+            return Err(CliError::new(ErrorKind::Configuration, NO_RECIPIENT).hint(hint));
         }
         let is_among = own.iter().any(|key| before.contains(key));
         return Ok(if is_among { before } else { own }.to_vec());
