@@ -146,7 +146,7 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
         }
         Effect::DeleteMachine { machine } => drop(seen.created.machines.remove(machine)),
         Effect::Install { machine, installation, .. } => {
-            assume_installed(cluster, seen, machine, installation)
+            assume_installed(cluster, seen, machine, installation);
         }
         Effect::Adopt { machine, installation, .. } => {
             let mark = build_mark(cluster, machine, installation);
@@ -217,7 +217,7 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
             }
         }
         Effect::SetMetadata { machine, patch } => {
-            change_node(seen, machine, |node| apply_metadata_patch(node, patch))
+            change_node(seen, machine, |node| apply_metadata_patch(node, patch));
         }
         Effect::FetchKubeconfig { .. } => seen.kubeconfig = Known::Known(KubeconfigSeen::Works),
         Effect::InstallPlatform { platform, version } => {

@@ -175,7 +175,7 @@ impl Reader {
                 }
                 "formerTokens" => match &tree.value {
                     tree::Value::List(tokens) => {
-                        tokens.iter().for_each(|token| self.read_former_token(token))
+                        tokens.iter().for_each(|token| self.read_former_token(token));
                     }
                     _ => self.report_problem(tree, "this is not a list of former tokens"),
                 },
