@@ -30,7 +30,7 @@
       base = {
         network = {
           interface = "eno1";
-          # The machines get their addresses from below, not from a DHCP server.
+          # Each machine uses the static `ip` under `members`, not DHCP.
           dhcp = false;
           prefixLength = 24;
           gateway = "192.168.1.1";

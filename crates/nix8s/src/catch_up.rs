@@ -245,8 +245,7 @@ pub fn share_request<T>(
     let result = request()?;
     if !(is_reachable && exchange_record(cx, &cluster)?) {
         cx.out.say(
-            "The request is saved on this computer, but no control plane has a copy yet. Other computers \
-             see the request after the next `apply` on this computer.",
+            "Run the next `apply` on this computer, because only this computer knows about the request so far.",
         );
     }
     Ok(result)

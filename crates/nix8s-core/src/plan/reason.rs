@@ -218,7 +218,7 @@ add_upkeep_reasons! {
     [Unknown] IsNotEvaluated { name: MachineName } "{name} waits until its system is evaluated";
     [Unknown] SystemsAreUnknown "the systems of the machines are unknown, because evaluating them failed";
     [Unknown] MembershipIsUnknown { name: MachineName }
-        "the API server does not answer, so the membership of {name} cannot be checked";
+        "the API server does not answer, so nix8s cannot check whether {name} is in the cluster";
     [Unknown] ClusterIsNotStarted { name: MachineName } "{name}: the cluster has not been started yet";
     [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
         "{name} waits: {other} did not report its etcd version, and Kubernetes 1.34 (etcd 3.6) needs etcd 3.5.26 or later on every member \
@@ -243,8 +243,8 @@ add_upkeep_reasons! {
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "the cluster exists (with {members}), and no control plane has its data any more: restore a backup (`nix8s restore \
-         {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "no control plane has its data any more, although {members} had joined the cluster: once the control planes are installed, restore \
+         a backup (`nix8s restore {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] NoDataIsLeft { cluster: String }
         "{cluster} has existed before, and no control plane has its data: once the machines are installed, restore a backup (`nix8s restore \
          {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";

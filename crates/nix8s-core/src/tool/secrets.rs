@@ -217,7 +217,7 @@ pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redac
     Ok(all.into_iter().map(|(name, text)| (name, text.into())).collect())
 }
 
-/// The error of `nix8s secrets` if nobody could decrypt new secrets.
+/// The error of `nix8s secrets` if new secrets would be encrypted for no key.
 pub const NO_RECIPIENT: &str = "the secrets have no recipient";
 
 /// Known error messages of `nix8s secrets`.

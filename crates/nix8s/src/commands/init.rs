@@ -208,7 +208,7 @@ fn find_machines(
             }
         };
         let message = format!(
-            "{flag} writes the unchanged example, so it takes no address, and no flag about machines such as --name or --yes"
+            "{flag} writes the unchanged example, so it takes no address and no flag about machines. Edit the addresses in the example instead"
         );
         return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }

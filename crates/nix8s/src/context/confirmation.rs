@@ -142,7 +142,7 @@ fn ask_about_risk(out: &Output, risk: Risk) -> Answer {
     let what = match risk {
         Risk::None => paint.bold("Carry this out?"),
         Risk::Interrupts => paint.yellow("Carry this out? It interrupts running workloads."),
-        Risk::Removes => paint.yellow("Carry this out? It removes machines or workloads from the cluster."),
+        Risk::Removes => paint.yellow("Carry this out? It removes what the plan marks with `-`."),
         Risk::Erases => paint.red("Carry this out? It erases disks that contain data."),
     };
     let answer = prompt_for_line(out, &format!("{what} [y/N] ")).to_ascii_lowercase();

@@ -36,7 +36,7 @@ pub fn render(
                 Answer::Yes if detail != Detail::Verbose => continue,
                 Answer::Yes => (paint.green("passed   "), String::new()),
                 Answer::No(why) => (paint.red("fails    "), format!(": {}", escape_controls(why))),
-                Answer::NotAsked(why) => (paint.yellow("not asked"), format!(": {}", escape_controls(why))),
+                Answer::NotAsked(why) => (paint.yellow("not run  "), format!(": {}", escape_controls(why))),
             };
             let _ = writeln!(out, "    {word}  {}{why}", escape_controls(gate));
         }

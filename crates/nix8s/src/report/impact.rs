@@ -137,7 +137,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     if let Some(first) =
         built.min().filter(|it| it.minor < view.cluster.version.minor && !impact.loses_empty_dir.is_empty())
     {
-        lines.push(format!("Kubernetes is upgraded to {first} first, and every further minor release interrupts the machines again"));
+        lines.push(format!("Kubernetes is upgraded in several rounds, first to {first}, and each round interrupts all machines"));
     }
     if impact.leaves_two {
         lines.push("2 control planes are left: if either is lost, etcd stops".to_owned());

@@ -55,6 +55,9 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         }
         Format::Text => {
             let mut text = render_overviews(cx, &overviews);
+            if !text.is_empty() {
+                text.insert_str(0, "The last recorded state, before the health checks below:\n");
+            }
             for (cluster, asked) in &all {
                 if !text.is_empty() {
                     text.push('\n');
