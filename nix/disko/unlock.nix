@@ -11,7 +11,7 @@
 let
   inherit (config.nix8s) install;
   inherit (config.boot) initrd;
-  inherit (import ../lib/priority.nix { inherit lib; }) needed;
+  inherit (import ../lib/priority.nix { inherit lib; }) needed preferred;
   method = if install != null && install.encryption.enable then install.encryption.unlock else null;
   inherit (install.encryption) tang;
   disks = builtins.filter (lib.hasPrefix "nix8s-") (builtins.attrNames initrd.luks.devices);
@@ -109,7 +109,7 @@ in
         clevis.enable = true;
         systemd = {
           extraBin = {
-            cryptsetup = lib.mkDefault "${pkgs.cryptsetup}/bin/cryptsetup";
+            cryptsetup = preferred "${pkgs.cryptsetup}/bin/cryptsetup";
             jose = "${pkgs.jose}/bin/jose";
           };
           services.nix8s-tang = {
