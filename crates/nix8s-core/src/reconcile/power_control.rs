@@ -72,9 +72,10 @@ fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffe
     Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
 }
 
-/// Whether `nix8s start` runs on a computer that knows no machine. The machines can tell about themselves only when they are on.
+/// Whether `nix8s start` runs on a computer that knows no control plane. The machines can tell about themselves only when they are on.
 pub(super) fn is_started_without_state(cx: &PlanContext<'_>) -> bool {
-    cx.approval.task == Some(Task::Start) && !cx.views.values().any(|view| view.was_provisioned())
+    cx.approval.task == Some(Task::Start)
+        && !cx.views.values().any(|view| view.is_configured_as_control_plane() && view.was_provisioned())
 }
 
 /// `silent` is the number of machines that do not answer. If there are several, the network is the more likely cause.

@@ -76,13 +76,19 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);
     let last_seen = last_seen.filter_map(|(name, machine)| Some((name, machine.wanted.as_ref()?)));
     let configured: Vec<_> = last_seen.chain(list_prepared_systems(&events)).collect();
-    environment::build_runtime(cx.global)?.block_on(async {
+    let hold = environment::build_runtime(cx.global)?.block_on(async {
         let world = environment::open_read_only(cx, cluster, state, Approval::default())?;
-        prepare_hold(&world, history, run, &configured)
-            .await
-            .map(Arc::new)
-            .map_err(|error| explain_refusal(run, &error))
-    })
+        prepare_hold(&world, history, run, &configured).await.map_err(|error| explain_refusal(run, &error))
+    })?;
+    // The version of a silent machine's earlier system is assumed to be the version of the other machines.
+    for (name, machine) in overview.iter().flat_map(|overview| &overview.machines) {
+        let earlier = hold.machines.get(name).and_then(|held| held.system.version.as_ref());
+        if machine.version.as_ref().zip(earlier).is_some_and(|(runs, earlier)| runs.minor > earlier.minor) {
+            let why = "the machine does not answer, and may have had an older Kubernetes version".to_owned();
+            return Err(explain_refusal(run, &HoldError::Unreadable(name.clone(), why)));
+        }
+    }
+    Ok(Arc::new(hold))
 }
 
 fn explain_refusal(run: &EarlierRun, error: &HoldError) -> CliError {

@@ -120,5 +120,11 @@ fn a_computer_without_state_starts_the_cluster() {
     run_checked(&project, "start --simulate");
     assert_eq!(list_done(&project, "power-on").len(), 3);
     assert_converged(&project);
+
+    run_checked(&project, "shutdown --simulate --yes");
+    crate::team::change_computer(&project);
+    run_checked(&project, "simulate power-on w1");
+    run_checked(&project, "start --simulate");
+    assert_converged(&project);
     assert_ne!(run(&Project::new(SMALL), "start --simulate").code, 0);
 }

@@ -182,6 +182,22 @@ fn the_cordon_of_a_shutdown_does_not_let_a_worker_reboot_while_another_worker_is
 }
 
 #[test]
+fn the_cordon_of_a_shutdown_does_not_let_a_worker_leave_while_another_worker_is_down() {
+    let project = Project::new(&format!("{SMALL}policy: {{ remove: true }}\n"));
+    run_checked(&project, "apply --yes --simulate");
+    run_checked(&project, "shutdown --yes --simulate");
+    assert_eq!(run(&project, "start --simulate").code, 1);
+    for line in ["simulate power-on cp1", "simulate power-on w1", "node delete w1 --simulate"] {
+        run_checked(&project, line);
+    }
+    let applied = run(&project, "apply --yes --simulate");
+    assert_eq!((applied.code, list_done(&project, "drain").len()), (1, 0), "{}", applied.all());
+    run_checked(&project, "simulate power-on w2");
+    run_checked(&project, "apply --yes --simulate");
+    assert_eq!(list_done(&project, "drain"), ["prod-w1"]);
+}
+
+#[test]
 fn the_reboot_of_a_paused_machine_is_no_success() {
     let project = install_cluster("k3s", 3);
     run_checked(&project, "node drain cp2 --simulate");

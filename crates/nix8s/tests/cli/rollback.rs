@@ -101,13 +101,11 @@ fn a_control_plane_that_was_silent_during_the_rollback_is_not_downgraded() {
     let project = install_cluster("k3s", 3);
     edit_configuration(&project, "'1.35'", "'1.36'");
     run_checked(&project, "apply --yes --simulate --node cp1");
-    let upgraded = list_systems(&project);
     run_checked(&project, "simulate cut cp1");
-    run(&project, ROLLBACK);
+    let refused = run(&project, ROLLBACK);
+    assert!(refused.code != 0 && refused.stderr.contains("prod-cp1"), "{}", refused.all());
     run_checked(&project, "simulate reconnect cp1");
-    assert!(run_checked(&project, "plan --simulate").contains("is held"));
-    let applied = run(&project, "apply --yes --simulate");
-    assert_eq!(list_systems(&project), upgraded, "{}", applied.all());
+    assert!(!run_checked(&project, "plan --simulate").contains("is held"));
 }
 
 #[test]

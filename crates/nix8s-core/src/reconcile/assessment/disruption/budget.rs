@@ -37,7 +37,10 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn of(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Self {
         let worker = |v: &&MachineView<'_>| {
-            let is_down = v.role_now() == Some(Role::Worker) && v.is_down();
+            // Only a shutdown has cordoned such a node, which still has to get its place in the budget.
+            let awaits_turn =
+                v.is_our_cordon() && candidates.iter().any(|c| c.view.name == v.name && !c.begun);
+            let is_down = v.role_now() == Some(Role::Worker) && v.is_down() && !awaits_turn;
             !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_member(v, Role::Worker))
         };
         // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if

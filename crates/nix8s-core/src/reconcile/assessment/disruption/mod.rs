@@ -169,13 +169,20 @@ fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -
             disruptions.refused.insert(view.name, reason.into());
             continue;
         }
-        // The cordon of a shutdown has reserved no place in a rollout, so the node is uncordoned first.
-        if kind != Disruption::Leave && has_cordon_of_shutdown(cx, view) {
+        // The cordon of a shutdown has reserved no place in a rollout, so the node is uncordoned first. A node that is to be removed
+        // keeps that cordon, and waits for its turn.
+        let is_from_shutdown = has_cordon_of_shutdown(cx, view);
+        if is_from_shutdown && kind != Disruption::Leave {
             continue;
         }
         let role = view.role_now().or_else(|| view.machine.map(|m| m.role));
         let control_plane = role == Some(Role::ControlPlane) || cx.member(view.name).is_some();
-        candidates.push(Candidate { view, kind, control_plane, begun: view.is_our_cordon() });
+        candidates.push(Candidate {
+            view,
+            kind,
+            control_plane,
+            begun: view.is_our_cordon() && !is_from_shutdown,
+        });
     }
     candidates
 }
