@@ -1,5 +1,6 @@
 //! Talks to a machine's BMC, with Redfish or IPMI.
 
+use nix8s_core::effect::FailureClass;
 use nix8s_core::event::Failure;
 use nix8s_core::model::Bmc;
 use nix8s_core::model::BmcProtocol;
@@ -108,7 +109,8 @@ impl<'a> Session<'a> {
 
     async fn select_netboot(&self) -> Result<(), Failure> {
         let sent = self.send(self.system.build_netboot(&self.path, self.system.etag.clone())).await;
-        let Some(path) = self.system.find_settings_path().filter(|_| sent.is_err()) else {
+        let may_be_wrong_place = sent.as_ref().is_err_and(|failure| failure.class == FailureClass::Transient);
+        let Some(path) = self.system.find_settings_path().filter(|_| may_be_wrong_place) else {
             return sent.map(drop);
         };
         let etag = self.get(path).await?.etag;
