@@ -58,7 +58,10 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     // The signature is checked first, because reading a flake already evaluates its code.
     let open = |branch| UserClone::open(systems::require_project_directory(cx)?, branch, signers.clone());
     let clone = branch.as_deref().map(open).transpose()?;
-    let fleet = project::load_fleet(cx)?;
+    let fleet = project::load_fleet(cx).or_else(|error| match &clone {
+        Some(clone) if clone.catch_up()? => project::load_fleet(cx),
+        _ => Err(error),
+    })?;
     let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
     if *unit {
         cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);

@@ -55,14 +55,29 @@ impl UserClone {
             .hint("`git ls-remote --heads origin` lists the branches."));
         }
         // The key that signed the current commit may have been replaced, or may have expired.
-        if clone.verify_signature(&clone.read_head()?).is_err()
-            && let Ok(newest) = newest
-        {
-            clone.ensure_acceptable(&newest)?;
-            clone.fast_forward(&newest)?;
+        if newest.is_ok() && clone.verify_signature(&clone.read_head()?).is_err() {
+            clone.catch_up()?;
         }
-        clone.verify_working_tree()?;
+        clone.prepare_working_tree()?;
         Ok(clone)
+    }
+
+    /// Checks the newest commit out without a validation, for a service that cannot start with the current commit. Returns whether
+    /// there was a newer commit.
+    pub fn catch_up(&self) -> Result<bool, CliError> {
+        let newest = self.fetch_branch()?;
+        if newest == self.read_head()? {
+            return Ok(false);
+        }
+        self.ensure_acceptable(&newest)?;
+        self.fast_forward(&newest)?;
+        self.prepare_working_tree().map(|()| true)
+    }
+
+    /// Verifies the working tree, and checks its submodules out.
+    pub fn prepare_working_tree(&self) -> Result<(), CliError> {
+        self.verify_working_tree()?;
+        self.repository.run(&self.directory, UPDATE_SUBMODULES, FETCH).map(drop)
     }
 
     /// Fails unless the working tree is exactly a commit with the required signature. A person may have run Git in the clone, and a
@@ -74,7 +89,13 @@ impl UserClone {
 
     /// nix8s itself completes the lock files, so their changes do not count.
     fn ensure_unchanged(&self) -> Result<(), CliError> {
-        let status = self.run(&["--no-optional-locks", "status", "--porcelain", "--untracked-files=no"])?;
+        let status = self.run(&[
+            "--no-optional-locks",
+            "status",
+            "--porcelain",
+            "--untracked-files=no",
+            "--ignore-submodules",
+        ])?;
         let is_lock = |line: &&str| line.ends_with("nix8s.lock") || line.ends_with("flake.lock");
         let changes: Vec<String> =
             status.lines().filter(|line| !is_lock(line)).map(|line| line.trim().to_owned()).collect();
@@ -136,11 +157,10 @@ impl UserClone {
 
     /// Moves the working tree to a commit. Git refuses to overwrite local changes.
     pub fn fast_forward(&self, commit: &str) -> Result<(), CliError> {
-        self.run(&["merge", "--quiet", "--ff-only", commit]).map_err(|error| {
+        self.run(&["merge", "--quiet", "--ff-only", commit]).map(drop).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not check out the commit {commit:.12}"))
                 .with_output(error.output)
-        })?;
-        self.repository.run(&self.directory, UPDATE_SUBMODULES, FETCH).map(drop)
+        })
     }
 
     /// The file is read each time, so that a key can be revoked without a restart.

@@ -70,9 +70,12 @@ impl Follower {
                     }
                 }
                 let accepted = found.ok().flatten();
-                let obstacle = known.obstacle.take().filter(|_| accepted.is_some());
-                *known = News { accepted, problem, obstacle };
-                known.accepted.iter().for_each(|_| caller.reload());
+                // The loop has refused the working tree, and no change of the configuration may follow its repair.
+                let is_repaired = known.obstacle.is_some() && problem.is_none();
+                if accepted.is_some() || is_repaired {
+                    caller.reload();
+                }
+                (known.accepted, known.problem) = (accepted, problem);
                 drop(known);
                 drop(news);
                 std::thread::sleep(interval);
@@ -86,10 +89,11 @@ impl Follower {
         let mut news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
         let checked_out = news.accepted.take().map_or(Ok(()), |commit| {
             self.clone.fast_forward(&commit)?;
+            self.clone.prepare_working_tree()?;
             cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch));
             Ok(())
         });
-        let error = checked_out.and_then(|()| self.clone.verify_working_tree()).err();
+        let error = checked_out.and_then(|()| self.clone.prepare_working_tree()).err();
         let before = std::mem::replace(&mut news.obstacle, error.as_ref().map(ToString::to_string));
         let Some(error) = error else { return true };
         if before != news.obstacle {

@@ -116,8 +116,31 @@ fn the_service_starts_on_a_signed_descendant_after_the_signing_key_has_changed()
     let project = clone_project();
     let script = r#"echo "a@example.com $(cat .keys/other.pub)" > .keys/signers; push -S$HOME/other; git -C .author rev-parse HEAD"#;
     let newest = run_script(&project, script);
-    let _service = Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]);
+    Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]).end();
     assert_eq!(run_script(&project, "git rev-parse HEAD"), newest);
+}
+
+#[test]
+fn the_service_starts_on_the_commit_that_corrects_an_invalid_commit() {
+    let project = clone_project();
+    run_script(&project, "sed -i s/worker/wroker/ .author/nix8s.yaml; push; git pull -q origin main");
+    run_script(&project, "sed -i s/wroker/worker/ .author/nix8s.yaml; push");
+    Loop::begin_with(&project, &["--branch", "main"]).rests("converged");
+}
+
+#[test]
+fn a_refused_working_tree_is_used_as_soon_as_it_is_clean() {
+    let project = clone_project();
+    run_script(&project, "touch .author/README; git -C .author add .; push; git pull -q origin main");
+    let mut service = Loop::begin_with(&project, &["--branch", "main"]);
+    service.rests("converged");
+    run_script(
+        &project,
+        "echo local > README; echo '# new' >> .author/nix8s.yaml; push; git pull -q origin main",
+    );
+    service.wait_for_message("The previous configuration stays in use");
+    run_script(&project, "git restore README");
+    service.wait_for_message("The new configuration is now in use");
 }
 
 #[test]
