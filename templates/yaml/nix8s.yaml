@@ -3,7 +3,7 @@
 #
 #   nix8s apply --simulate      carries it out on simulated machines: try it before you touch a real one
 #
-# Lines that begin with `#` and a key are there to be used: take the `#` away.
+# Commented-out settings are optional. Remove the `#` to use such a setting.
 
 # The release of NixOS that the machines run.
 nixpkgs: nixos-26.11

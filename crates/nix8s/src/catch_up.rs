@@ -244,9 +244,7 @@ pub fn share_request<T>(
     let is_reachable = exchange_record(cx, &cluster)?;
     let result = request()?;
     if !(is_reachable && exchange_record(cx, &cluster)?) {
-        cx.out.say(
-            "Run the next `apply` on this computer, because only this computer knows about the request so far.",
-        );
+        cx.out.say("No control plane could record this command, so run the next `apply` on this computer.");
     }
     Ok(result)
 }

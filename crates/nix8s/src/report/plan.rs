@@ -424,7 +424,7 @@ mod tests {
 
           now
             ~ cordon:cp1    cordon (its node is not Ready)
-            ~ drain:cp1     drain, within 5m (its node is not Ready)
+            ~ drain:cp1     drain with a 5m timeout (its node is not Ready)
             ~ restart:cp1   restart Kubernetes (its node is not Ready)
             + uncordon:cp1  uncordon
 

@@ -108,7 +108,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         }
         Effect::Copy { .. } => "copy the system".to_owned(),
         Effect::Cordon { .. } => "cordon".to_owned(),
-        Effect::Drain { timeout, .. } => format!("drain, within {}", format_duration(*timeout)),
+        Effect::Drain { timeout, .. } => format!("drain with a {} timeout", format_duration(*timeout)),
         Effect::UpgradeComponents { version, .. } => {
             format!("upgrade the components of kubeadm to {version}")
         }

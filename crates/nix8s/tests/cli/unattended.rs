@@ -56,7 +56,7 @@ fn a_rollout_is_prepared_before_its_window_and_continues_in_the_next_window() {
         "{cordons:?}"
     );
     assert!(
-        run(&project, "events --simulate").stdout.contains("drain, within 10m"),
+        run(&project, "events --simulate").stdout.contains("drain with a 10m"),
         "18 minutes, less half of the time for a machine"
     );
     let uncordons = list_times(&project, "uncordon");

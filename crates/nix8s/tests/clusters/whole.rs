@@ -63,7 +63,7 @@ pub fn rolls_out_under_a_budget(lab: &Lab, distribution: Distribution) {
     assert!(held.starts_with("pod default/web-") && held.ends_with("is blocked by budget web"), "{held}");
     apply.gets_killed();
     let mut apply = Apply::begin(lab);
-    apply.wait_for(&format!("prod-w1: drain, within 5m: {held}"));
+    apply.wait_for(&format!("prod-w1: drain with a 5m timeout: {held}"));
     kubectl(
         lab,
         &[

@@ -144,7 +144,7 @@ fn recover_from_a_hang(user: &User<'_>, server: &mut Server) {
 }
 
 #[test]
-#[ignore = "takes half an hour: make test-machine"]
+#[ignore = "takes about 40 minutes: make test-machine"]
 fn an_encrypted_server_is_installed_rebooted_and_recovered_without_a_person() {
     let Some((lab, mut server)) = Lab::with_rack_or_skip() else { return };
     let user = User::new(&lab);
