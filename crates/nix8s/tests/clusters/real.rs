@@ -18,10 +18,9 @@ use crate::background::Apply;
 pub const WELL: &str = r#"[.items[] | select(.spec.unschedulable | not) | select(.status.conditions[] |
     .type == "Ready" and .status == "True") | .metadata.name]"#;
 
-/// nix8s in the project's directory, run by the operator. `NIX8S_BINARY` names another build than the tests' own.
+/// nix8s in the project's directory, run by the operator.
 pub fn command(lab: &Lab, args: &[&str]) -> Command {
-    let mut command =
-        Command::new(std::env::var_os("NIX8S_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_nix8s").into()));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
     command.args(args).current_dir(lab.home().join("flake"));
     command.envs([("AWS_ACCESS_KEY_ID", Bucket::KEY), ("AWS_SECRET_ACCESS_KEY", Bucket::SECRET)]);
     lab.operator(&command)

@@ -1,6 +1,7 @@
 //! Compares the time that nix8s needs to install and to restore a cluster with the same steps by hand, with the same
 //! programs.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
@@ -123,6 +124,17 @@ done
 /// That happens at random, with and without nix8s, so a single round says little.
 const ROUNDS: usize = 3;
 
+/// Copies the build that `NIX8S_BINARY` names, or else this build, to a directory that the lab can see.
+fn copy_timed_binary(lab: &Lab) {
+    let binary = std::env::var_os("NIX8S_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_nix8s").into());
+    let directory = lab.home().join("timed");
+    std::fs::create_dir(&directory).unwrap();
+    let programs = ["nix8s", "nix8s-node"].map(|name| Path::new(&binary).with_file_name(name));
+    for program in programs.iter().filter(|program| program.exists()) {
+        std::fs::copy(program, directory.join(program.file_name().unwrap())).unwrap();
+    }
+}
+
 /// The current number in the cluster.
 fn number(lab: &Lab) -> usize {
     kubectl(lab, &["get", "configmap", "counter", "--output=jsonpath={.data.number}"]).parse().unwrap()
@@ -172,12 +184,16 @@ fn a_restore_is_timed_and_loses_only_what_came_after_the_backup() {
     counting.kill().unwrap();
     counting.wait().unwrap();
 
+    copy_timed_binary(&lab);
     let (mut by_hand, mut by_nix8s) = (0.0, 0.0);
     for round in 1..=ROUNDS {
         let manual =
             seconds_to_restore(&lab, &format!("by-hand-{round}"), &|| drop(done(&lab, RESTORE_BY_HAND)));
         let planned = seconds_to_restore(&lab, &format!("by-nix8s-{round}"), &|| {
-            println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
+            println!(
+                "{}",
+                done(&lab, "cd flake; ~/timed/nix8s restore prod --from newest --confirm prod 2>&1")
+            );
         });
         println!("round {round}: by hand {manual:.0} s, with nix8s {planned:.0} s");
         (by_hand, by_nix8s) = (by_hand + manual, by_nix8s + planned);
