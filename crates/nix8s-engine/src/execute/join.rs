@@ -39,6 +39,9 @@ const APPEAR: Duration = Duration::from_secs(600);
 /// How often a machine that does not appear is asked for the reason: k3s and k0s retry every few seconds.
 const ASKS_WHY: Duration = Duration::from_secs(60);
 
+/// The pause between two checks for the Node of a control plane. Control planes join one at a time, so the pauses add up.
+const JOIN_POLL: Duration = Duration::from_millis(500);
+
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
@@ -325,8 +328,7 @@ async fn wait_for_node(world: &World, name: &MachineName, first: Option<&Machine
             let failure = transient(format!("the Node did not register within 10 minutes: {seen}{last}"));
             return Err(with_hint(failure, format!("`nix8s logs {name}` shows the kubelet's log")));
         }
-        // Control planes join one at a time, so every second between two checks prolongs a restore.
         let is_control_plane = world.machine(name).is_some_and(|machine| machine.role == Role::ControlPlane);
-        world.sleep(if is_control_plane && first.is_none() { Duration::from_secs(1) } else { POLL }).await;
+        world.sleep(if is_control_plane && first.is_none() { JOIN_POLL } else { POLL }).await;
     }
 }

@@ -82,13 +82,9 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
     }
     machine.write(ONCE, once.as_bytes()).map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
-    let mut order = serde_json::json!({ "cluster-reset": true });
-    if let Some(snapshot) = snapshot {
-        order["cluster-reset-restore-path"] = snapshot.display().to_string().into();
-    }
-    machine.write(ROLE, order.to_string().as_bytes()).map_err(cannot)?;
     let mut has_reset = false;
-    for _ in 0..ATTEMPTS {
+    for attempt in 0..ATTEMPTS {
+        machine.write(ROLE, render_reset_settings(snapshot, attempt).as_bytes()).map_err(cannot)?;
         let _ = fs::remove_file(machine.at(HAS_RESET));
         machine.run(&["systemctl", "start", "--no-block", "k3s.service"])?;
         has_reset = wait_for_reset(machine);
@@ -109,6 +105,20 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
     machine.write(ROLE, b"write-kubeconfig-mode: \"0600\"\n").map_err(cannot)?;
     turn("start")?;
     machine.run(&["systemctl", "start", "k3s.service"])
+}
+
+/// Renders the k3s configuration file for an attempt to reset the cluster.
+fn render_reset_settings(snapshot: Option<&Path>, attempt: usize) -> String {
+    let mut settings = serde_json::json!({ "cluster-reset": true });
+    if let Some(snapshot) = snapshot {
+        settings["cluster-reset-restore-path"] = snapshot.display().to_string().into();
+    }
+    // With k3s's timers, the only member waits up to five seconds before it elects itself. Later attempts do without etcd's
+    // defaults, which may be too short for a slow disk, or may conflict with the user's own flags.
+    if attempt == 0 {
+        settings["etcd-arg"] = serde_json::json!(["heartbeat-interval=100", "election-timeout=1000"]);
+    }
+    settings.to_string()
 }
 
 /// Undoes the changes to systemd of a [`reset_etcd_membership`] that was killed. Otherwise k3s would neither start for a join
@@ -165,6 +175,13 @@ mod tests {
         assert!(!status("active", ""));
         assert!(status("failed", ""));
         assert!(status("inactive", "0"));
+    }
+
+    #[test]
+    fn only_the_first_attempt_shortens_the_election() {
+        assert!(render_reset_settings(None, 0).contains("election-timeout"));
+        let retry = render_reset_settings(Some(Path::new("/snapshot")), 1);
+        assert_eq!(retry, r#"{"cluster-reset":true,"cluster-reset-restore-path":"/snapshot"}"#);
     }
 
     #[test]

@@ -118,8 +118,7 @@ pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str)
     }
     forget_others(machine, distribution, name)?;
     // `apply` and `run` hold the Lease while they make a backup. Another computer would wait a minute for that run.
-    let lease = ["--namespace=kube-system", "delete", "lease", "nix8s", "--ignore-not-found"];
-    machine.status(&words(&backup::build_kubectl_argv(distribution, &lease))).map(drop)
+    delete_leases(machine, distribution, &["nix8s"])
 }
 
 /// The mode of files that every user of a machine may read.
@@ -262,7 +261,18 @@ const BEGINS: Duration = Duration::from_secs(600);
 /// The pause between two checks while the cluster restarts. The API is down meanwhile, so every pause prolongs the outage.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Deletes the Nodes of all other control planes, which are no longer in etcd: they join again.
+/// The leader election Leases of the control plane. Their holders have stopped, and the new controllers would wait for the Leases
+/// to expire: 15 seconds for Kubernetes, and 45 seconds for k3s. A controller that has just become the leader recreates its Lease.
+const LEADER_LEASES: [&str; 5] =
+    ["kube-controller-manager", "kube-scheduler", "k3s", "k3s-etcd", "k3s-cloud-controller-manager"];
+
+/// Deletes Leases in `kube-system`. A failure is ignored, because every Lease also expires.
+fn delete_leases(machine: &Machine, distribution: Distribution, names: &[&str]) -> Result<(), NodeError> {
+    let delete = ["--namespace=kube-system", "delete", "lease", "--ignore-not-found", "--wait=false"];
+    machine.status(&words(&backup::build_kubectl_argv(distribution, &[&delete, names].concat()))).map(drop)
+}
+
+/// Deletes the Nodes and the leader election Leases of the other control planes, which are no longer in etcd and will join again.
 fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Result<(), NodeError> {
     let kubectl = |words: &[&str]| backup::build_kubectl_argv(distribution, words);
     let nodes = ["get", "nodes", "--selector=node-role.kubernetes.io/control-plane", "--output=name"];
@@ -276,6 +286,7 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
             None => std::thread::sleep(POLL),
         }
     };
+    delete_leases(machine, distribution, &LEADER_LEASES)?;
     let others: Vec<&str> = stdout.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();
     if others.is_empty() {
         return Ok(());
