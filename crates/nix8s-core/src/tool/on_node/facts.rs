@@ -130,8 +130,9 @@ impl<'a> Facts<'a> {
         let mut section = None;
         for line in lines {
             if let Some(name) = line.strip_prefix("= ") {
-                // The first mark counts: a machine has only one identity, whatever is on its old disks.
-                section = (!sections.contains_key(name)).then_some(name);
+                // The first mark counts: a machine has only one identity, whatever is on its old disks. `unread` is repeated for
+                // each partition that cannot be mounted.
+                section = (name == "unread" || !sections.contains_key(name)).then_some(name);
                 sections.entry(name).or_default();
             } else if let (Some(name), Some(line)) = (section, line.strip_prefix(' ')) {
                 sections.entry(name).or_default().push(line);
@@ -343,6 +344,8 @@ mod tests {
     #[test]
     fn an_unreadable_disk_or_mark_does_not_count_as_missing() {
         let disks = probe(&format!("{DISKS}= unread\n /dev/sda1\n")).hardware.disks;
+        assert_eq!(disks[0].content, DiskContent::Foreign);
+        let disks = probe(&format!("{DISKS}= unread\n /dev/sdc1\n= unread\n /dev/sda1\n")).hardware.disks;
         assert_eq!(disks[0].content, DiskContent::Foreign);
         let torn = parse_script_output(&format!("{FIRST}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
         assert!(torn.to_string().contains("the identity mark"), "{torn}");
