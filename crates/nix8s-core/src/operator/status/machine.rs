@@ -13,6 +13,7 @@ use super::super::condition::truncate_to_seconds;
 use super::super::condition::update_conditions;
 use super::super::convert::SYSTEM_DISK;
 use super::super::machine::MachineStatus;
+use crate::model::DiskRule;
 use crate::observed::MachineSeen;
 use crate::observed::Os;
 use crate::observed::Probe;
@@ -145,7 +146,8 @@ fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<Str
         "network": { "macs": hardware.macs },
         "disks": disks,
     });
-    let fits = hardware.disks.iter().filter(|disk| disk.size >= SYSTEM_MIN).min_by_key(|disk| disk.size);
+    let built_in = hardware.disks.iter().filter(|disk| DiskRule::default().matches(disk));
+    let fits = built_in.filter(|disk| disk.size >= SYSTEM_MIN).min_by_key(|disk| disk.size);
     let chosen = before.get(SYSTEM_DISK).cloned().or_else(|| Some(by_id(&fits?.paths).into()));
     if let Some(disk) = chosen {
         facts[SYSTEM_DISK] = disk;
@@ -159,6 +161,10 @@ fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<Str
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hardware::Disk;
+    use crate::hardware::DiskContent;
+    use crate::hardware::DiskDetails;
+    use crate::hardware::DiskKind;
     use crate::hardware::Hardware;
     use crate::observed::Mark;
 
@@ -170,6 +176,20 @@ mod tests {
         let hardware = Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks: Vec::new() };
         let probe = (reach == Reach::Answered).then(|| Probe::bare(Os::Installer, hardware));
         MachineSeen { reach, probe }
+    }
+
+    #[test]
+    fn a_usb_stick_does_not_become_the_system_disk() {
+        let disk = |path: &str, gigabytes: u64, kind| Disk {
+            paths: vec![path.to_owned()],
+            serial: String::new(),
+            size: gigabytes * 1_000_000_000,
+            content: DiskContent::Empty,
+            details: DiskDetails { kind, ..DiskDetails::default() },
+        };
+        let disks = vec![disk("/dev/sda", 32, Some(DiskKind::Usb)), disk("/dev/sdb", 500, None)];
+        let probe = Probe::bare(Os::Installer, Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks });
+        assert_eq!(collect_hardware_facts(&Map::new(), &probe)[SYSTEM_DISK], "/dev/sdb");
     }
 
     fn after(machine: &Machine, reach: Reach, answered: i64, now: i64) -> Machine {
