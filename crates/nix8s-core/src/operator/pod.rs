@@ -70,8 +70,9 @@ fn list_local_paths(cluster: &Cluster) -> BTreeSet<&String> {
     let machines = cluster.machines.values();
     let keys =
         machines.flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key]);
+    let bmc_certificates = cluster.machines.values().filter_map(|machine| Some(&machine.power.as_ref()?.ca));
     let objects = cluster.objects.iter().flat_map(list_source_paths);
-    keys.chain([&cluster.anywhere.image, &cluster.flake])
+    keys.chain(bmc_certificates).chain([&cluster.anywhere.image, &cluster.flake])
         .flatten()
         .chain([&cluster.secrets.file])
         .chain(cluster.secrets.authority.iter().flatten())
