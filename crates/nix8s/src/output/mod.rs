@@ -353,12 +353,17 @@ const BOTH: &[&str] = &[
     "apply",
     "destroy",
     "discover",
+    "doctor",
     "events",
     "node",
     "plan",
+    "reboot",
     "rehearse",
     "report",
     "reset",
+    "rollback",
+    "shutdown",
+    "start",
     "status",
     "backup",
     "certs",
@@ -402,6 +407,7 @@ mod tests {
             rewrite("`nix8s node retry w1`, then `nix8s apply`."),
             "`nix8s node retry w1 --simulate`, then `nix8s apply --simulate`."
         );
+        assert_eq!(rewrite("Run `nix8s start prod`."), "Run `nix8s start prod --simulate`.");
         for same in [
             "`nix8s apply --simulate`",
             "`nix8s apply` without --simulate",
