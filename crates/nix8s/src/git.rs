@@ -26,6 +26,7 @@ use nix8s_engine::state::file;
 use rustix::process::Pid;
 use rustix::process::Signal;
 use rustix::process::kill_process_group;
+use tempfile::TempPath;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -275,6 +276,7 @@ impl Repository {
             // An additional file called `*` would otherwise add the keys of machines to the flake.
             .env("GIT_LITERAL_PATHSPECS", "1")
             .envs(environment.iter().copied());
+        // Dropping the key deletes its file, also after an error.
         let key = self.write_key(directory).map_err(failed)?;
         if self.credentials.is_some() {
             command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
@@ -296,7 +298,7 @@ impl Repository {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
         let child = command.spawn().map_err(failed)?;
         let ended = wait_with_timeout(child, limit);
-        key.into_iter().for_each(|key| drop(fs::remove_file(key)));
+        drop(key);
         match ended.map_err(failed)? {
             Some((true, stdout, _)) => Ok(stdout),
             Some((false, _, stderr)) => {
@@ -340,12 +342,12 @@ impl Repository {
     }
 
     /// Writes the private key for ssh, which takes no other.
-    fn write_key(&self, directory: &Path) -> io::Result<Option<PathBuf>> {
+    fn write_key(&self, directory: &Path) -> io::Result<Option<TempPath>> {
         let Some(key) = self.find_credential("ssh-privatekey") else { return Ok(None) };
         let path = directory.with_extension("key");
         let text = format!("{}\n", key.expose().trim_end());
         file::replace_private_files(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
-        Ok(Some(path))
+        TempPath::try_from_path(path).map(Some)
     }
 }
 

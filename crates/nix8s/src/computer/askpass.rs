@@ -86,8 +86,8 @@ pub fn ask_at_terminal(prompt: &str) -> io::Result<Redacted> {
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     termios::tcsetattr(&terminal, OptionalActions::Flush, &silent)?;
-    terminal.write_all(prompt.as_bytes())?;
     let silent = Silent { terminal: &terminal, before };
+    (&terminal).write_all(prompt.as_bytes())?;
     let answer = read_unbuffered_line(&terminal);
     drop(silent);
     terminal.write_all(b"\n")?;
