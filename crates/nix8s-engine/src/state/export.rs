@@ -190,7 +190,8 @@ impl Exporter {
         self.add_cluster_files(seen, &mut out);
         let out = self.select_changed(store, out)?;
         if !out.is_empty() {
-            store.write_all(&out)?;
+            // `machines` already describes these files, and would keep the next call from writing them.
+            store.write_all(&out).inspect_err(|_| self.machines.clear())?;
         }
         for (path, bytes) in &out {
             self.files.insert(path.clone(), digest::of(bytes));
