@@ -133,7 +133,9 @@ fn copy_with(machine: &Machine, flag: &str, path: &StorePath) -> Command {
     if ssh.port != 22 {
         options.push(format!("-p {}", ssh.port));
     }
-    options.extend(ssh.key_file.iter().map(|key| format!("-i {key}")));
+    // Nix understands quotes in this variable only since 2.26, so a path gets them only if it needs them.
+    let quote = |key: &String| if key.contains(' ') { ssh::format_shell_line([key]) } else { key.clone() };
+    options.extend(ssh.key_file.iter().map(|key| format!("-i {}", quote(key))));
     let environment = format!("NIX_SSHOPTS={}", options.join(" "));
     let copy = ["--no-check-sigs", flag, "--to", &store, path.as_str()];
     let argv = ["env", &environment, "nix", "copy"].into_iter().chain(FLAKES).chain(copy);
