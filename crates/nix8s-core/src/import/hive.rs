@@ -273,9 +273,11 @@ fn import_address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option
     if let Some(host) = is_reached {
         draft.put(&[own, &["ssh", "host"]].concat(), host);
     }
+    // An interface with another address keeps its NixOS options.
+    let is_main = |ip: &String| draft.get(&[own, &["ip"]].concat()).is_some_and(|main| main == ip);
+    let static_one = static_one.filter(|(_, ip, _)| is_main(ip));
     if rest == Rest::File {
-        let is_main = |ip: &String| draft.get(&[own, &["ip"]].concat()).is_some_and(|main| main == ip);
-        if let Some((interface, _, length)) = static_one.filter(|(_, ip, _)| is_main(ip)) {
+        if let Some((interface, _, length)) = static_one {
             stages::copy_network(part, own, (&interface, length), draft);
         }
         return;
