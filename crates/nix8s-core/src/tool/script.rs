@@ -146,5 +146,4 @@ pub fn is_user_command(command: &Command) -> bool {
     let mut names = [SCRIPT, CONDITION_OF, RECONCILER, HEALTH_CHECK].into_iter();
     command.argv.first().is_some_and(|program| program == "env")
         && names.any(|name| first.strip_prefix(name).is_some_and(|rest| rest.starts_with('=')))
-        && matches!(command.on, Host::Here | Host::Machine { .. })
 }

@@ -58,7 +58,7 @@ pub fn list_keys() -> Vec<KeyAtPath> {
         }
         let about = older.is_none().then_some(key.about);
         all.push(KeyAtPath { path: path.to_owned(), key, about });
-        Below::LastObservation
+        Below::Visit
     });
     all
 }

@@ -293,7 +293,7 @@ pub fn list_known_paths(kind: &'static Kind) -> Vec<String> {
             return Below::Leave;
         }
         all.push(path.to_owned());
-        Below::LastObservation
+        Below::Visit
     });
     all
 }
@@ -302,7 +302,7 @@ pub fn list_known_paths(kind: &'static Kind) -> Vec<String> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Below {
     /// Visit them.
-    LastObservation,
+    Visit,
     /// Skip them.
     Leave,
 }
@@ -311,7 +311,7 @@ pub enum Below {
 pub fn visit_keys(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> Below) {
     for key in kind.keys() {
         let path = join(prefix, key.name);
-        if see(&path, key) == Below::LastObservation {
+        if see(&path, key) == Below::Visit {
             visit_keys(&key.kind, &path, see);
         }
     }
