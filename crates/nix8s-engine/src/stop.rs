@@ -5,7 +5,7 @@ use tokio::sync::watch;
 /// How urgently a run was asked to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// Go on: it was not asked to stop.
+    /// The run was not asked to stop.
     Go,
     /// Start nothing new; running steps may finish (Ctrl-C once).
     AfterRunning,
@@ -13,22 +13,22 @@ pub enum Level {
     Now,
 }
 
-/// The sender of the request.
+/// The sender of a stop request.
 #[derive(Debug)]
 pub struct Stopper(watch::Sender<Level>);
 
-/// The receiver of the request.
+/// The receiver of a stop request.
 #[derive(Debug, Clone)]
 pub struct Stop(watch::Receiver<Level>);
 
-/// Both sides.
+/// Creates a connected sender and receiver.
 pub fn channel() -> (Stopper, Stop) {
     let (sender, receiver) = watch::channel(Level::Go);
     (Stopper(sender), Stop(receiver))
 }
 
 impl Stopper {
-    /// Asks to stop; the second time, to stop immediately.
+    /// Asks the run to stop after its running steps. A second call asks the run to stop immediately.
     pub fn ask(&self) {
         self.0.send_modify(|level| {
             *level = if *level == Level::Go { Level::AfterRunning } else { Level::Now };
@@ -47,7 +47,7 @@ impl Stop {
         channel().1
     }
 
-    /// How urgently it was asked to stop.
+    /// How urgently the run was asked to stop.
     pub fn level(&self) -> Level {
         *self.0.borrow()
     }

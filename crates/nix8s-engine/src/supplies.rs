@@ -1,4 +1,5 @@
-//! The secret inputs of a procedure. Steps are printed and recorded, so a step only names what the executor takes from here.
+//! The secret inputs of a procedure. Steps are printed and recorded, so a step only names a secret, and the executor reads the
+//! value from here.
 
 use std::sync::Arc;
 

@@ -133,13 +133,13 @@ impl Clock for TestClock {
 /// How a scripted command ends.
 #[derive(Debug, Clone)]
 pub enum Reply {
-    /// It ends with this status, standard output and standard error.
+    /// The command ends with this exit status, standard output and standard error.
     Ends(i32, String, String),
-    /// Its result is unknown.
+    /// The command's result is unknown.
     Error(ExecError),
-    /// It never ends.
+    /// The command never ends.
     Hangs,
-    /// It takes this long, then succeeds without output.
+    /// The command takes this long, then succeeds without output.
     Takes(Duration),
 }
 
@@ -209,19 +209,19 @@ impl Exec for Script {
 /// A small API server.
 #[derive(Default)]
 pub struct Api {
-    /// The nodes and other facts that it returns.
+    /// The nodes and other facts that the API server returns.
     pub seen: Mutex<ApiSeen>,
     /// Pods by node.
     pub pods: Mutex<BTreeMap<MachineName, Vec<Pod>>>,
-    /// Budgets that block a pod's eviction, by the pod's name, and how many more evictions they refuse.
+    /// How many more evictions a disruption budget refuses, by the pod's name.
     pub held: Mutex<BTreeMap<String, u32>>,
     /// Every eviction that was requested.
     pub evictions: Mutex<Vec<String>>,
-    /// Nodes that finalizers keep once they are deleted, and how many more looks show them.
+    /// Deleted nodes that finalizers keep, each with the number of observations until the node disappears.
     pub finalizers: Mutex<BTreeMap<MachineName, u32>>,
-    /// Volumes in use; one fewer after each request for them.
+    /// The number of volumes in use. Each query lowers the number by one.
     pub volumes: Mutex<usize>,
-    /// Whether it does not answer.
+    /// Whether the API server is unreachable.
     pub is_away: Mutex<bool>,
 }
 
@@ -336,7 +336,7 @@ impl Kube for Api {
     }
 }
 
-/// Counts from one.
+/// A fake random number generator that counts from one.
 #[derive(Default)]
 pub struct Counter(Mutex<u64>);
 
@@ -364,7 +364,7 @@ impl Fakes {
         Self { exec: Arc::default(), api: Arc::default(), store: Arc::default() }
     }
 
-    /// A [`World`] that uses them.
+    /// A [`World`] that uses these fakes.
     pub fn world(&self, cluster: Cluster) -> World {
         let ports = Ports {
             exec: self.exec.clone(),
@@ -396,7 +396,7 @@ pub fn plan(effects: &[(Effect, &[usize])]) -> Plan {
     }
 }
 
-/// Keeps the messages that it receives, one line each.
+/// An observer that records each progress message as one line.
 #[derive(Default)]
 pub struct Heard(pub Vec<String>);
 

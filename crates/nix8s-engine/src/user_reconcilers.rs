@@ -32,7 +32,7 @@ use crate::wake::Touches;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
 
-/// How long a one-shot may run: without a limit, one that hangs would never be started again.
+/// How long a one-shot reconciler may run. Without a limit, a reconciler that hangs would never be started again.
 pub const ONE_SHOT: Duration = Duration::from_secs(3600);
 
 /// How many messages of reconcilers can be queued: more than they send between two observations.
@@ -54,8 +54,8 @@ pub fn list_settled_reconcilers(plan: &nix8s_core::plan::Plan) -> BTreeSet<Strin
     names.filter(|name| !busy.contains(name)).map(str::to_owned).collect()
 }
 
-/// Supervises every enabled reconciler until the sender of `settled` is dropped, which stops them. Messages for users
-/// are sent through `tell`; the files contain them too.
+/// Supervises every enabled reconciler until the sender of `settled` is dropped, which stops the reconcilers. Warnings for the
+/// user are sent through `tell`, and are also in the status files.
 pub async fn supervise_reconcilers(
     world: &World,
     settled: watch::Receiver<BTreeSet<String>>,
@@ -74,8 +74,8 @@ pub async fn supervise_reconcilers(
     all.collect::<()>().await;
 }
 
-/// Runs every enabled one-shot once, each after those that it depends on: the end of `apply`. Reconcilers that run
-/// until they are stopped are only for the loop.
+/// Runs every enabled one-shot reconciler once, in dependency order, at the end of `apply`. Long-running reconcilers are started
+/// only by the loop.
 pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerStatus> {
     forget_former(world, tell);
     let reconcilers = &world.cluster.bootstrap.reconcilers;
@@ -202,7 +202,7 @@ impl<'a> Supervised<'a> {
         self.outcome.next = None;
     }
 
-    /// Runs it to its end; `None` if it was stopped.
+    /// Runs the reconciler until it exits. Returns `None` if the reconciler was stopped.
     async fn run(&self, stop: BoxFuture<'_, ()>) -> Option<Result<Output, ExecError>> {
         let run = self.world.ports.exec.run_until(&self.command, stop);
         if self.reconciler.is_long_running() {
@@ -215,7 +215,7 @@ impl<'a> Supervised<'a> {
         }
     }
 
-    /// Records how it ended, and reports a failure; returns whether it succeeded.
+    /// Records how the reconciler ended, and reports a failure. Returns whether the reconciler succeeded.
     fn record_end(&mut self, result: Result<Output, ExecError>) -> bool {
         let now = self.world.ports.clock.now();
         let long = self.reconciler.is_long_running();
@@ -243,7 +243,7 @@ impl<'a> Supervised<'a> {
         well
     }
 
-    /// How long to wait before it is started again; `None`: until something that it watches changes.
+    /// How long to wait before the reconciler's next start; `None`: until something that the reconciler watches changes.
     fn pause(&self) -> Option<Duration> {
         let backoff = || {
             BACKOFF_MIN.saturating_mul(1 << self.outcome.failures.saturating_sub(1).min(20)).min(BACKOFF_MAX)
@@ -255,7 +255,7 @@ impl<'a> Supervised<'a> {
         }
     }
 
-    /// Records that it was stopped with the loop. If it had succeeded, it stays [`State::Done`].
+    /// Records that the reconciler was stopped with the loop. A reconciler that had succeeded stays [`State::Done`].
     fn record_stop(mut self) {
         if self.outcome.state != State::Done {
             self.outcome.state = State::Stopped;
@@ -264,7 +264,7 @@ impl<'a> Supervised<'a> {
         self.save_status();
     }
 
-    /// Saves its status. A failure to write is reported, and changes nothing else.
+    /// Saves the reconciler's status. A failure to write only causes a warning.
     fn save_status(&self) {
         let path = layout::reconciler_status_path(&self.outcome.name);
         let bytes = serde_json::to_vec_pretty(&self.outcome).expect("plain data");
@@ -288,7 +288,7 @@ async fn end(mut settled: watch::Receiver<BTreeSet<String>>) {
     while settled.changed().await.is_ok() {}
 }
 
-/// Waits until all of these have nothing left to do, or have succeeded once. Cancel-safe.
+/// Waits until each reconciler in `after` has nothing left to do, or has succeeded once. Cancel-safe.
 async fn wait_for_dependencies(
     after: &[String],
     mut settled: watch::Receiver<BTreeSet<String>>,
@@ -303,9 +303,9 @@ async fn wait_for_dependencies(
     }
 }
 
-/// An observer that also forwards messages of reconcilers, whenever the loop sends one.
+/// An observer that passes on the queued warnings of users' reconcilers before each progress message of the loop.
 pub struct ForwardingObserver<'a> {
-    /// Receives all of them.
+    /// The observer that receives both the progress and the warnings.
     pub hear: &'a mut dyn Observer,
     /// The messages of reconcilers.
     pub messages: mpsc::Receiver<String>,

@@ -36,7 +36,7 @@ pub async fn digest_files(world: &World) -> user_files::FileDigests {
         .unwrap_or_default()
 }
 
-/// Resolves a string with a function of `reference`. A string without references needs no key.
+/// Resolves the secret references in a string with `resolve`. A string without references needs no decryption key.
 pub async fn resolve_with(
     world: &World,
     text: &str,

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use tokio::sync::watch;
 
-/// The number of calls of each kind so far.
+/// The number of wake-up requests of each kind so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Calls {
     observations: u64,
     reloads: u64,
 }
 
-/// The sender. It outlives the loops that it wakes.
+/// The sender of wake-up requests, which outlives the loops that it wakes.
 #[derive(Debug, Clone)]
 pub struct Caller(watch::Sender<Calls>, watch::Sender<Touches>);
 
 /// How often something that a user's reconciler watches has changed, by the name of the reconciler.
 pub type Touches = BTreeMap<String, u64>;
 
-/// The receiver, which gets the calls made after it was created.
+/// The receiver of wake-up requests, which gets only the requests made after its creation.
 #[derive(Debug, Clone)]
 pub struct Wake {
     calls: watch::Receiver<Calls>,
@@ -62,7 +62,7 @@ impl Default for Caller {
 }
 
 impl Wake {
-    /// Whether the configuration has changed since this was created.
+    /// Whether the configuration has changed since this receiver was created.
     pub fn is_reload(&self) -> bool {
         self.calls.borrow().reloads != self.reloads
     }
@@ -72,7 +72,7 @@ impl Wake {
         self.touches.clone()
     }
 
-    /// Waits for a call that was not received yet; forever if the sender is gone. Cancel-safe.
+    /// Waits for a wake-up request that was not received yet; forever if the sender is gone. Cancel-safe.
     pub async fn called(&mut self) {
         if self.calls.changed().await.is_err() {
             std::future::pending::<()>().await;

@@ -63,13 +63,13 @@ pub fn format_unversioned_name(id: &ObjectId) -> String {
 /// A set of objects.
 #[derive(Default)]
 pub struct WantedSet {
-    /// Its name.
+    /// The name of the set.
     pub name: String,
-    /// Digest of all its objects.
+    /// The digest of all objects of the set.
     pub digest: String,
-    /// Its objects.
+    /// The objects of the set.
     pub objects: Vec<WantedObject>,
-    /// Why it cannot be applied.
+    /// Why the set cannot be applied.
     pub problems: Vec<String>,
     /// The kinds that the API server does not serve yet.
     pub unserved: BTreeSet<ObjectKind>,
@@ -87,7 +87,7 @@ pub struct WantedRelease {
     pub input: ChartInput,
     /// The number of the newest revision when the chart was rendered, or 0.
     pub last_revision: u32,
-    /// Whether another program has made that revision.
+    /// Whether another program has made the newest revision.
     pub is_foreign: bool,
     /// Whether the chart is unchanged. The objects of such a chart have no content, and are never applied.
     pub is_intact: bool,
@@ -97,7 +97,7 @@ pub struct WantedRelease {
     pub deployed: Vec<WantedObject>,
     /// The result of Helm's dry run.
     pub rendered: Revision,
-    /// The hooks of that dry run.
+    /// The hooks from Helm's dry run.
     pub hooks: Vec<Value>,
     /// Whether an adoption records other objects than the configuration describes, so that an upgrade has to follow.
     pub is_outdated: bool,
@@ -108,15 +108,15 @@ pub struct WantedRelease {
 /// An object that the cluster should contain.
 #[derive(Clone)]
 pub struct WantedObject {
-    /// Its identity.
+    /// The object's identity.
     pub id: ObjectId,
     /// The object as it is applied.
     pub object: Value,
-    /// Its digest, without the values that change with each rendering.
+    /// The object's digest, without the values that change with each rendering.
     pub digest: String,
-    /// JSON pointers to these values: those of an existing object are kept.
+    /// JSON pointers to the values that change with each rendering. An existing object keeps its current values there.
     pub generated: Vec<String>,
-    /// Whether it was made from an encrypted file.
+    /// Whether the object comes from an encrypted file.
     pub was_encrypted: bool,
     /// The paths of the fields that are left to other controllers.
     pub ignored: Vec<String>,
@@ -164,12 +164,12 @@ impl WantedObject {
 }
 
 impl WantedSet {
-    /// Its objects, by their identity.
+    /// The objects of the set, by their identity.
     pub fn by_key(&self) -> BTreeMap<ObjectKey<'_>, &WantedObject> {
         self.objects.iter().map(|wanted| (wanted.id.key(), wanted)).collect()
     }
 
-    /// The name under which an object of this set is owned now.
+    /// The field manager that owns an object of this set now.
     pub fn choose_manager(&self, wanted: &WantedObject) -> FieldManager {
         if wanted.is_in_release && self.method != ApplyMethod::Adopt {
             FieldManager::Helm

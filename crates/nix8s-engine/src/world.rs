@@ -1,4 +1,4 @@
-//! One cluster and its ports, shared by observing and carrying out.
+//! One cluster and its ports, shared by the code that observes the cluster and the code that executes steps.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -83,7 +83,7 @@ impl World {
         })
     }
 
-    /// This world, with the addresses of machines that were created since it was made.
+    /// Returns a copy of this world with the addresses of the virtual machines that were created in the meantime.
     ///
     /// # Errors
     /// When the state directory cannot be read.
@@ -117,7 +117,7 @@ impl World {
         self.objects.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Updates them.
+    /// Replaces the objects that the cluster should contain.
     pub(crate) fn know_objects(&self, wanted: Arc<Wanted>) {
         *self.objects.lock().unwrap_or_else(PoisonError::into_inner) = wanted;
     }
@@ -147,10 +147,10 @@ impl World {
         }
     }
 
-    /// Sends a request to the API server; a late answer counts as none.
+    /// Sends a request to the API server. If no answer arrives within `timeout`, the server counts as unreachable.
     ///
     /// # Errors
-    /// When it did not answer, or refused.
+    /// When the API server did not answer, or refused the request.
     pub async fn kube<T>(
         &self,
         timeout: Duration,
@@ -168,7 +168,7 @@ impl World {
         result
     }
 
-    /// Whether the API server is reached through ports of this computer.
+    /// Whether the API server is reached through forwarded ports on this computer.
     pub(crate) fn is_forwarded(&self) -> bool {
         self.forwarded_ports().next().is_some()
     }
@@ -178,15 +178,15 @@ impl World {
         servers.filter_map(|machine| Some((&machine.name, machine.vm.as_ref()?.api?)))
     }
 
-    /// Makes these ports lead to the API servers again: whenever a machine reboots, that ends.
+    /// Restores the port forwards to the API servers, which end whenever a machine reboots.
     async fn forward_api(&self) {
         let commands: Vec<Command> =
             self.forwarded_ports().map(|(name, port)| lima::forward_api_port(name, port)).collect();
-        // A machine that is switched off is reported as such.
+        // Errors are ignored: a machine that is switched off is reported elsewhere.
         let _ = join_all(commands.iter().map(|command| self.exec(command))).await;
     }
 
-    /// Waits for as long as this.
+    /// Waits for a duration on the world's clock.
     pub async fn sleep(&self, duration: Duration) {
         self.ports.clock.sleep(duration).await;
     }

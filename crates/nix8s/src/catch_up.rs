@@ -42,7 +42,8 @@ fn has_file(state: &StateDir, name: &str) -> bool {
     state.root().join(name).exists()
 }
 
-/// A cluster without secrets has never been installed, so its machines need not be asked.
+/// Whether the cluster may have been installed. A cluster without secrets has never been installed, so its machines need not be
+/// asked.
 fn may_be_installed(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &StateDir) -> bool {
     if cx.global.simulate {
         has_file(state, layout::WORLD)
@@ -233,7 +234,7 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
     })
 }
 
-/// Makes a request on top of the latest shared record, and publishes the request at once.
+/// Imports the latest shared record, runs `request`, and publishes the updated record at once.
 pub fn share_request<T>(
     cx: &Cx<'_>,
     cluster: &ClusterName,
@@ -249,7 +250,8 @@ pub fn share_request<T>(
     Ok(result)
 }
 
-/// Returns whether the control planes have the record, or will get the record from the process that has the lock.
+/// Exchanges the shared record with the control planes. Returns whether they have the record now, or will get it from the process
+/// that holds the lock.
 fn exchange_record(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<bool, CliError> {
     let Some(state) = state_dir::try_to_plan(cx, &cluster.name, "node")? else { return Ok(true) };
     if !may_be_installed(cx, cluster, &state) {

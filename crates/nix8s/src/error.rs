@@ -10,15 +10,15 @@ use nix8s_node::error::NodeError;
 /// The result of a command. Each has one exit code, which scripts may rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// It succeeded.
+    /// The command succeeded.
     Done,
-    /// It failed or did not converge.
+    /// The command failed or did not converge.
     Failed,
     /// There are changes (`plan --detailed-exitcode`).
     Changes,
     /// The configuration has errors.
     Configuration,
-    /// A lock, a missing approval, policy or a safety rule prevents it.
+    /// A lock, a missing approval, policy or a safety rule prevents the command.
     Refused,
     /// A program is missing or too old; also nix8s itself, for features that are not implemented yet.
     Program,
@@ -228,7 +228,7 @@ impl ErrorKind {
 /// The error that ended a command.
 #[derive(Debug)]
 pub struct CliError {
-    /// Its kind, which determines the exit code.
+    /// The kind of error, which determines the exit code.
     pub kind: ErrorKind,
     /// What was being done, to what, and the result: a lower-case fragment.
     pub message: String,

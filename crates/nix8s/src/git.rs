@@ -37,21 +37,21 @@ pub use clone::UserClone;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Repository {
     pub url: String,
-    /// A branch, a tag or a commit; by default the branch that the repository shows first.
+    /// A branch, a tag or a commit; by default the repository's default branch.
     pub reference: Option<String>,
     /// The operator's Secret, with `token`, or with `ssh-privatekey` and `known_hosts`, and optionally with `signers`. With `None`, Git
     /// uses the user's own configuration and keys.
     pub credentials: Option<BTreeMap<String, Redacted>>,
 }
 
-/// How long a question may take, and how long a transfer.
+/// The time limits for a Git command that transfers no commits, and for a fetch.
 const ASK: Duration = Duration::from_secs(60);
 const FETCH: Duration = Duration::from_secs(900);
 
 /// The file that names the source and the commit of a checkout.
 const MARK: &str = ".git/nix8s-commit";
 
-/// Protocols that go to another computer.
+/// The protocols that the operator allows: only those that reach another computer.
 const PROTOCOLS: &str = "https:http:ssh:git";
 
 impl Repository {
@@ -59,7 +59,7 @@ impl Repository {
         self.credentials.as_ref()?.get(key)
     }
 
-    /// Its address without a password or a token, for messages and metrics.
+    /// The repository's URL without a password or a token, for messages and metrics.
     pub fn redact_url(&self) -> String {
         Scrubber::new([]).scrub(&self.url)
     }
@@ -73,7 +73,7 @@ impl Repository {
         if is_commit(name) {
             return Ok(name.to_owned());
         }
-        // A tag with a message is an object of its own; `^{}` is the commit that it names.
+        // An annotated tag is an object of its own; `^{}` is the commit that the tag points to.
         let peeled = format!("{name}^{{}}");
         let output = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
         let lines: Vec<(&str, &str)> = output.lines().filter_map(|line| line.split_once('\t')).collect();
@@ -92,17 +92,17 @@ impl Repository {
         })
     }
 
-    /// The commit that the reference names, or the one that it named last if the repository does not answer: that must not keep a
-    /// cluster from being repaired. In that case, the error comes with it.
+    /// Resolves the reference to a commit. If the repository does not answer, returns the last known commit together with the
+    /// error, because an outage of the repository must not stop the repairs of a cluster.
     ///
     /// # Errors
-    /// When there is no such reference, or no earlier answer.
+    /// When there is no such reference, or when the repository does not answer and no earlier commit is known.
     pub fn resolve_commit_or_last(&self, directory: &Path) -> Result<(String, Option<CliError>), CliError> {
         let asked = digest::of(format!("{} {:?}", self.url, self.reference).as_bytes());
         let last = directory.with_extension("commit");
         match self.resolve_commit(directory) {
             Ok(commit) => {
-                // Without it, the next failure is reported instead.
+                // If this file cannot be written, the next outage is reported as an error.
                 let _ = fs::write(last, format!("{asked} {commit}"));
                 Ok((commit, None))
             }
@@ -115,7 +115,7 @@ impl Repository {
         }
     }
 
-    /// Lets Nix see files that were added: of a repository, it reads what git knows.
+    /// Marks added files as tracked, because Nix reads only the tracked files of a Git repository.
     ///
     /// # Errors
     /// When git refuses.
@@ -135,18 +135,18 @@ impl Repository {
         .is_ok_and(|files| files.contains(".nix\0"))
     }
 
-    /// A file in `directory` as it is in the commit that is checked out, whatever was written over it.
+    /// Reads a file of `directory` from the commit that is checked out, ignoring changes in the working tree.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the commit has no such file.
     pub fn read_committed_file(&self, directory: &Path, name: &str) -> Result<String, CliError> {
         self.run(directory, &["show", &format!("HEAD:./{name}")], ASK)
     }
 
-    /// Makes `directory` hold exactly the files of a commit. Returns whether it did not before.
+    /// Makes `directory` hold exactly the files of a commit. Returns `false` if that commit was already checked out.
     ///
     /// # Errors
-    /// When the commit cannot be had, or files cannot be written.
+    /// When the commit cannot be fetched, or files cannot be written.
     pub fn check_out(&self, commit: &str, directory: &Path) -> Result<bool, CliError> {
         if self.find_checked_out(directory).is_some_and(|known| known == commit) {
             return Ok(false);
@@ -159,7 +159,7 @@ impl Repository {
         self.run(directory, &["init", "--quiet"], ASK)?;
         self.fetch(commit, directory)?;
         signers.map(|signers| self.verify_signature(directory, commit, signers)).transpose()?;
-        // Until this commit is accepted, the directory has none.
+        // Until this commit is accepted, the marker names no commit.
         fs::write(&mark, "").map_err(failed)?;
         self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
         self.refuse_links_out(directory)?;
@@ -177,7 +177,7 @@ impl Repository {
         Some(mark.strip_prefix(&self.digest_source())?.trim().to_owned())
     }
 
-    /// A checkout is verified again when the signers change.
+    /// The digest of the URL and the signers, so that a checkout is verified again when the signers change.
     fn digest_source(&self) -> String {
         digest::of(
             [self.url.as_str(), self.find_credential("signers").map_or("", Redacted::expose)]
@@ -186,7 +186,8 @@ impl Repository {
         )
     }
 
-    /// Refuses a commit with a link that leads out of it, to the secrets of other clusters for example, and removes the link.
+    /// Refuses a commit with a symbolic link that points outside the checkout, for example to the secrets of other clusters, and
+    /// removes the link.
     fn refuse_links_out(&self, directory: &Path) -> Result<(), CliError> {
         let files = self.run(directory, &["ls-files", "--stage", "-z"], ASK)?;
         let links =
@@ -194,7 +195,7 @@ impl Repository {
         let root = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
         let is_inside = |link: &&str| match root.join(link).canonicalize() {
             Ok(target) => target.starts_with(&root),
-            // Its target may appear later.
+            // The link is dangling now, but its target may appear later.
             Err(_) => fs::read_link(root.join(link))
                 .is_ok_and(|to| to.components().all(|it| matches!(it, Component::Normal(_)))),
         };
@@ -207,7 +208,8 @@ impl Repository {
         Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
     }
 
-    /// Fetches a commit. Over plain SSH, many servers only give what a branch or a tag names, and its history.
+    /// Fetches a commit. Over plain SSH, many servers only serve branches and tags with their history, and not a commit by its
+    /// hash.
     fn fetch(&self, commit: &str, directory: &Path) -> Result<(), CliError> {
         let fetch = |how: &[&str], what: &[&str]| {
             let words = [&["fetch", "--quiet", "--no-tags"], how, &["--", &self.url], what].concat();
@@ -223,10 +225,10 @@ impl Repository {
         if is_fetched { Ok(()) } else { Err(refused) }
     }
 
-    /// Puts files back that were written over those of the commit, or removes them if it has none of that name.
+    /// Restores overwritten files from the commit that is checked out. Files that the commit does not contain are removed.
     ///
     /// # Errors
-    /// When they cannot be removed.
+    /// When a file cannot be removed.
     pub fn restore_files(&self, directory: &Path, names: &[String]) -> Result<(), CliError> {
         for name in names {
             let path = format!("./{name}");
@@ -241,7 +243,7 @@ impl Repository {
         self.run_with(directory, arguments, limit, &[])
     }
 
-    /// Runs git without a question to a person. The operator's git ignores everything that is configured on its computer.
+    /// Runs git non-interactively. For the operator, git ignores the system's and the user's Git configuration.
     fn run_with(
         &self,
         directory: &Path,
@@ -267,7 +269,7 @@ impl Repository {
             "http.followRedirects=false",
         ]);
         if cfg!(test) {
-            // As with many servers over SSH, which give only what a branch or a tag names.
+            // Tests imitate the many SSH servers that only serve branches and tags.
             command.args(["-c", "protocol.version=0"]);
         }
         command.args(arguments).current_dir(directory);
@@ -291,7 +293,8 @@ impl Repository {
             command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "false");
         }
         if let Some(token) = self.find_credential("token") {
-            // Neither in the URL, which is in messages, nor in the arguments, which everyone on the computer sees.
+            // The token is passed in the environment: the URL appears in messages, and every user of the computer can see the
+            // arguments.
             command.env("GIT_CONFIG_COUNT", "1").env("GIT_CONFIG_KEY_0", "http.extraHeader");
             command.env("GIT_CONFIG_VALUE_0", build_authorization_header(token).expose());
         }
@@ -310,7 +313,7 @@ impl Repository {
                     ErrorKind::ProgramFailed,
                     format!("git could not read {}", self.redact_url()),
                 );
-                // A token must not follow to another address.
+                // Redirects are disabled, because the token must not be sent to another address.
                 let may_redirect = self.url.starts_with("http") && !self.url.ends_with(".git");
                 Err(match may_redirect {
                     true => error.with_output(output).hint(
@@ -327,7 +330,8 @@ impl Repository {
         }
     }
 
-    /// The host keys that ssh accepts: those in the Secret, or else the one that the server shows first.
+    /// Returns ssh's options for host keys. ssh accepts the keys in the Secret, which are written to a file, or else the first key
+    /// that the server presents.
     fn write_known_hosts(&self, directory: &Path) -> io::Result<String> {
         let path = directory.with_extension("known_hosts");
         let check = match self.find_credential("known_hosts") {
@@ -341,7 +345,7 @@ impl Repository {
         Ok(format!("-o StrictHostKeyChecking={check} -o UserKnownHostsFile={}", quote_path(&path)))
     }
 
-    /// Writes the private key for ssh, which takes no other.
+    /// Writes the Secret's private key to a file, and returns the path. ssh is told to use no other key.
     fn write_key(&self, directory: &Path) -> io::Result<Option<TempPath>> {
         let Some(key) = self.find_credential("ssh-privatekey") else { return Ok(None) };
         let path = directory.with_extension("key");
@@ -367,7 +371,8 @@ fn quote_path(path: &Path) -> String {
     ssh::format_shell_line([path.display().to_string()])
 }
 
-/// What a program had printed when it ended; `None`: it took too long, and was stopped with everything that it had started.
+/// Waits for a program, and returns whether it succeeded, its stdout and its stderr. Returns `None` if the program timed out and
+/// its process group was killed.
 fn wait_with_timeout(mut child: Child, limit: Duration) -> io::Result<Option<(bool, String, String)>> {
     let read = |mut from: Box<dyn Read + Send>| {
         std::thread::spawn(move || {

@@ -25,8 +25,8 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// Plans of large fleets consist of many small values: the C library's allocator takes a third of the time for them,
-/// and musl's even more.
+/// Plans of large fleets consist of many small allocations. The C library's allocator takes a third of the planning time for them,
+/// and musl's takes even more.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

@@ -1,4 +1,4 @@
-//! Replaces files whole or not at all, only below one root.
+//! Replaces files atomically, and only below one root directory.
 
 use std::fs;
 use std::fs::File;
@@ -24,7 +24,7 @@ pub enum Durability {
 /// If more files than this are written, one sync of their file system makes them durable, instead of one fsync each.
 const FSYNCS_MAX: usize = 16;
 
-/// The absolute path of a relative one, which may consist of plain names only.
+/// Resolves a relative path below `root`. The path may consist of plain names only.
 pub fn resolve_below(root: &Path, path: &str) -> io::Result<PathBuf> {
     let plain = |name: &str| {
         !name.is_empty()
@@ -67,7 +67,7 @@ pub fn lock_directory(directory: &Path) -> io::Result<File> {
     Ok(held)
 }
 
-/// Accessible to the owner only.
+/// The mode of a file that only its owner can read and write.
 pub const PRIVATE: u32 = 0o600;
 
 /// Replaces files that only their owner can read: writes all temporary files, makes them durable, renames them, and
@@ -130,9 +130,9 @@ fn replace_all(mode: u32, files: &[(PathBuf, &[u8])], durability: Durability) ->
 /// How files become durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sync {
-    /// The kernel writes them later.
+    /// No sync: the kernel writes the files later.
     None,
-    /// One fsync for each.
+    /// One fsync for each file.
     Each,
     /// One sync of the file system.
     Together,
@@ -145,8 +145,8 @@ pub fn private_open_options() -> OpenOptions {
     options
 }
 
-/// In the same directory, with the process id in its name, so that two processes writing the same marker do not mix
-/// their bytes.
+/// The path of the temporary file for `path`, in the same directory. Its name contains the process id, so that two processes that
+/// write the same marker do not mix their bytes.
 fn temporary(path: &Path) -> PathBuf {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or("file");
     path.with_file_name(format!(".{name}.{}.tmp", std::process::id()))

@@ -25,8 +25,8 @@ const STAYS: [&str; 10] = [
     layout::TERRAFORM,
 ];
 
-/// The names that would be moved; the event log is last. Everything else can be derived from it, so nothing is lost if
-/// nix8s is killed in between.
+/// Lists the entries of the state directory that forgetting the cluster moves. The event log is last: everything else can be
+/// derived from the log, so nothing is lost if nix8s is killed halfway.
 ///
 /// # Errors
 /// When the directory cannot be read.
@@ -47,10 +47,11 @@ pub fn list_entries_to_move(state: &StateDir) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Moves them to a directory on the same file system, which must not exist yet. The caller must hold the lock.
+/// Moves the cluster's state to `directory`, which must be on the same file system and must not exist yet. The caller must hold
+/// the lock.
 ///
 /// # Errors
-/// When a file could not be moved; the directory contains those that were moved before.
+/// When a file could not be moved. The files that were moved before the error stay in `directory`.
 pub fn put_aside(state: &StateDir, directory: &Path) -> io::Result<Vec<String>> {
     if !state.is_locked() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the lock is not held"));

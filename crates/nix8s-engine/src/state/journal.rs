@@ -58,7 +58,7 @@ impl Journal {
     /// Records events, all with the current time; they are durable when this returns.
     ///
     /// # Errors
-    /// When they could not be written. The caller must not do anything more, because it would not be recorded.
+    /// When the events could not be written. The caller must stop, because its further actions would not be recorded.
     pub fn record(&mut self, whats: impl IntoIterator<Item = What>) -> io::Result<()> {
         let at = self.clock.now();
         let first = self.seq + 1;
@@ -81,7 +81,7 @@ impl Journal {
     /// Saves a snapshot of the history if the last one is old, so that the next start reads little.
     ///
     /// # Errors
-    /// When it could not be written. The journal is complete without it.
+    /// When the snapshot could not be written. The journal is complete without a snapshot.
     pub fn keep_snapshot(&mut self) -> io::Result<()> {
         self.snapshot = snapshot::save_if_due(&*self.store, &self.history, self.snapshot)?;
         Ok(())

@@ -1,5 +1,5 @@
-//! The last observation of the machines and the API server, complete: the basis of `plan --offline`. Everything else is
-//! on this computer, and is read again.
+//! Stores the complete last observation of the machines and the API server, for `plan --offline`. All other inputs of a plan are
+//! on this computer, and are read again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,11 +23,11 @@ use crate::port::StoreLocation;
 /// The version of this file's format; other versions are ignored.
 const SCHEMA: u32 = 1;
 
-/// The observation: `last-look.json`.
+/// The content of `last-look.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<ApiSeen>> {
     schema: u32,
-    /// The position of the last event before it.
+    /// The end of the event log when the observation was saved.
     place: StoreLocation,
     /// When the observation started.
     pub at: Timestamp,
@@ -42,7 +42,7 @@ pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<Api
 /// Saves an observation.
 ///
 /// # Errors
-/// When it could not be written.
+/// When the file could not be written.
 pub fn save(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     // Without a position in the log, later events could not be identified.
     let Some(place) = store.end() else { return Ok(()) };
@@ -52,8 +52,8 @@ pub fn save(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     store.write(layout::LAST_OBSERVATION, &serde_json::to_vec(&observation).map_err(io::Error::other)?)
 }
 
-/// The saved observation, and the number of steps that started after it, whose results it does not include. `None` if
-/// there was no observation yet, or if another version of nix8s made it.
+/// Reads the saved observation, and counts the steps that started later, whose results the observation lacks. Returns `None` if
+/// there is no observation yet, or if the file has another format.
 ///
 /// # Errors
 /// When the state directory cannot be read.

@@ -20,7 +20,7 @@ pub const LOCK: &str = "lock";
 pub const ID: &str = "id";
 /// This computer's copy of the shared record, as of the last exchange with the control planes.
 pub const SHARED: &str = "shared.json";
-/// Locked by the commands for which `nix8s run` steps aside.
+/// The lock file of commands that ask `nix8s run` to hand over the state directory's lock.
 pub const HANDOVER: &str = "handover";
 /// The record of the newest backup that was made from this computer.
 pub const BACKUP: &str = "backup.json";
@@ -28,13 +28,13 @@ pub const BACKUP: &str = "backup.json";
 pub const CREATED: &str = "created.json";
 /// The addresses that machines reported when they booted over the network.
 pub const REPORTED: &str = "reported-addresses.json";
-/// The directory of Terraform: the files that nix8s writes for it, and its state, if that has no other place.
+/// Terraform's working directory: the generated files, and the Terraform state, unless the state is stored elsewhere.
 pub const TERRAFORM: &str = "terraform";
-/// What that directory is, for people.
+/// The README that explains Terraform's working directory.
 pub const TERRAFORM_README: &str = "terraform/README";
 /// The file that describes machines to Terraform.
 pub const TERRAFORM_FILE: &str = "terraform/main.tf.json";
-/// What Terraform has planned.
+/// The saved Terraform plan.
 pub const TERRAFORM_PLAN: &str = "terraform/plan";
 /// The branch and the commit that `nix8s run --branch` uses.
 pub const GIT: &str = "git.json";
@@ -56,7 +56,7 @@ pub const HOST_KEYS: &str = "host-keys";
 pub const PASSWORDS: &str = "passwords";
 /// When the cluster was initialised.
 pub const INITIALIZED: &str = "k8s/initialized";
-/// The machine that initialised it.
+/// The machine that initialised the cluster.
 pub const FIRST_SERVER: &str = "k8s/first-server";
 /// Members, one file each.
 pub const MEMBERS: &str = "k8s/members";
@@ -64,7 +64,7 @@ pub const MEMBERS: &str = "k8s/members";
 pub const NODES: &str = "nodes";
 /// The status of users' own reconcilers, one file each.
 pub const RECONCILERS: &str = "reconcilers";
-/// Programs on this computer that would run on if nix8s were killed, one file each.
+/// Local child processes that would keep running if nix8s were killed, one file each.
 pub const RUNNING: &str = "running";
 /// Systems that failed their health checks.
 pub const BAD_SYSTEMS: &str = "bad-systems.json";
@@ -88,7 +88,7 @@ pub fn evaluations_path(machine: &MachineName) -> String {
     format!("{EVALUATIONS}/{machine}.json")
 }
 
-/// Such a program, by its process id.
+/// The record of a running child process.
 pub fn running_process_path(process: i32) -> String {
     format!("{RUNNING}/{process}")
 }
@@ -98,7 +98,7 @@ pub fn desired_state_path(machine: &MachineName) -> String {
     format!("desired/{machine}.json")
 }
 
-/// One request; the names sort by time.
+/// The file of one user request. The names sort by time.
 pub fn request_path(name: &str) -> String {
     format!("{ASKED}/{name}.json")
 }
@@ -113,7 +113,7 @@ pub fn config_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/config.json")
 }
 
-/// The log of its last installation.
+/// The log of a machine's last installation.
 pub fn install_log(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/install.log")
 }
@@ -129,17 +129,17 @@ pub fn config_hash(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/config-hash")
 }
 
-/// Requests a member's removal; stays as its tombstone.
+/// The DELETE marker, which requests a member's removal and then stays as the member's tombstone.
 pub fn delete_marker_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/DELETE")
 }
 
-/// Withdraws a DELETE.
+/// The UNDELETE marker, which withdraws a DELETE marker.
 pub fn undelete_marker_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/UNDELETE")
 }
 
-/// A member.
+/// The file that records a machine's membership.
 pub fn member_path(machine: &MachineName) -> String {
     format!("{MEMBERS}/{machine}")
 }

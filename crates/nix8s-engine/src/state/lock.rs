@@ -1,5 +1,5 @@
-//! One planner for each cluster: an flock on the lock file in the state directory, which also names its owner (rule
-//! 11).
+//! Allows only one planner for each cluster (rule 11), with an flock on a file in the state directory. The file also names the
+//! lock's owner.
 
 use std::fs::File;
 use std::fs::OpenOptions;
@@ -22,18 +22,18 @@ use super::file::LockedFile;
 /// The owner of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// Its process id.
+    /// The owner's process id.
     pub pid: u32,
-    /// Its host.
+    /// The host on which the owner runs.
     pub host: String,
-    /// Its command.
+    /// The nix8s command that the owner runs.
     pub command: String,
-    /// When it took the lock.
+    /// When the owner took the lock.
     pub since: Timestamp,
 }
 
 impl Holder {
-    /// This process.
+    /// Describes the current process as the owner.
     pub fn this(command: &str, since: Timestamp) -> Self {
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         Self { pid: std::process::id(), host, command: command.to_owned(), since }
@@ -71,7 +71,7 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Fails if the lock file at this path is not the locked one any more: another process may have locked the new one.
+    /// Fails if the lock file was removed or replaced, because another process may have locked the new file.
     pub fn check(&self, path: &Path) -> io::Result<()> {
         if is_at(&self.file.0, path)? {
             return Ok(());
@@ -84,7 +84,7 @@ impl Lock {
     }
 }
 
-/// Whether an open file is still the one at this path.
+/// Whether `path` still refers to the open file.
 pub fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     let there = match std::fs::metadata(path) {
         Ok(there) => there,
@@ -102,7 +102,7 @@ impl Drop for Lock {
     }
 }
 
-/// The current owner of the lock, for display; no decision may depend on it. The lock is shared for a moment to
+/// Describes the current owner of the lock, for display only: no decision may depend on the result. Briefly takes a shared lock to
 /// find out.
 ///
 /// # Errors
@@ -128,7 +128,7 @@ pub fn held_by(path: &Path) -> io::Result<Option<String>> {
 /// Takes the lock, or returns its current owner.
 ///
 /// # Errors
-/// When another process has it, or the file cannot be opened.
+/// When another process holds the lock, or the file cannot be opened.
 pub fn take(path: &Path, holder: &Holder) -> Result<Lock, LockError> {
     let mut options = OpenOptions::new();
     let of = |error: io::Error| {
@@ -148,7 +148,7 @@ pub fn take(path: &Path, holder: &Holder) -> Result<Lock, LockError> {
     }
     let mut before = Vec::new();
     file.read_to_end(&mut before).map_err(of)?;
-    // Only for information: other content does not matter.
+    // The previous owner is only informative, so content that cannot be parsed is ignored.
     let killed = serde_json::from_slice(&before).ok();
     let text = serde_json::to_vec(holder).expect("four plain fields");
     let written = file.set_len(0).and_then(|()| file.rewind()).and_then(|()| file.write_all(&text));

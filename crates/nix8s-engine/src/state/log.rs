@@ -12,7 +12,7 @@ use crate::port::StoreLocation;
 pub struct Decoded {
     /// The complete events.
     pub events: Vec<Event>,
-    /// The position after them.
+    /// The position after the last complete event.
     pub end: StoreLocation,
     /// The length of an incomplete last line. The line is dropped, because the killed run that was writing it never
     /// reported the event as done.
@@ -27,7 +27,7 @@ pub struct Damage {
     pub line: u64,
     /// The problem.
     pub why: String,
-    /// The line is not damaged: a newer nix8s wrote it.
+    /// Whether the line is unreadable because a newer nix8s wrote it, and not because of damage.
     pub is_newer: bool,
 }
 
@@ -43,7 +43,7 @@ impl From<Damage> for io::Error {
     }
 }
 
-/// The lines for events.
+/// Encodes events as lines of JSON.
 pub fn encode(events: &[Event]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(events.len() * 256);
     for event in events {
@@ -60,7 +60,7 @@ pub fn encode(events: &[Event]) -> Vec<u8> {
 pub fn decode(bytes: &[u8], from: StoreLocation) -> Result<Decoded, Damage> {
     let mut decoded = Decoded { end: from, ..Decoded::default() };
     let mut rest = bytes;
-    // Editors and Windows add a mark at the beginning, and blank lines.
+    // Editors and Windows may add a byte order mark at the beginning, and blank lines.
     if let Some(after) = bytes.strip_prefix(b"\xef\xbb\xbf").filter(|_| from.offset == 0) {
         decoded.end.offset += 3;
         rest = after;

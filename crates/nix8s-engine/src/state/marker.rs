@@ -1,7 +1,7 @@
 //! Markers that users create in the state directory: DELETE, UNDELETE, a removed config-hash, and requests made while
 //! another process had the lock.
 //!
-//! They need no lock (rule 11): the next planner reads them.
+//! Writing a marker needs no lock (rule 11): the next planner reads the markers.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,7 +23,7 @@ struct Delete {
     /// The user has confirmed that the machine is permanently gone.
     #[serde(default)]
     lost: bool,
-    /// Another machine replaces it.
+    /// Another machine replaces this machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     replace: bool,
 }
@@ -31,11 +31,11 @@ struct Delete {
 /// How a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leaving {
-    /// It is drained and cleaned.
+    /// The machine is drained and cleaned.
     InOrder,
-    /// The user has confirmed that it is permanently gone: nothing on it is touched (rule 1).
+    /// The user has confirmed that the machine is permanently gone, so nothing on the machine is touched (rule 1).
     Lost,
-    /// The user has confirmed that it is permanently gone, and another machine replaces it.
+    /// The user has confirmed that the machine is permanently gone, and another machine replaces it.
     Replaced,
 }
 
@@ -64,7 +64,7 @@ pub fn withdraw_removal(store: &dyn Store, machine: &MachineName) -> io::Result<
 /// Records a user's request for the owner of the lock. `name` is new for every request, and sorts by time.
 ///
 /// # Errors
-/// When it could not be written, or is not a request that users may make.
+/// When the request could not be written, or contains an event that users may not request.
 pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Result<()> {
     if let Some(other) = whats.iter().find(|what| !is_user_request(what)) {
         return Err(io::Error::new(
@@ -168,8 +168,8 @@ fn list_candidates<'a>(
     Ok(all.filter(|name| there.contains(name.as_str())).collect())
 }
 
-/// The machine has left the cluster and is no longer configured, so its marker is obsolete. If it returns, it is a new
-/// machine.
+/// Whether the machine has left the cluster and is no longer configured, which makes its marker obsolete. A machine that returns
+/// counts as a new machine.
 fn is_gone(cluster: &Cluster, history: &History, name: &MachineName) -> bool {
     !cluster.machines.contains_key(name)
         && history
@@ -178,7 +178,7 @@ fn is_gone(cluster: &Cluster, history: &History, name: &MachineName) -> bool {
             .is_none_or(|history| history.joined.is_none() && !history.delete && !history.removed)
 }
 
-/// The new information in a machine's markers, with the files to remove once it is recorded.
+/// Reads a machine's markers. Returns the event that the history still lacks, and the files to remove once the event is recorded.
 fn read(
     store: &dyn Store,
     cluster: &Cluster,

@@ -15,7 +15,7 @@ use crate::port::StoreLocation;
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It succeeds.
+    /// The write succeeds.
     Whole,
     /// Nothing is written, and an error is returned.
     Fails,

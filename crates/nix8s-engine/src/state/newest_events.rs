@@ -77,7 +77,8 @@ impl Iterator for NewestEvents<'_> {
     }
 }
 
-/// Reads the last lines before an offset, and returns them with their position. Each event says its own number.
+/// Reads the last lines before an offset, and returns them with their position. The position's sequence number comes from the
+/// first event.
 fn read_block(file: &File, until: u64) -> Option<(StoreLocation, Vec<u8>)> {
     let mut size = BLOCK_BYTES;
     loop {

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use nix8s_core::import::state::Files;
 
-/// How much of a file is read: files with a meaning have a line or two.
+/// The size in bytes above which a file's content is not read. The files that matter have a line or two.
 const FILE_MAX: u64 = 64 << 10;
-/// The depth of nested directories.
+/// How many levels of nested directories are read.
 const DEPTH_MAX: usize = 4;
-/// The number of files.
+/// A directory with more files than this cannot be a state directory.
 const FILES_MAX: usize = 200_000;
 
 /// Every file, by its path below `dir`. Links are not followed, and large files are listed without their content.

@@ -1,6 +1,6 @@
 //! The cluster as of the last observation, in one file that `status` reads, however large the cluster is.
 //!
-//! It is an export: no plan is based on it. Later events bring it up to date.
+//! The overview is only for display: no plan is based on it. Later events bring the overview up to date.
 
 mod events;
 mod stage;
@@ -268,7 +268,7 @@ impl Keeper {
     /// Writes the overview of an observation and the plan that was made from it.
     ///
     /// # Errors
-    /// When it could not be written.
+    /// When the overview could not be written.
     pub fn write(
         &mut self,
         store: &dyn Store,

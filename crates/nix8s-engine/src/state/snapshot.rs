@@ -1,5 +1,5 @@
-//! The history as of some position in the event log, so that starting reads little. It is a cache: if it is missing,
-//! outdated or damaged, it is created again from the events.
+//! A snapshot of the history at some position in the event log, so that nix8s reads few events at startup. The snapshot is a
+//! cache: if missing, outdated or damaged, it is rebuilt from the events.
 
 use std::io;
 
@@ -84,7 +84,7 @@ fn load(store: &dyn Store) -> Option<(History, StoreLocation)> {
     current.then_some((snapshot.history, snapshot.place))
 }
 
-/// Writes a snapshot if the last one is old enough; returns its position.
+/// Writes a snapshot if the last snapshot is old enough. Returns the number of events in the current snapshot.
 ///
 /// # Errors
 /// When it could not be written.

@@ -45,7 +45,7 @@ pub fn build_withdrawal_events(store: &dyn Store, history: &History) -> io::Resu
     Ok(taken_back)
 }
 
-/// Adds a warning for the user.
+/// Warns the user that the event log was truncated, and names the requests that were dropped.
 pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, orders: &[What]) {
     let log = store.root().map_or_else(|| layout::LOG.into(), |root| root.join(layout::LOG));
     let log = log.display();
@@ -68,10 +68,10 @@ pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, 
     store.warn(format!("{is}. nix8s checks the machines for what is missing.{dropped}"));
 }
 
-/// Sets the current end of the log in the files next to it.
+/// Writes the current end of the log into the overview and the last observation.
 ///
 /// # Errors
-/// When they cannot be written.
+/// When these files cannot be written.
 pub fn record_log_end(store: &dyn Store, end: StoreLocation) -> io::Result<()> {
     for path in KNOW {
         let Some(bytes) = store.read(path)? else { continue };

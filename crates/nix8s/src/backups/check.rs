@@ -17,7 +17,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Tests the backup that `from` names on the first control plane that can, and records the result.
+/// Tests the backup that `from` names, trying one control plane after another, and records the result.
 pub fn check_backup(cx: &Cx<'_>, cluster: &Arc<Cluster>, from: &str) -> Result<BackupCheck, CliError> {
     let opened = find::open_backup(cx, cluster, from, record::read_last_backup(cx, cluster)?.as_ref())?;
     let name = opened.name.clone();

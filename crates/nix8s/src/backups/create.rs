@@ -51,7 +51,7 @@ use crate::error::ErrorKind;
 pub const UNREADABLE_FOR_SOME: &str =
     "backups are encrypted for age keys only: the PGP, SSH and KMS keys of the secrets cannot open them";
 
-/// Makes a backup on the first of these control planes that can, and prunes old backups.
+/// Makes a backup, trying the candidate control planes one after another, and prunes old backups.
 pub fn create_backup(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -67,7 +67,8 @@ pub fn create_backup(
     if recipients::has_keys_without_age(&vault) {
         cx.out.say(&format!("warning: {UNREADABLE_FOR_SOME}"));
     }
-    // Machines have no age plugins, so such a backup travels under a temporary key and is encrypted again here.
+    // Machines have no age plugins. If a recipient needs a plugin, the machine encrypts the backup for a temporary key, and this
+    // computer encrypts it again for the real recipients.
     let transport_key =
         (!recipients.iter().all(|text| age_keys::is_native(text))).then(x25519::Identity::generate);
     let recipients = transport_key.as_ref().map_or(recipients, |key| vec![key.to_public().to_string()]);
@@ -84,7 +85,7 @@ pub fn create_backup(
     let work = WorkDirectory::lock(cx, cluster)?;
     let (at, received) = (Timestamp::now(), work.locate_file("received"));
     let uid = fetch_backup(&machines, &sort_by_health(&machines, candidates)?, wanted, &received)?;
-    // For a service that only makes backups, the digest has to be enough.
+    // A service that only makes backups cannot decrypt them, so the digest is its only check.
     if let Some(key) = transport_key {
         encrypt_again(&received, key, encryptor, &work.locate_file("encrypted"))
             .map_err(|error| CliError::new(ErrorKind::File, "could not encrypt the backup").because(error))?;
@@ -203,7 +204,8 @@ impl Drop for WorkDirectory {
     }
 }
 
-/// Puts members of etcd first that are part of a quorum. One that is cut off makes snapshots too, of its old data.
+/// Sorts the healthy voting members of etcd first. A member that is cut off from the quorum also makes snapshots, but of stale
+/// data.
 fn sort_by_health<'c>(
     machines: &Machines,
     candidates: Vec<&'c Machine>,

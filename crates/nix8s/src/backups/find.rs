@@ -1,4 +1,4 @@
-//! Finds the existing backups in all places, and opens one.
+//! Finds the existing backups in all destinations, and opens a backup.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -27,19 +27,19 @@ use crate::context::vault::age_keys;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// A backup, with its places.
+/// A stored backup, with the destinations that contain it.
 pub struct Found {
     /// The name of its file.
     pub name: String,
-    /// When it was made.
+    /// When the backup was made.
     pub at: Timestamp,
-    /// Its size, in bytes.
+    /// The size of the file, in bytes.
     pub size: u64,
-    /// The places that contain it.
+    /// The destinations that contain the backup.
     pub places: Vec<String>,
 }
 
-/// The backups of a cluster, newest first, and the errors of places that could not be listed.
+/// The backups of a cluster, newest first, and the errors of the destinations that could not be listed.
 pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, Vec<CliError>), CliError> {
     if cx.global.simulate {
         let world = environment::read_simulated_world(cx, cluster)?;
@@ -73,7 +73,7 @@ pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, 
 pub struct Opened {
     /// The name of its file.
     pub name: String,
-    /// Its content.
+    /// The content of the backup.
     pub held: BackupContent,
     source: Source,
 }
@@ -90,7 +90,7 @@ enum Source {
     Simulated(Arc<Vec<u8>>),
 }
 
-/// A local copy of a file from another place; dropping it removes the copy.
+/// A local copy of a file from a remote destination. Dropping this value removes the copy.
 struct Fetched(PathBuf);
 
 impl Drop for Fetched {
@@ -103,8 +103,8 @@ impl Drop for Fetched {
 /// The name for the newest backup on the command line.
 const NEWEST: &str = "newest";
 
-/// Opens a backup: a file, a name from `list`, or the newest. `last` is one that belongs to the cluster, in case others
-/// of its name have backups in the same places.
+/// Opens the backup that `from` names: a file, a name from `backup list`, or `newest`. `last` is a backup that is known to belong
+/// to this cluster, in case other clusters with the same name use the same destinations.
 pub fn open_backup(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -171,11 +171,11 @@ pub fn open_backup(
     let mut copies = places.iter().map(|(place, kept)| open_copy(cx, cluster, &one.name, place, kept));
     let gone = || Err(CliError::new(ErrorKind::File, format!("{} no longer exists", one.name)));
     let first = copies.next().unwrap_or_else(gone);
-    // A copy in another place may be whole.
+    // A copy in another destination may be intact.
     first.or_else(|error| copies.find(Result::is_ok).unwrap_or(Err(error)))
 }
 
-/// Names the backups whose date has not come yet.
+/// Warns about backups that are dated in the future.
 pub fn warn_about_future_dates<'n>(cx: &Cx<'_>, names: impl IntoIterator<Item = &'n str>) {
     let names: Vec<&str> = names.into_iter().collect();
     if !names.is_empty() {
@@ -220,7 +220,7 @@ fn open_copy(
     Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Fetched(fetched) })
 }
 
-/// Backups of several clusters are in the same places, and their names do not say which one is meant.
+/// The error for destinations that hold backups of several clusters with the same name, so that `newest` is ambiguous.
 fn explain_several_clusters(cluster: &Cluster, newest: &[&str]) -> CliError {
     let message = format!("there are backups of several clusters named {}", cluster.name);
     CliError::new(ErrorKind::Usage, message).hint(format!(
@@ -240,7 +240,8 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
         return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::suggest_copying_identity()));
     };
     let mut keys = age_keys::read_identities(&identity)?;
-    // In `operator exec`, that one is the operator's. Earlier backups are only for the user's.
+    // In `operator exec`, the identity above is the operator's. Earlier backups are encrypted only for the user's default
+    // identity.
     keys.extend(
         identity::find_default_identity_file()
             .and_then(|usual| age_keys::read_identities(&usual).ok())
@@ -254,7 +255,7 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
     })
 }
 
-/// Reads a file completely.
+/// Decrypts a backup file and reads it to the end, which shows that the backup is complete.
 pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError> {
     archive::read_backup(decrypt_file(cx, path)?).map_err(|error| {
         let hint = match error.kind() {
@@ -290,7 +291,7 @@ impl Opened {
     }
 }
 
-/// A size for people.
+/// Formats a size in kB or MB.
 pub fn format_size(bytes: u64) -> String {
     let megabytes = bytes / 1_000_000;
     if megabytes == 0 { format!("{} kB", bytes.div_ceil(1000)) } else { format!("{megabytes} MB") }

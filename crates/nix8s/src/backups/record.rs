@@ -30,7 +30,7 @@ pub fn read_last_backup(cx: &Cx<'_>, cluster: &Cluster) -> Result<Option<LastBac
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
-/// Writes the record. A cluster without state has none.
+/// Saves the record of the last backup. Does nothing if the cluster has no state directory.
 pub fn save_last_backup(cx: &Cx<'_>, cluster: &Cluster, last: &LastBackup) -> Result<(), CliError> {
     let path = locate_record(cx, cluster)?;
     if !path.parent().is_some_and(std::path::Path::is_dir) {

@@ -22,7 +22,7 @@ const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluste
 const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
 const LOCK: &str = "A lock is released when the process that holds it ends: `nix8s apply` names that process. `nix8s start` unlocks encrypted disks.";
 
-/// Words in place of a command, with their equivalents.
+/// Commands of other tools, with their equivalents in nix8s.
 pub const COMMANDS: &[(&[&str], &str)] = &[
     (&["upgrade"], "To upgrade a cluster, change its `version` in the configuration; then `nix8s apply`."),
     (
@@ -92,7 +92,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// Flags of other tools, with their equivalents. Those of terraform, which have one dash, are listed with two.
+/// Flags of other tools, with their equivalents in nix8s. Terraform's single-dash flags are listed with two dashes.
 pub const FLAGS: &[(&[&str], &str)] = &[
     (&["--check", "--diff", "--dry-run", "--refresh-only"], PLAN),
     (
@@ -146,9 +146,9 @@ const NO_PROMPT_FLAGS: &[&str] = &[
     "--non-interactive",
 ];
 
-/// Commands that are never suggested only because their spelling is similar.
+/// Destructive commands, which are suggested only if the typed word differs by a single typing error.
 pub const HARMFUL: [&str; 2] = ["destroy", "reset"];
-/// The flag that is never suggested only because its spelling is similar.
+/// The destructive flag, which is suggested only if the typed flag differs by a single typing error.
 pub const HARMFUL_FLAG: &str = "--erase";
 
 /// The equivalent of another tool's command.
@@ -156,7 +156,7 @@ pub fn find_command_hint(word: &str) -> Option<&'static str> {
     find_hint(COMMANDS, word)
 }
 
-/// The equivalent of a word in place of a flag or a command's name.
+/// Finds a hint for an unknown flag or argument of `command`.
 pub fn find_argument_hint(word: &str, command: &str) -> Option<String> {
     let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
     if (HARMFUL.contains(&command) || ["restore", "recover"].contains(&command))

@@ -138,7 +138,7 @@ fn check_flags(global: &Global, command: &Command) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The words of this process's command line. Called as a plugin of kubectl, the program is the operator's part of itself.
+/// The arguments of this process. When the program is called as the plugin `kubectl-nix8s`, it runs `nix8s operator`.
 fn read_arguments() -> Vec<OsString> {
     let mut words: Vec<OsString> = std::env::args_os().collect();
     let name = words.first().map(Path::new).and_then(Path::file_name);

@@ -114,7 +114,7 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
     ErrorKind::Usage.exit()
 }
 
-/// Lists what a command of several commands has.
+/// Formats the hint that lists the subcommands of a command.
 fn list_subcommands(command: &clap::Command) -> String {
     let shown = command.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help");
     let names: Vec<&str> = shown.map(clap::Command::get_name).collect();
@@ -149,7 +149,8 @@ fn has_flag(command: &clap::Command, word: &str) -> bool {
     command.get_arguments().any(|argument| argument.get_long() == name)
 }
 
-/// The long flag with a single dash that caused an error, as in terraform: clap reads each letter as a flag of its own.
+/// Finds the long flag that caused the error because it has a single dash, as in Terraform. clap reads each letter of such a word
+/// as a separate flag.
 fn find_single_dash_flag<'a>(
     error: &clap::Error,
     args: &'a [String],

@@ -74,7 +74,7 @@ pub struct ApplyArgs {
     approval: ApprovalArgs,
 }
 
-/// Carries out the plans, and boots machines over the network meanwhile, if the flags ask for it.
+/// Applies or previews the plans. With `--serve`, also boots machines over the network in the meantime.
 pub fn run(cx: &Cx<'_>, args: &ApplyArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let ApplyArgs {

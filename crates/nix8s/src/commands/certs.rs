@@ -59,7 +59,7 @@ struct Of {
     cluster: Option<String>,
 }
 
-/// Runs a verb on certificates.
+/// Runs a subcommand of `nix8s certs`.
 pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
     let CertsArgs { verb } = args;
     match verb {

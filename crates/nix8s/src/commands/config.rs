@@ -30,7 +30,7 @@ enum Verb {
     Schema(schema::SchemaArgs),
 }
 
-/// Runs a verb on the configuration.
+/// Runs a subcommand of `nix8s config`.
 pub fn run(cx: &Cx<'_>, args: &ConfigArgs) -> Result<Exit, CliError> {
     let ConfigArgs { verb } = args;
     match verb {

@@ -51,7 +51,7 @@ pub struct DestroyArgs {
     confirm: Option<String>,
 }
 
-/// Takes a cluster down.
+/// Asks for confirmation, destroys the cluster, and moves its state aside.
 pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let DestroyArgs { cluster, confirm } = args;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
@@ -86,7 +86,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
             let machines = pluralise(cleaned, "machine");
             cx.out.data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));
             cx.out.say(&format!("Its former state is in {}", directory.display()));
-            // One that has left the configuration has no machines there.
+            // A cluster that was removed from the configuration has no configured machines.
             if !cluster.machines.is_empty() {
                 cx.out.say(&format!(
                     "{name} is still in the configuration: remove it there, or the next `apply` creates it again."

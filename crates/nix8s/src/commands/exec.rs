@@ -80,7 +80,7 @@ impl Which {
     }
 }
 
-/// Runs the command everywhere.
+/// Runs the command on the selected machines.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     let ExecArgs { cluster, role, nodes, timeout, command } = args;
     access::refuse_simulated(cx, "exec")?;

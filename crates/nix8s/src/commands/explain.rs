@@ -34,7 +34,7 @@ pub struct ExplainArgs {
     what: Vec<String>,
 }
 
-/// Prints pages, or the list of all.
+/// Prints the pages of a topic, or lists all topics.
 pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
     let ExplainArgs { what } = args;
     let word = what.join(" ");

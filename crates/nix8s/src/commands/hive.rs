@@ -1,4 +1,4 @@
-//! `nix8s hive`: machines in the hands of colmena.
+//! `nix8s hive`: builds and deploys the machines' systems with colmena.
 
 use clap_complete::engine::ArgValueCandidates;
 

@@ -83,7 +83,7 @@ impl Of {
     }
 }
 
-/// Runs a verb on virtual machines.
+/// Runs a subcommand of `nix8s lima`.
 pub fn run(cx: &Cx<'_>, args: &LimaArgs) -> Result<Exit, CliError> {
     match &args.verb {
         Verb::Up { of, yes } => {

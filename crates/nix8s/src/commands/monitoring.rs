@@ -33,7 +33,7 @@ enum What {
     Dashboard,
 }
 
-/// Prints what is wanted.
+/// Prints the alert rules or the dashboard.
 pub fn run(cx: &Cx<'_>, args: &MonitoringArgs) -> Result<Exit, CliError> {
     let value = match (args.what, args.resource) {
         (What::Alerts, false) => monitoring::build_rules(),

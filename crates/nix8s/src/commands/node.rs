@@ -72,7 +72,7 @@ struct ListArgs {
     cluster: Option<String>,
 }
 
-/// Runs a verb on machines.
+/// Runs a subcommand of `nix8s node`.
 pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
     let NodeArgs { verb } = args;
     match verb {

@@ -93,7 +93,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     } else {
         project::select_clusters(&fleet, cluster.as_deref())?
     };
-    // Plans are large: each is described by the thread that made it, and dropped.
+    // Plans are large, so the thread that made a plan also renders and drops it.
     let described = plans::Described::default();
     let describe = |cx: &Cx<'_>, cluster: &Arc<Cluster>| {
         let planned = if *offline {
@@ -165,7 +165,7 @@ fn print_plans(
     }
 }
 
-/// How a cluster's plan is printed.
+/// A cluster's plan, rendered in the output format.
 enum Shown {
     Text(PlanText),
     Json(serde_json::Value),

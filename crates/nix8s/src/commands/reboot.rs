@@ -115,7 +115,7 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     exit
 }
 
-/// Leaves out the machines that nix8s does not manage at the moment.
+/// Keeps the selected machines that are installed, not removed and not skipped. Fails if no machine is left.
 fn list_installed(
     cluster: &Cluster,
     history: &History,

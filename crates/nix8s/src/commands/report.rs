@@ -131,7 +131,7 @@ fn open_single_cluster(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<Recorde
     Ok(clusters.pop())
 }
 
-/// The runs for `--run`, and whether earlier runs are left out without the user's asking.
+/// Reads the runs that `--run` selects. Also returns whether the default limit has left out earlier runs.
 fn read_runs(
     cx: &Cx<'_>,
     cluster: &RecordedCluster,
@@ -162,7 +162,7 @@ fn read_runs(
 fn select_runs(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
     match which {
         None | Some("all") => Ok(runs),
-        // Requests between runs are not meant by `last`.
+        // `last` skips the entries that hold only requests made between runs.
         Some("last") => {
             let last = runs.iter().rposition(|run| run.spans().next().is_some());
             Ok(last.or(runs.len().checked_sub(1)).map(|at| vec![runs[at].clone()]).unwrap_or_default())

@@ -43,7 +43,7 @@ pub struct ResetArgs {
     machines: bool,
 }
 
-/// Removes the local state of a cluster.
+/// Moves the local state of a cluster aside.
 pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     let ResetArgs { cluster, confirm, machines } = args;
     if *machines && !cx.global.simulate {

@@ -1,4 +1,4 @@
-//! `nix8s run`: keeps a cluster as configured until it is stopped.
+//! `nix8s run`: reconciles a cluster continuously, until the process is stopped.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -51,7 +51,7 @@ pub struct RunArgs {
     unit: bool,
 }
 
-/// Keeps the cluster as configured until it is asked to stop.
+/// Reconciles the cluster until the process is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let RunArgs { cluster, listen, branch, signers, unit } = args;
     refuse_unsupported_flags(cx)?;

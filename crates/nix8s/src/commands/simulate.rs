@@ -1,4 +1,4 @@
-//! `nix8s simulate`: events that happen to simulated machines, as by an administrator or by accident.
+//! `nix8s simulate`: causes incidents on simulated machines, such as an administrator's action or an accident.
 
 mod new_machine;
 
@@ -123,7 +123,7 @@ struct On {
     node: String,
 }
 
-/// Applies an event to a machine.
+/// Applies an incident to a simulated machine.
 pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
     let SimulateArgs { verb } = args;
     // The command implies `--simulate`.

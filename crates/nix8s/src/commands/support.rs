@@ -40,7 +40,7 @@ pub struct SupportArgs {
     recipient: Vec<String>,
 }
 
-/// Creates a bundle.
+/// Writes the support bundle, and prints its path.
 pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
     let SupportArgs { cluster, out, recipient } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;

@@ -1,4 +1,4 @@
-//! `nix8s update`: newer inputs for the systems of a project in YAML.
+//! `nix8s update`: updates the locked flake inputs of a YAML project.
 
 use clap::Args;
 use nix8s_core::project_flake::LOCK;

@@ -18,10 +18,10 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
 
-/// The question.
+/// The prompt for the sudo password.
 const PROMPT: &str = "sudo password for the machines: ";
 
-/// The answer, for the lifetime of this process.
+/// The entered password, kept for the lifetime of this process.
 static ANSWER: OnceLock<Redacted> = OnceLock::new();
 
 /// Asks for the password, if the flags require it and it is not known yet.
@@ -67,7 +67,7 @@ fn take_first_line(mut text: String) -> io::Result<Redacted> {
     Ok(text.into())
 }
 
-/// A terminal that does not show what is typed; dropping this restores its settings.
+/// A terminal whose echo is switched off. Dropping this value restores the terminal's settings.
 struct Silent<'t> {
     terminal: &'t File,
     before: Termios,
@@ -94,7 +94,7 @@ pub fn ask_at_terminal(prompt: &str) -> io::Result<Redacted> {
     take_first_line(answer?)
 }
 
-/// Reads a line without a buffer that would keep it.
+/// Reads a line byte by byte, so that no I/O buffer keeps a copy of the password.
 fn read_unbuffered_line(mut terminal: &File) -> io::Result<String> {
     /// Longer than any password.
     const BYTES_MAX: usize = 4096;

@@ -28,16 +28,16 @@ pub struct Identity {
     pub path: PathBuf,
     /// The recipient that secrets are encrypted for: `age1…`.
     pub recipient: String,
-    /// Whether it was created just now.
+    /// Whether the identity was created just now.
     pub is_new: bool,
 }
 
-/// The existing identity, or a new one.
+/// Reads the identity at the default path, or creates a new identity there.
 pub fn ensure_identity() -> Result<Identity, CliError> {
     ensure_identity_at(locate_default_path()?)
 }
 
-/// The identity in a file, or a new one there.
+/// Reads the identity in this file, or creates the file with a new identity.
 pub fn ensure_identity_at(path: PathBuf) -> Result<Identity, CliError> {
     match std::fs::read(&path) {
         Ok(bytes) => {
@@ -82,8 +82,8 @@ pub fn find_default_identity_file() -> Option<PathBuf> {
     locate_default_path().ok().filter(|path| path.is_file())
 }
 
-/// The default path. It is in nix8s's own directory, because the identity for clusters should not be used for
-/// everything.
+/// The default path of the identity. The file is in nix8s's own configuration directory, because the identity for clusters should
+/// not be used for other purposes.
 fn locate_default_path() -> Result<PathBuf, CliError> {
     let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = from("XDG_CONFIG_HOME").or_else(|| from("HOME").map(|home| home.join(".config")));
@@ -93,7 +93,7 @@ fn locate_default_path() -> Result<PathBuf, CliError> {
     })
 }
 
-/// What to do on a computer without the identity that the secrets were encrypted for.
+/// The hint for a computer that lacks the identity that the secrets were encrypted for.
 pub fn suggest_copying_identity() -> String {
     let path = locate_default_path()
         .map_or_else(|_| "this user's home".to_owned(), |path| path.display().to_string());

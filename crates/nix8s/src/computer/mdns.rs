@@ -35,7 +35,7 @@ const PATIENCE: Duration = Duration::from_millis(1100);
 /// A flood of forged answers must not cause thousands of SSH connections.
 const ANSWERS_MAX: usize = 256;
 
-/// The addresses from which an installer answers. A network that cannot be asked has no answers.
+/// The addresses from which an installer answers. A network that cannot be queried is skipped.
 pub fn find_installers() -> io::Result<BTreeSet<IpAddr>> {
     let networks: Vec<Ipv4Net> =
         nix8s_boot::interface::list_active()?.iter().map(|interface| interface.net).collect();

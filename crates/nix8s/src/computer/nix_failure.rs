@@ -9,8 +9,8 @@ use crate::computer::real_time;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The oldest Nix that current nixpkgs accepts (its `lib/minver.nix`). Only `nix8s update` needs the next version, so
-/// the other commands do not refuse this one.
+/// The oldest Nix version that current nixpkgs accepts (see its `lib/minver.nix`). Only `nix8s update` needs the next version of
+/// Nix, so the other commands accept this version.
 const OLDEST_FOR_NIXPKGS: &[u32] = &[2, 18];
 
 /// Refuses a Nix that cannot evaluate systems. A Nix that is missing is reported by the command that needs it.

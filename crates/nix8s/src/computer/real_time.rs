@@ -5,7 +5,7 @@ use nix8s_engine::real::Processes;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Waits for work on this computer. A simulation has its own runtime, in which time may jump.
+/// Runs a future to completion on a new runtime with the real clock. A simulation has its own runtime, in which time may jump.
 pub fn block_on<T>(work: impl Future<Output = T>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
@@ -13,7 +13,7 @@ pub fn block_on<T>(work: impl Future<Output = T>) -> Result<T, CliError> {
     Ok(runtime.block_on(work))
 }
 
-/// Runs programs on this computer, in the current directory.
+/// Creates the executor for programs that run on this computer, in the current directory.
 pub fn open_local_exec() -> Processes {
     Processes::in_directory(".".into())
 }

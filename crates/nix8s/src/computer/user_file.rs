@@ -1,4 +1,4 @@
-//! Files that users see: they appear whole or not at all.
+//! Writes the files that users see, atomically.
 
 use std::fs;
 use std::io;
@@ -32,14 +32,15 @@ pub fn create_file(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     })
 }
 
-/// Replaces a file, or the one that a link leads to.
+/// Replaces a file. If the path is a symbolic link, replaces the link's target.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let written = write_temporary_file(path, bytes).map_err(|error| explain_write_error(path, error))?;
     written.persist(path).map(drop).map_err(|error| explain_write_error(path, error.error))
 }
 
-/// Writes a document that a command creates each time. It replaces only a file that begins with the same word, so that no other file is lost. Devices and pipes such as /dev/stdout are written to directly.
+/// Writes a command's output file. An existing file is replaced only if it is empty or begins with the same word as `text`, so
+/// that no unrelated file is lost. Devices and pipes such as /dev/stdout are written to directly.
 pub fn write_output(path: &Path, text: &str) -> Result<(), CliError> {
     match fs::metadata(path) {
         Ok(there) if !there.is_file() => {
@@ -58,9 +59,9 @@ pub fn write_output(path: &Path, text: &str) -> Result<(), CliError> {
     }
 }
 
-/// A temporary file next to the one that it will become. A killed process leaves it there.
+/// Writes a temporary file in the directory of `path`. A killed process leaves the file behind.
 fn write_temporary_file(path: &Path, bytes: &[u8]) -> io::Result<NamedTempFile> {
-    /// As for every new file; the user's umask restricts it.
+    /// The usual mode of a new file, which the user's umask restricts.
     const MODE: u32 = 0o666;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut temporary = tempfile::Builder::new();

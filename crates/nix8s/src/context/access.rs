@@ -26,7 +26,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Format;
 
-/// Refuses `--simulate` for a command that passes its terminal to another program.
+/// Refuses `--simulate` for a command that works only with real machines.
 pub fn refuse_simulated(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     if cx.global.simulate {
         let message = format!("`{command}` is for real machines: simulated machines run no programs");
@@ -41,7 +41,7 @@ pub fn refuse_simulated(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Refuses JSON output for such a command.
+/// Refuses `-o json` for a command that prints a machine's own output.
 pub fn refuse_json(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json {
         let message = format!("`{command}` prints the machine's own output, which is not JSON");
@@ -64,10 +64,10 @@ pub fn build_argv(command: &[String]) -> Vec<String> {
     }
 }
 
-/// `ssh` and its arguments up to the machine, for a user at a terminal.
+/// The `ssh` command line for a user at a terminal, up to and including the host.
 ///
-/// A connection is opened first, and ssh shares it. So ssh logs in as `apply` does, including with the deploy key,
-/// which is not in any file. If the machine does not accept that key, ssh asks the user.
+/// nix8s opens a connection first, which `ssh` then shares. So `ssh` logs in as `apply` does, including with the deploy key, which
+/// is not in any file. If the machine does not accept that key, `ssh` prompts the user.
 pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Result<Vec<String>, CliError> {
     let project::ConfiguredMachine { cluster, machine } = found;
     let Some(host) = &machine.ssh.host else {

@@ -18,10 +18,10 @@ use crate::context::sources;
 use crate::error::CliError;
 use crate::report::changed;
 
-/// The resolved configuration of the cluster, without secrets, as `config show` prints it.
+/// The file with the cluster's resolved configuration, without secrets, as `config show` prints it.
 const FILE: &str = "configured.json";
 
-/// A line for each change; none if the earlier configuration is unknown.
+/// Describes each change in the configuration in one line. The list is empty if the earlier configuration is unknown.
 pub fn list_config_changes(
     cx: &Cx<'_>,
     cluster: &ClusterName,
@@ -58,7 +58,7 @@ pub fn resolve_cluster_config(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Valu
     Ok(configured)
 }
 
-/// The resolved document of these sources. The last one is kept, because commands ask for it once for each cluster.
+/// Resolves these sources into one document. The last result is cached, because commands ask for it once for each cluster.
 fn resolve_document(sources: Vec<Source>) -> Arc<Value> {
     static LAST: Mutex<Option<(Vec<Source>, Arc<Value>)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);

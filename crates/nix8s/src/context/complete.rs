@@ -22,7 +22,7 @@ use crate::explain;
 /// The variable that marks a request for completions; the scripts of `completions` set it.
 pub const VARIABLE: &str = "COMPLETE";
 
-/// Names of the configured clusters; if reading the configuration would take time, those with state.
+/// Names of the configured clusters. If the configuration is a flake or cannot be loaded, names of the clusters with state.
 pub fn list_clusters() -> Vec<CompletionCandidate> {
     match Line::read_from_shell().load_fleet() {
         Some(fleet) => to_candidates(fleet.clusters.keys().map(ToString::to_string)),
@@ -122,7 +122,7 @@ struct Line {
 }
 
 impl Line {
-    /// The line from the shell's request: it is after `--`, and may be incomplete.
+    /// Reads the typed command line from the shell's request. The line follows `--`, and may be incomplete.
     fn read_from_shell() -> Self {
         let words: Vec<OsString> = std::env::args_os().collect();
         let line = words.iter().position(|word| word == "--").map_or(&[][..], |at| &words[at + 1..]);

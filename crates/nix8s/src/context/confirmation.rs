@@ -1,4 +1,4 @@
-//! Who confirms a plan: the user at the terminal, policy, or nothing.
+//! Confirmation of plans: by the user at the terminal, or by policy.
 
 use std::collections::BTreeSet;
 use std::io::BufRead;
@@ -39,7 +39,7 @@ pub enum Approver {
     Person,
     /// Policy: steps that policy and the flags do not allow are not planned in the first place.
     Policy,
-    /// Nothing: there is no terminal.
+    /// Nobody can confirm, because there is no terminal.
     NoTerminal,
 }
 
@@ -93,7 +93,8 @@ impl Approves for Asker<'_> {
         }
     }
 
-    /// A machine may have been silent or blocked when the user was asked, and an installer may give a disk's name to another disk.
+    /// Whether the plan erases a disk that the user has not confirmed. A machine may have been unreachable or blocked when the
+    /// user was asked, and an installer may give a disk's name to another disk.
     fn must_ask_again(&self, plan: &Plan) -> bool {
         !self.list_offered_disks(plan.steps.iter()).is_subset(&self.confirmed)
     }
@@ -153,7 +154,7 @@ fn ask_about_risk(out: &Output, risk: Risk) -> Answer {
     }
 }
 
-/// A habitual "y" must not erase data that the user has never named.
+/// Asks the user to type "erase". A habitual "y" must not erase data that the user has never named.
 fn ask_about_erasure(out: &Output) -> Answer {
     let question = out.paint_err.red("All data on these disks will be lost.");
     match prompt_for_line(out, &format!("{question} Type \"erase\" to continue: ")).as_str() {
@@ -163,7 +164,7 @@ fn ask_about_erasure(out: &Output) -> Answer {
     }
 }
 
-/// How often it is checked whether Ctrl-C was pressed instead of an answer.
+/// How often a prompt checks for Ctrl-C while it waits for an answer.
 const CHECK: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// A line that the user types at the terminal; empty after Ctrl-C.
@@ -194,7 +195,7 @@ fn read_answer() -> Option<String> {
     (length > 0).then(|| answer.trim().to_owned())
 }
 
-/// What `--yes` does where policy decides.
+/// The hint that explains `--yes` for commands in which policy approves the steps.
 pub const BY_POLICY: &str = "With `--yes`, nix8s runs the steps that `policy` in the configuration allows.";
 
 /// Asks for approval of a plan as a whole. `hint` says how to approve it if there is no user to ask.
@@ -219,8 +220,8 @@ pub fn explain_refusal(asked: Approver, hint: &str) -> CliError {
     }
 }
 
-/// Checks that the user confirms with the cluster's name: with `--confirm`, or at the terminal after reading the plan.
-/// `done` describes what happens to the cluster: `taken down`.
+/// Checks that the user confirms with the cluster's name: with `--confirm`, or at the terminal after reading the plan. `done` is
+/// the past participle for the messages, such as `destroyed`.
 pub fn confirm_by_name(
     out: &Output,
     name: &str,

@@ -112,8 +112,8 @@ pub fn open_for_changes(
     open_with_store(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
 }
 
-/// The environment of a cluster whose events are recorded in `store`, which is about the directory of
-/// `state`. Must be called inside the runtime.
+/// Like [`open_for_changes`], but records events in `store`, which must belong to the same directory as `state`. Must be called
+/// inside the runtime.
 pub fn open_with_store(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -144,7 +144,7 @@ pub fn open_with_store(
     Ok(Environment { world, simulation: None })
 }
 
-/// The real machines; scripts run in the directory of the configuration.
+/// Opens the world of the real machines. Scripts run in the directory of the configuration.
 fn open_real_world(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -169,7 +169,7 @@ fn open_real_world(
     World::new(Arc::clone(cluster), ports, flake, approval).map_err(unreadable)
 }
 
-/// The settings of this process, for another nix8s that it runs.
+/// The environment variables that pass this process's settings to a child nix8s process.
 fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> std::io::Result<Vec<(&'static str, String)>> {
     let named = [
         ("NIX8S_STATE_DIR", base),
@@ -191,7 +191,7 @@ fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
     }
 }
 
-/// The machines of a cluster, for commands that need nothing else.
+/// Prepares SSH access to a cluster's machines, for commands that need no other port.
 pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliError> {
     let base = state_dir::find_state_base(cx.global)?;
     let state = base.join(StateKind::Real.directory(&cluster.name));
@@ -336,7 +336,7 @@ fn build_simulation_options(global: &Global) -> Options {
     Options { seed: global.seed.unwrap_or(SEED), faults, pace: global.pace, not_before: None }
 }
 
-/// The simulation's own level of faults.
+/// Converts the value of `--faults` to the simulator's fault level.
 pub fn to_fault_level(faults: Faults) -> fault::Level {
     match faults {
         Faults::None => fault::Level::None,

@@ -17,15 +17,15 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::escape_controls;
 
-/// The cluster's Lease; dropping it lets others begin.
+/// Holds the cluster's Lease. Dropping this value releases the Lease.
 pub struct ExclusiveAccess {
     lease: Option<Exclusive>,
     /// Renews the Lease while the command works.
     runtime: Runtime,
 }
 
-/// Waits until no nix8s on another computer changes the cluster, and lets none begin. Without an API server there is none
-/// to ask.
+/// Waits until no nix8s on another computer is changing the cluster, and takes the Lease so that no other change begins. Without
+/// an API server, there is no Lease to wait for.
 pub fn acquire_lease(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,

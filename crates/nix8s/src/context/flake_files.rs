@@ -13,7 +13,7 @@ use nix8s_engine::state::file;
 /// nix8s's own Nix files.
 static NIX: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../nix");
 
-/// Those that are only needed to develop nix8s.
+/// The directories of Nix files that are only needed to develop nix8s.
 const ONLY_FOR_DEVELOPMENT: [&str; 1] = ["tests"];
 
 /// nix8s's Nix files that users need, by path.
@@ -54,7 +54,7 @@ pub fn replace_directory(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> io::
     if read.is_ok() && there == *files {
         return Ok(());
     }
-    // A process that was killed has left it.
+    // A killed process may have left this directory behind.
     let new = dir.with_extension("new");
     if new.exists() {
         fs::remove_dir_all(&new)?;

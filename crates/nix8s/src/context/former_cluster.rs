@@ -47,7 +47,8 @@ pub fn refuse_claimed_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir)
     Ok(())
 }
 
-/// A new machine that another cluster still has, with its name there.
+/// Finds a new machine whose SSH address still belongs to a machine of the other cluster, and returns it with its name in that
+/// cluster.
 fn find_shared_machine<'a>(
     new: &[&'a Machine],
     other: &RecordedCluster,

@@ -1,4 +1,4 @@
-//! Lets a command take a cluster's lock from `nix8s run`, which steps aside between two plans and continues afterwards.
+//! Lets a command take a cluster's lock from `nix8s run`, which releases the lock between two plans and continues afterwards.
 //!
 //! The command holds a shared flock on the file `handover` until its process ends, so a killed command cannot block the service.
 
@@ -16,12 +16,12 @@ use nix8s_engine::state::layout;
 /// How often either side checks whether the other side has finished.
 pub const POLL: Duration = Duration::from_millis(200);
 
-/// Shows commands that this service steps aside. The services of earlier releases do not.
+/// Creates the file which tells commands that this service can hand over its lock. The services of earlier releases cannot.
 pub fn offer_handover(state: &StateDir) -> io::Result<()> {
     file::private_open_options().truncate(false).open(state.root().join(layout::HANDOVER)).map(drop)
 }
 
-/// Asks the service to step aside until this process ends.
+/// Asks the service to release its lock until this process ends.
 pub fn request_handover(state: &StateDir) -> io::Result<()> {
     static REQUESTS: Mutex<Vec<File>> = Mutex::new(Vec::new());
     let request = File::open(state.root().join(layout::HANDOVER))?;

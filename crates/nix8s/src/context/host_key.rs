@@ -36,7 +36,7 @@ impl Accepted {
     }
 }
 
-/// Parses the value of the flag.
+/// Parses the value of `--accept-host-key`.
 pub fn parse_accepted_key(text: &str) -> Result<Accepted, String> {
     match text.split_once('=') {
         Some((node, fingerprint)) if fingerprint.starts_with("SHA256:") => {

@@ -28,11 +28,11 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::words;
 
-/// How many runs a page covers: four days of hourly backups.
+/// How many runs an HTML report covers: four days of hourly backups.
 const RECENT_RUNS: usize = 100;
 
-/// The limit for the events of these runs, because a run of `nix8s run` lasts as long as anything is blocked. The installation of
-/// 4,500 machines has fewer events.
+/// The most events that are read for the recent runs. A limit is needed because a run of `nix8s run` lasts as long as anything is
+/// blocked. The installation of 4,500 machines has fewer events.
 const RECENT_EVENTS_MAX: usize = 100_000;
 
 /// A cluster with recorded state.
@@ -65,7 +65,7 @@ impl RecordedCluster {
         Ok(events)
     }
 
-    /// Whether a process works on it now.
+    /// Whether a process holds the cluster's lock now.
     pub fn is_worked_on(&self) -> bool {
         // Only for the text output: unknown counts as no.
         held_by(&self.state.root().join(layout::LOCK)).is_ok_and(|holder| holder.is_some())
@@ -117,7 +117,7 @@ pub fn list_configured_names(cx: &Cx<'_>) -> BTreeSet<String> {
         .collect()
 }
 
-/// The clusters that have state of the kind that this command uses.
+/// The names of the clusters that have state: simulated state with `--simulate`, otherwise real state.
 fn list_recorded_names(cx: &Cx<'_>) -> Result<Vec<ClusterName>, CliError> {
     let base = state_dir::find_state_base(cx.global)?;
     let failed =
@@ -175,7 +175,7 @@ pub struct RecordedMachine {
     pub machine: MachineName,
 }
 
-/// Refuses the state of another project if this one has a cluster with the same name.
+/// Refuses the state of another project if the current project has a cluster with the same name.
 pub fn ensure_owned_by_project(
     cx: &Cx<'_>,
     fleet: Option<&Fleet>,
@@ -187,8 +187,8 @@ pub fn ensure_owned_by_project(
     }
 }
 
-/// The machine with this name, or the only one with this member name. It may be a configured machine that nix8s has not
-/// worked on yet.
+/// Finds the recorded machine with this name, or the only machine with this member name. Fails for a configured machine that has
+/// no recorded state yet.
 pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError> {
     let fleet = try_load_fleet(cx);
     let meant = fleet.as_ref().map(|fleet| project::match_machines(fleet, name)).unwrap_or_default();
@@ -209,7 +209,7 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
             found.push(RecordedMachine { cluster, overview: Arc::new(overview), machine });
         }
     }
-    // Machines of other projects are only used if this one has none with the name.
+    // Machines of other projects are used only if the current project has no machine with the name.
     let is_here = |found: &RecordedMachine| {
         fleet.as_ref().is_some_and(|fleet| fleet.clusters.contains_key(&found.cluster.name))
     };

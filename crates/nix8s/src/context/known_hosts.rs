@@ -14,7 +14,7 @@ use nix8s_engine::state::layout::KNOWN_HOSTS;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Changes the file, with a lock.
+/// Edits the `known_hosts` file while holding a lock on its directory.
 pub fn edit_known_hosts(state: &Path, change: impl Fn(&str) -> String) -> Result<(), CliError> {
     let _held = file::lock_directory(state).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not lock {}", state.display())).because(error)

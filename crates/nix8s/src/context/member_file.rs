@@ -52,7 +52,7 @@ pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<Rendered
     Ok(RenderedFile { path: directory.join(name), text: file.render_nix(), advice: Some(advice) })
 }
 
-/// A configuration that is invalid with a member's file.
+/// The problems that the configuration would have with a member's file.
 pub struct InvalidMember {
     problems: Vec<Diagnostic>,
     sources: Vec<Source>,

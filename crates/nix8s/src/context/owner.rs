@@ -22,8 +22,8 @@ use crate::error::ErrorKind;
 /// The file with the directory of the project.
 const OWNER: &str = "project";
 
-/// The file with the name of the configuration file, because a directory may contain several. It is empty for the one
-/// that commands find by default.
+/// The file that stores the name of the configuration file, because a directory may contain several configurations. The name is
+/// empty for the configuration that commands find by default.
 const FILE: &str = "project-file";
 
 /// The owner of a state directory.
@@ -50,8 +50,8 @@ pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
     })
 }
 
-/// Whether this configuration created this state. Only then can it tell whether the cluster is still wanted, because
-/// configuration files in the same directory are independent of each other.
+/// Whether the current configuration created this state. Only that configuration can say whether the cluster is still wanted,
+/// because configuration files in the same directory are independent of each other.
 pub fn is_of_this_configuration(cx: &Cx<'_>, state: &StateDir) -> bool {
     let is_it = || {
         let (recorded, here) = (read_recorded_file_name(state)?, find_config_file_name(cx)?);
@@ -109,13 +109,13 @@ pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
         .iter()
         .filter(|(_, history)| history.provisioned.is_some() || history.joined.is_some());
     refuse_other_project(cluster, state, recorded.as_deref(), installed.map(|(name, _)| name.clone()))?;
-    // Other checkouts of a project may use its state; the first one stays the owner for as long as it exists.
+    // Other checkouts of a project may use its state. The first checkout stays the owner for as long as it exists.
     let is_there = recorded.is_some_and(|directory| Path::new(&directory).exists());
     if state.is_locked() && !is_there { take_ownership(cx, state) } else { Ok(()) }
 }
 
-/// Refuses the state of another project that still exists, even if it has not installed anything yet: for commands that change what is
-/// remembered.
+/// Refuses the state of another project that still exists, even if that project has not installed anything yet. For commands that
+/// change the recorded state.
 pub fn check_recorded_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), CliError> {
     match read_owner(cx, state)? {
         Owner::Other(directory) => {
@@ -127,7 +127,7 @@ pub fn check_recorded_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir
     }
 }
 
-/// Refuses state if none of these machines of it is configured here.
+/// Refuses the state if none of the given recorded machines is in this cluster's configuration.
 fn refuse_other_project(
     cluster: &Cluster,
     state: &StateDir,

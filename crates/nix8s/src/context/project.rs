@@ -25,7 +25,7 @@ use crate::output::Format;
 use crate::report::diagnostic;
 use crate::report::words::sentence_list;
 
-/// The configuration, unless it has errors. Its problems are printed to stderr; warnings are only counted.
+/// Loads the configuration. Errors are printed to stderr and fail the call; warnings are only counted.
 pub fn load_fleet(cx: &Cx<'_>) -> Result<Fleet, CliError> {
     let sources = sources::read_and_report(cx)?;
     let loaded = nix8s_core::input::load(&sources);
@@ -198,7 +198,7 @@ pub fn retain_cluster(document: &mut Value, name: &str) -> Result<(), CliError> 
     Ok(())
 }
 
-/// Says that neither Nix nor Helm has seen the configuration, so that a success does not promise too much.
+/// Tells the user that neither Nix nor Helm has checked the configuration, so that a success does not promise too much.
 pub fn mention_unchecked(cx: &Cx<'_>) {
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
         cx.out.say("Not checked: NixOS systems, charts and manifests. Run `nix8s validate --full`.");

@@ -13,7 +13,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The directory of these files, in the state of a simulated cluster.
+/// The directory of the added machines' files, in the state of a simulated cluster.
 pub const SIMULATED_MEMBERS: &str = "members";
 
 /// Adds the machines that were approved in a simulation, for the clusters that are still configured.

@@ -66,16 +66,17 @@ pub fn resolve_state_base(
     Some(base.join(SIMULATED).join(format!("{name}-{}", &digest[..8])))
 }
 
-/// No cluster can have this name.
+/// The directory that contains the simulated state of all projects. No cluster can have this name.
 const SIMULATED: &str = "simulated.d";
 
-/// The command of the service.
+/// The command that `nix8s run`, the service, writes into the lock file.
 pub const SERVICE: &str = "run";
 
 /// The commands that the service would undo or work against when it continues.
 const NEED_STOPPED_SERVICE: [&str; 5] = [SERVICE, "operator", "destroy", "lima down", "state push"];
 
-/// Opens a cluster's state for planning, which takes its lock. If `nix8s run` has the lock, the service is asked to step aside.
+/// Opens a cluster's state for planning, which takes its lock. If `nix8s run` holds the lock, the service is asked to hand the
+/// lock over.
 pub fn open_to_plan(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result<Arc<StateDir>, CliError> {
     let mut has_asked = false;
     loop {
@@ -157,7 +158,7 @@ pub fn print_warnings(cx: &Cx<'_>, state: &StateDir) {
     }
 }
 
-/// Advice for an error, if nothing can be written because the disk is full.
+/// Advice for an I/O error that is caused by a full disk, a read-only file system or missing permissions.
 pub fn suggest_storage_fix(error: &std::io::Error) -> Option<&'static str> {
     use std::io::ErrorKind::PermissionDenied;
     use std::io::ErrorKind::QuotaExceeded;

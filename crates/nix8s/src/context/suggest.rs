@@ -1,4 +1,4 @@
-//! Errors for names that do not exist, with the one that was probably meant.
+//! Errors for unknown names, with a suggestion of the name that was probably meant.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ pub fn explain_unknown_name(noun: &str, name: &str, known: Vec<String>) -> CliEr
     explain_unknown_name_among(noun, name, known, &[])
 }
 
-/// The error for an unknown name of a thing that has further names: these are suggested, and not listed.
+/// Like [`explain_unknown_name`], but with `others`: aliases that may be suggested, but are never listed.
 pub fn explain_unknown_name_among(noun: &str, name: &str, known: Vec<String>, others: &[String]) -> CliError {
     let error = CliError::new(ErrorKind::Usage, format!("there is no {noun} {name:?}"));
     // `prod-w1` is a machine of `prod`, and not a misspelt cluster.
@@ -53,7 +53,7 @@ pub fn find_nearest_name<'a>(name: &str, known: &'a [String]) -> Option<&'a str>
     alike.min_by_key(|known| far(known)).map(String::as_str)
 }
 
-/// Some names, and the number of others.
+/// Formats the first names as a list, and counts the rest.
 pub fn abbreviate_names(names: impl ExactSizeIterator<Item = String>) -> String {
     /// How many names a sentence lists before the rest is only counted.
     const NAMES_MAX: usize = 10;

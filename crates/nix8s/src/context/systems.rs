@@ -90,7 +90,7 @@ pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, C
     users.map_or_else(|| locate_generated_flake(cx, &cluster.name), Ok)
 }
 
-/// A flake that the configuration names: paths are relative to it.
+/// Resolves a flake reference from the configuration. A path is relative to the project directory.
 fn resolve_configured_flake(cx: &Cx<'_>, flake: &str) -> Result<String, CliError> {
     if cx.global.simulate || !flake.starts_with(['.', '/']) {
         return Ok(flake.to_owned());
@@ -137,7 +137,7 @@ pub fn prepare_systems(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Res
     prepare_flake(cx, cluster, history)
 }
 
-/// Prepares the flake even if the cluster has no machines yet: it has the image that discovers them.
+/// Prepares the flake even if the cluster has no machines yet, because the flake also builds the image that discovers machines.
 pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
     nix_failure::ensure_nix_can_evaluate()?;
     if cluster.systems_from.is_some() {
@@ -258,7 +258,7 @@ pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError>
     Ok(())
 }
 
-/// The lock of a project in YAML, if it has one.
+/// The path of a YAML project's `nix8s.lock`, if the file exists.
 pub fn find_lock_file(cx: &Cx<'_>) -> Option<PathBuf> {
     sources::find_project_directory(cx)
         .ok()
@@ -266,7 +266,7 @@ pub fn find_lock_file(cx: &Cx<'_>) -> Option<PathBuf> {
         .filter(|lock| lock.is_file())
 }
 
-/// The directory of the configuration; fails if there is none.
+/// The absolute directory of the configuration. Fails for a configuration on stdin.
 pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     if cx.global.config.as_deref() == Some(Path::new("-")) {
         let message = "cannot build systems from a configuration on stdin";
@@ -277,7 +277,7 @@ pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     directory.map_err(|error| explain_file_error("could not find the directory of the configuration", error))
 }
 
-/// Updates the directory of the flake; one without changes is not touched.
+/// Writes the generated flake to `dir`. The directory is not touched if nothing has changed.
 pub fn write_flake(
     cx: &Cx<'_>,
     cluster: &Cluster,
@@ -393,7 +393,7 @@ pub fn describe_lock(lock: &str) -> String {
     if all.is_empty() { "no known inputs".to_owned() } else { all.join(", ") }
 }
 
-/// Runs a command of Nix; returns what it printed.
+/// Runs a Nix command, and returns its standard output. `doing` is the error message for a failure.
 pub fn run_nix(command: &Command, doing: &str) -> Result<String, CliError> {
     match real_time::block_on(real_time::open_local_exec().run(command))? {
         Ok(output) if output.status == 0 => Ok(output.stdout),

@@ -1,4 +1,4 @@
-//! Clusters that are no longer configured, but still have machines: they keep running until they are taken down.
+//! Clusters that are no longer configured, but still have machines. Such a cluster keeps running until it is destroyed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -35,7 +35,7 @@ pub struct LeftoverCluster {
 }
 
 impl LeftoverCluster {
-    /// A line about the cluster.
+    /// Formats the line that tells the user about the cluster and how to destroy it.
     pub fn format_line(&self) -> String {
         let Self { cluster, machines } = self;
         let machines = pluralise(*machines, "machine");
@@ -97,8 +97,8 @@ pub fn find_configured_or_recorded(cx: &Cx<'_>, name: &str) -> Result<Arc<Cluste
     reconstruct_cluster(&found)
 }
 
-/// A cluster from its state. It has no machines: the addresses of those that have left the configuration are stored
-/// separately.
+/// Reconstructs a cluster from its state. The result has no machines: the addresses of machines that have left the configuration
+/// are stored separately.
 fn reconstruct_cluster(found: &RecordedCluster) -> Result<Arc<Cluster>, CliError> {
     let name = &found.name;
     let overview = found.read_overview()?.ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! What this computer knows of virtual machines: the addresses that they got, and the files that describe them.
+//! This computer's records of virtual machines: the addresses that they got, and the digest of their Terraform files.
 
 use std::io;
 use std::net::IpAddr;
@@ -41,7 +41,7 @@ pub fn add_vm_addresses(cx: &Cx<'_>, mut fleet: Fleet) -> Fleet {
     fleet
 }
 
-/// Simulated machines that boot over the network report addresses of the network for tests (RFC 2544).
+/// Gives simulated machines that boot over the network an address in the benchmarking range (RFC 2544).
 fn assign_simulated_addresses(cluster: &mut Cluster) {
     for (number, machine) in (1..).zip(cluster.machines.values_mut()) {
         let is_unknown = machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none());
@@ -57,7 +57,7 @@ fn has_vm(cluster: &Cluster) -> bool {
     cluster.machines.values().any(|machine| machine.vm.is_some())
 }
 
-/// Identifies the files that Terraform reads in a directory and in those below it, where modules are.
+/// Hashes the files that Terraform reads in a directory and in its subdirectories, which contain modules.
 fn hash_terraform_files(dir: &Path) -> io::Result<String> {
     let mut all = String::new();
     let mut left = vec![dir.to_owned()];

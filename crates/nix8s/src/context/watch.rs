@@ -1,4 +1,4 @@
-//! Looks again whenever the state directory changes: for `nix8s status --watch` and `events --follow`.
+//! Watches the state directory for changes, for `nix8s status --watch` and `events --follow`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -82,8 +82,8 @@ struct Watched {
 }
 
 impl Watched {
-    /// Watches the directory that contains the clusters' directories, and each of these, but nothing below: the files
-    /// for `status` are there, and a large cluster has more directories than a process may watch.
+    /// Watches the state base directory and each cluster's directory, but not recursively: the files for `status` are at the top
+    /// level, and a large cluster has more directories than a process may watch.
     fn update_watches(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
         let base = state_dir::find_state_base(cx.global)?;
         let mut wanted = BTreeSet::new();
@@ -105,7 +105,7 @@ impl Watched {
 fn create_watcher(tell: mpsc::Sender<News>) -> Result<RecommendedWatcher, CliError> {
     notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
         let news = match event {
-            // This command reads the files itself.
+            // Access events are ignored, because this command's own reads cause them.
             Ok(event) if matches!(event.kind, EventKind::Access(_)) => return,
             Ok(_) => News::Changed,
             Err(error) => News::Lost(error),

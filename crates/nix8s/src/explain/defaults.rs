@@ -28,7 +28,7 @@ impl Defaults {
         }))
     }
 
-    /// The default of a key, if it is the same everywhere: its own, or one that follows from other settings.
+    /// The default of a key: the schema's default, or else the value that both minimal documents resolve to.
     pub fn of(&self, path: &str, key: &Key) -> Option<String> {
         key.default.map(str::to_owned).or_else(|| self.resolved_at(path))
     }

@@ -14,24 +14,25 @@ provisioning: { nixos-anywhere: {} }";
 /// A line of an example.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Line {
-    /// It is in both documents.
+    /// The line is in both versions of the document.
     Kept(String),
-    /// It has the problem.
+    /// The line causes the problem.
     Wrong(String),
-    /// It fixes the problem.
+    /// The line fixes the problem.
     Right(String),
 }
 
 /// A problem and its fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Example {
-    /// Documents, by file name. Without the `Right` lines they have the problem, without the `Wrong` ones they do not.
+    /// Documents, by file name. Without the `Right` lines, the documents have the problem; without the `Wrong` lines, they are
+    /// correct.
     Documents(Vec<(String, Vec<Line>)>),
-    /// What the user sees, and what they do about it; or commands, if a document cannot be printed.
+    /// A symptom and its remedy. Also holds commands, if a document cannot be printed.
     Scene {
-        /// What shows the problem.
+        /// The output that shows the problem.
         shows: Vec<String>,
-        /// What fixes it.
+        /// The commands or steps that fix the problem.
         mends: Vec<String>,
     },
     /// Lines of a configuration.

@@ -34,13 +34,13 @@ pub fn build_pages() -> Vec<Page> {
     keys::list_keys().into_iter().map(|known| page(&known, tree.as_ref(), &defaults)).collect()
 }
 
-/// The pages of keys whose path ends with this one; names that users choose match the schema's wildcards.
+/// The pages of the keys whose path ends with `word`. Names that users choose match the schema's wildcards.
 pub fn find_pages(word: &str) -> Vec<Page> {
     let wanted: Vec<&str> = word.split('.').collect();
     let mut found: Vec<Page> =
         build_pages().into_iter().filter(|page| ends_like(&page.id, &wanted)).collect();
-    // A single word means a key of clusters and machines, if they have it, and that at the highest level: `version` is a
-    // cluster's rather than a chart's.
+    // For a single word, prefer the keys of clusters and machines, and among those the least nested key: `version` means a
+    // cluster's version rather than a chart's.
     let rank = |page: &Page| {
         let is_usual = ["clusters.", "nodes."].iter().any(|section| page.id.starts_with(section));
         (!is_usual, page.id.matches('.').count())

@@ -68,9 +68,9 @@ impl PageKind {
 
 #[derive(Debug)]
 pub struct Page {
-    /// Its subject.
+    /// The kind of topic.
     pub kind: PageKind,
-    /// The id that finds it.
+    /// The id that `nix8s explain` takes for this page.
     pub id: String,
     /// A short title.
     pub title: String,

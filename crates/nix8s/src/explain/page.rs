@@ -1,4 +1,4 @@
-//! Pages of `explain` as text and for programs.
+//! Renders the pages of `explain` as text and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -97,7 +97,7 @@ pub fn render_list(pages: &[Page], paint: Paint) -> String {
     out
 }
 
-/// A page for programs.
+/// Converts a page to its JSON form.
 pub fn convert_to_json(page: &Page) -> PageJson<'_> {
     let texts = |example: &Example, side| {
         let sources = example.sources(side).into_iter();

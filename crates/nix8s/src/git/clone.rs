@@ -1,4 +1,4 @@
-//! A clone of the user's that `nix8s run --branch` keeps up to date. The working tree only ever moves forward.
+//! The user's Git clone, which `nix8s run --branch` keeps up to date. The working tree is only ever fast-forwarded.
 
 use std::fs;
 use std::path::Path;
@@ -87,7 +87,7 @@ impl UserClone {
         self.verify_signature(&self.read_head()?)
     }
 
-    /// nix8s itself completes the lock files, so their changes do not count.
+    /// Fails if the clone has uncommitted changes. Changes to lock files do not count, because nix8s itself completes those files.
     fn ensure_unchanged(&self) -> Result<(), CliError> {
         let status = self.run(&[
             "--no-optional-locks",
@@ -163,7 +163,8 @@ impl UserClone {
         })
     }
 
-    /// The file is read each time, so that a key can be revoked without a restart.
+    /// Verifies a commit's signature, if signers are configured. The signers file is read each time, so that a key can be revoked
+    /// without a restart.
     fn verify_signature(&self, commit: &str) -> Result<(), CliError> {
         let Some(path) = &self.signers else { return Ok(()) };
         let signers = fs::read_to_string(path).map_err(|error| {

@@ -63,7 +63,8 @@ impl Repository {
     }
 }
 
-/// Git would blame the commit for an empty list, or for a plain `.pub` file, whose lines lack the signer's name.
+/// Fails if the signers list has no key: an empty list, or a plain `.pub` file, whose lines lack the signer's name. Git's own
+/// error would blame the commit.
 fn ensure_lists_keys(signers: &str) -> Result<(), CliError> {
     let is_key_type = |word: &str| ["ssh-", "ecdsa-", "sk-"].iter().any(|prefix| word.starts_with(prefix));
     let has_key = |line: &str| line.split_whitespace().skip(1).any(is_key_type);

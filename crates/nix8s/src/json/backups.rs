@@ -1,4 +1,4 @@
-//! The documents about backups.
+//! The JSON output of the commands about backups.
 
 use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;

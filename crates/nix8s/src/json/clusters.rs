@@ -1,4 +1,4 @@
-//! The documents about whole clusters.
+//! The JSON output of the commands about whole clusters.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

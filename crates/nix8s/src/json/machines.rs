@@ -1,4 +1,4 @@
-//! The documents about machines.
+//! The JSON output of the commands about machines.
 
 use std::net::IpAddr;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The documents that `-o json` prints, and the commands that print them. Their fields are released: a field may be
-//! added, but keeps its name and its type.
+//! The documents that `-o json` prints, and the commands that print them. The fields are a stable interface: a field may be added,
+//! but an existing field keeps its name and its type.
 
 pub mod backups;
 pub mod clusters;

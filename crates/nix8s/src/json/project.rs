@@ -1,4 +1,4 @@
-//! The documents about a project and about nix8s itself.
+//! The JSON output of the commands about a project and about nix8s itself.
 
 use std::path::Path;
 

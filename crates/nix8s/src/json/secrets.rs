@@ -1,4 +1,4 @@
-//! The documents about secrets and certificates.
+//! The JSON output of the commands about secrets and certificates.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Requests of machines as lines for people. Firmware repeats its requests, and each is printed once.
+//! Formats the boot requests of machines as log lines. Firmware repeats its requests, so repetitions are suppressed.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -29,8 +29,8 @@ impl Default for RecentMessages {
 }
 
 impl RecentMessages {
-    /// Whether a message is new, and should be printed. Senders without a name share their problems, because a flood can make up any
-    /// number of them.
+    /// Whether a message is new, and should be printed. The same problem from different unknown senders counts as one message,
+    /// because a flood can forge any number of senders.
     pub fn is_new(&mut self, news: &News, now: Instant) -> bool {
         let key = match (news.problem, &news.machine) {
             (Some(problem), None) => format!("{} {} {}", <&str>::from(problem), news.asked, news.got),

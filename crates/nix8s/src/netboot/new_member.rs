@@ -49,25 +49,25 @@ const SYSTEM_MIN: u64 = 30_000_000_000;
 /// The requested settings for a new machine. Missing ones are derived from the configuration and the machine.
 #[derive(Debug, Clone)]
 pub struct Wish {
-    /// The address of its network card.
+    /// The MAC address of the machine's network card.
     pub mac: MacAddr,
-    /// Its name.
+    /// The machine's member name.
     pub name: Option<MemberName>,
-    /// Its cluster.
+    /// The cluster that the machine joins.
     pub cluster: Option<String>,
     /// The template.
     pub template: Option<String>,
-    /// Its address.
+    /// The machine's IP address.
     pub ip: Option<IpAddr>,
 }
 
 /// A configuration file for a new machine, not written yet.
 pub struct Draft {
-    /// Its path, where no file exists yet.
+    /// The path of the file, which does not exist yet.
     pub path: PathBuf,
-    /// Its content. The whole configuration is valid with it.
+    /// The content of the file. The whole configuration is valid with this content.
     pub text: String,
-    /// What the user has to do after it is written, before `apply` can install the machine.
+    /// What the user has to do after the file is written, before `apply` can install the machine.
     pub next: Vec<String>,
     /// The new machine.
     pub machine: Arc<Machine>,
@@ -190,7 +190,7 @@ pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<Ma
     let mut messages = Vec::new();
     for found in reports::list_discovered(cx, fleet).unwrap_or_default() {
         let mac = found.mac;
-        // A machine with a mark belongs to another project.
+        // A machine that already has a nix8s installation belongs to another project.
         let is_wanted =
             !found.report.is_installed && matches!(reports::match_template(fleet, &found), Ok(Some(_)));
         if !is_wanted || !tried.insert(mac) {

@@ -1,4 +1,4 @@
-//! Asks discovered machines whether they are still there, and forgets those that have been away for long.
+//! Checks whether discovered machines are still reachable, and forgets the machines that have been unreachable for a long time.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -27,17 +27,17 @@ use crate::netboot::reports::Current;
 /// How many seconds a machine may take to show its host key.
 const PATIENCE: &str = "5";
 
-/// What is asked, how often, and who hears of it.
+/// The periodic check of discovered machines.
 pub struct Presence {
     /// The server, which has the reports.
     pub server: Arc<Server>,
-    /// The current configuration: its machines are not discovered ones.
+    /// The current configuration, whose machines do not count as discovered.
     pub fleet: Current,
-    /// How often they are asked, and how long they are remembered.
+    /// How often discovered machines are probed, and how long they are remembered.
     pub settings: Discovery,
 }
 
-/// What the last answer of a machine means.
+/// The state of a discovered machine, according to the time since its last answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stay {
     Here,
@@ -46,7 +46,7 @@ enum Stay {
 }
 
 impl Presence {
-    /// Asks in the background, until the sender is dropped.
+    /// Probes the machines in a background thread, until the returned sender is dropped.
     pub fn watch(self) -> mpsc::Sender<()> {
         let (stop, stopped) = mpsc::channel();
         thread::spawn(move || {
@@ -59,7 +59,8 @@ impl Presence {
         stop
     }
 
-    /// The machines that wait for approval in an installer. One with a mark has left it, and its report keeps it on its disk.
+    /// The machines that wait for approval in an installer. An installed machine has left the installer, and its report must stay,
+    /// because the report makes the machine boot from its disk.
     fn list_unapproved(&self) -> Vec<Arc<AcceptedReport>> {
         let is_unknown = reports::build_unconfigured_filter(&lock(&self.fleet));
         let mut found = self.server.reports().all();
@@ -67,7 +68,7 @@ impl Presence {
         found
     }
 
-    /// Asks every discovered machine once. `answered` has the time of each last answer, or of the first question.
+    /// Probes every discovered machine once. `answered` has the time of each machine's last answer, or of its first probe.
     fn probe_machines(
         &self,
         answered: &mut BTreeMap<MacAddr, Timestamp>,
@@ -77,7 +78,7 @@ impl Presence {
         let Some(keys) = scan_host_keys(self.list_unapproved().iter().map(|report| report.ip)) else {
             return;
         };
-        // Asking takes time, in which a machine may be approved, or report again.
+        // The list is read again, because a machine may have been approved, or may have reported again, during the scan.
         for report in &self.list_unapproved() {
             let key = report.report.host_key.as_str().to_owned();
             let last = answered.entry(report.mac).or_insert(now);
@@ -125,7 +126,7 @@ fn classify_absence(answered: Timestamp, now: Timestamp, settings: &Discovery) -
     }
 }
 
-/// The SSH host keys at these addresses; `None` if they could not be asked.
+/// The SSH host keys at these addresses; `None` if ssh-keyscan could not be run.
 fn scan_host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(IpAddr, String)>> {
     let addresses: BTreeSet<IpAddr> = addresses.collect();
     let list: String = addresses.iter().map(|ip| format!("{ip}\n")).collect();
@@ -136,7 +137,7 @@ fn scan_host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(I
     scan.args(["-T", PATIENCE, "-t", "ed25519", "-f", "-"]);
     let mut running = scan.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
     let mut input = running.stdin.take()?;
-    // It answers before it has read a long list.
+    // A thread writes the input, because ssh-keyscan starts printing before it has read a long list.
     let output = thread::scope(|scope| {
         scope.spawn(move || input.write_all(list.as_bytes()));
         running.wait_with_output().ok()

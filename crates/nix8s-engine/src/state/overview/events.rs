@@ -43,7 +43,7 @@ impl Overview {
                 }
             }
             What::Started { effect } => {
-                // It may still be configured, and be removed by hand.
+                // A machine that is still configured also leaves if the user has requested its removal.
                 let leaves = |machine: &mut MachineOverview| {
                     machine.role.is_none() || machine.leaves || machine.stage == Stage::Draining
                 };
@@ -133,7 +133,7 @@ impl Overview {
         }
     }
 
-    /// The plans of `nix8s shutdown` itself do not wait for a start, so they lack this reminder.
+    /// Adds the wait which says that the cluster is shut down. The plans of `nix8s shutdown` itself do not contain that wait.
     pub(super) fn note_shutdown(&mut self) {
         if !self.waits.iter().any(|wait| wait.cause == Cause::ShutDown && wait.machine.is_none()) {
             self.waits.push(Wait::new(
@@ -144,7 +144,8 @@ impl Overview {
         }
     }
 
-    /// A procedure replaces all waits, except for the reminder of a CA rotation: no observation follows a rotation that leaves a worker out.
+    /// Replaces all waits according to a procedure's record, but keeps the reminder that the former CA is still trusted: no
+    /// observation follows a CA rotation that skips a worker.
     fn take_in_record(&mut self, record: &ProcedureRecord) {
         let reason = Reason::FormerAuthorityIsTrusted { cluster: self.cluster.to_string() };
         let reminder = Wait::new(None, reason, None);

@@ -28,7 +28,7 @@ pub struct Directory {
 pub enum Creation {
     /// The directory is in the project or next to the state.
     Always,
-    /// A missing or empty parent looks like a mount point.
+    /// Only if the parent has entries: a missing or empty parent looks like an unmounted mount point.
     InPopulatedParent,
     /// The directory has held a backup.
     Never,

@@ -1,4 +1,4 @@
-//! The places for backups: a local directory, one on another computer, a bucket. Each kind has its own file.
+//! Backup destinations: a local directory, a directory on another computer, or an S3 bucket. Each kind has its own file.
 
 mod directory;
 mod s3;
@@ -38,11 +38,11 @@ const LONG: Duration = Duration::from_secs(3600);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stored {
     pub name: String,
-    /// Its size, in bytes.
+    /// The size of the file, in bytes.
     pub size: u64,
 }
 
-/// A place for backups.
+/// A backup destination.
 pub enum BackupPlace<'c> {
     /// A directory on this computer.
     Directory(Directory),
@@ -52,7 +52,7 @@ pub enum BackupPlace<'c> {
     S3(s3::S3<'c>),
 }
 
-/// The places for a cluster's backups, each with its name for people.
+/// The destinations of a cluster's backups, each with its display name.
 pub fn list_places<'c>(
     cx: &Cx<'_>,
     cluster: &'c Cluster,
@@ -115,7 +115,7 @@ impl BackupPlace<'_> {
         let explain =
             |error| CliError::new(ErrorKind::File, "could not verify the stored backup").because(error);
         self.put(file, name)?;
-        // An empty download may leave the file alone, and the file has the copy from the previous destination.
+        // An empty download may not touch `scratch`, which still holds the copy from the previous destination.
         std::fs::write(scratch, "").map_err(explain)?;
         let is_intact = match self.get(name, scratch) {
             Ok(()) => {
@@ -152,7 +152,7 @@ impl BackupPlace<'_> {
             Self::Sftp(_) | Self::S3(_) => Ok(()),
         }
     }
-    /// Stores a file, whole or not at all.
+    /// Stores a file atomically.
     pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
         match self {
             Self::Directory(directory) => directory.put(file, name),

@@ -1,5 +1,5 @@
-//! Backups in a bucket. nix8s signs URLs, which are valid for a quarter of an hour, and curl sends the requests: it
-//! never gets the secret key.
+//! Backups in an S3 bucket. nix8s signs URLs, which are valid for a quarter of an hour, and curl sends the requests, so curl never
+//! gets the secret key.
 
 mod credentials;
 mod parts;
@@ -24,7 +24,7 @@ use crate::error::ErrorKind;
 /// The largest upload in one request (Amazon S3, "Uploading objects"): 5 GiB.
 const WHOLE: u64 = 5 << 30;
 
-/// The size of the parts of a larger file, which may have 10,000 of them. Each is copied before it is sent.
+/// The part size of a multipart upload, which may have 10,000 parts. Each part is copied before it is sent.
 const PART: u64 = 1 << 30;
 
 /// How long a signed URL is valid: only the start of a request has to be within this time.
@@ -40,7 +40,8 @@ pub struct S3<'c> {
 }
 
 impl<'c> S3<'c> {
-    /// A bucket. Without credentials each request fails, so that other places can still be used.
+    /// Describes a bucket. Missing credentials fail each request instead of this call, so that other destinations can still be
+    /// used.
     pub fn new(
         bucket: &str,
         prefix: &'c str,

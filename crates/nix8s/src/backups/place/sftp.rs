@@ -46,7 +46,7 @@ impl Sftp<'_> {
         quote_path(&format!("{}/{name}", self.directory))
     }
 
-    /// The commands that create the directory and its parents. If one exists, sftp reports a failure, which is ignored.
+    /// The commands that create the directory and its parents. The failure for a directory that already exists is ignored.
     fn list_mkdir_commands(&self) -> Vec<String> {
         let mut directories: Vec<&Path> = Path::new(self.directory).ancestors().collect();
         directories.retain(|directory| directory.file_name().is_some());

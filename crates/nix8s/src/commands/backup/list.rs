@@ -1,4 +1,4 @@
-//! `nix8s backup list`: shows the backups in all places.
+//! `nix8s backup list`: shows the backups in all destinations.
 
 use nix8s_core::backup::BackupCheck;
 use nix8s_core::backup::is_in_future;

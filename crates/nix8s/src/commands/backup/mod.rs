@@ -46,7 +46,7 @@ struct Of {
     cluster: Option<String>,
 }
 
-/// Runs a verb on backups.
+/// Runs a subcommand of `nix8s backup`.
 pub fn run(cx: &Cx<'_>, args: &BackupArgs) -> Result<Exit, CliError> {
     let BackupArgs { verb } = args;
     match verb {

@@ -1,4 +1,4 @@
-//! `nix8s backup now`: makes a backup on a control plane, and copies it to every place.
+//! `nix8s backup now`: makes a backup on a control plane, and copies the backup to every destination.
 
 use nix8s_core::model::Machine;
 

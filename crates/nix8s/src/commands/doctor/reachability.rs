@@ -1,4 +1,4 @@
-//! `nix8s doctor --knock`: resolves names and tries ports; nix8s calls it itself.
+//! `nix8s doctor --knock`: an internal command that resolves host names and probes ports.
 
 use std::io::IsTerminal;
 use std::io::Read;
@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 
-/// Tries the names and ports on standard input, and prints the results.
+/// Probes the host names and ports that are listed on standard input, and prints the results.
 pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     let mut stdin = std::io::stdin();
     if stdin.is_terminal() {

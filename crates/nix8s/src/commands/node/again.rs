@@ -1,4 +1,4 @@
-//! `nix8s node rebuild`, `reinstall` and `retry`: records requests to repeat something for the next `apply`.
+//! `nix8s node rebuild`, `reinstall` and `retry`: ask the next `apply` to repeat a deployment, an installation or a failed step.
 
 use clap::ValueEnum;
 use clap_complete::engine::ArgValueCandidates;

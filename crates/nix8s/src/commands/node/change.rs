@@ -1,4 +1,4 @@
-//! `nix8s node delete` and `undelete`: selects the machines that the next `apply` removes.
+//! `nix8s node delete`, `undelete` and `replace`: select the machines that the next `apply` removes.
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::port::Store;

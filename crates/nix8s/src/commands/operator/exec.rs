@@ -1,4 +1,4 @@
-//! `nix8s operator exec`: a command of nix8s for a cluster that the operator keeps, such as `restore`.
+//! `nix8s operator exec`: runs a nix8s command, such as `restore`, on a cluster that the operator manages.
 
 use std::ffi::OsString;
 

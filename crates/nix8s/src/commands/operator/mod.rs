@@ -32,7 +32,7 @@ enum Verb {
     Run(run::RunArgs),
 }
 
-/// Runs a verb of the operator.
+/// Runs a subcommand of `nix8s operator`.
 pub fn run(cx: &Cx<'_>, args: &OperatorArgs) -> Result<Exit, CliError> {
     match &args.verb {
         Verb::Manifests(args) => manifests::run(cx, args),

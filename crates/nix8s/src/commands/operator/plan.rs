@@ -1,4 +1,4 @@
-//! `nix8s operator plan`, which is `kubectl nix8s plan` where this program is called kubectl-nix8s.
+//! `nix8s operator plan`: shows what the operator would do next. As a kubectl plugin, the command is `kubectl nix8s plan`.
 
 use std::fmt::Write;
 
@@ -83,7 +83,7 @@ fn render_cluster(cluster: &KubernetesCluster, paint: Paint) -> String {
     if !plan.approve.is_empty() {
         let given = annotation::list_words(&metadata.annotations)
             .filter(|word| plan.approve.iter().all(|asked| asked != word));
-        // What does not look like a word is not for a shell.
+        // The command below is pasted into a shell, so existing approvals with special characters are left out.
         let given = given.filter(|word| word.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c)));
         let words = given.chain(plan.approve.iter().map(String::as_str)).collect::<Vec<_>>().join(",");
         let command = format!(

@@ -31,7 +31,7 @@ enum Verb {
     Settings(settings::SettingsArgs),
 }
 
-/// Runs a verb of network boot.
+/// Runs a subcommand of `nix8s pxe`.
 pub fn run(cx: &Cx<'_>, args: &PxeArgs) -> Result<Exit, CliError> {
     let PxeArgs { verb } = args;
     match verb {

@@ -79,7 +79,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
         }
         Format::Text => {
             let row = |(name, (state, paint)): &(String, State)| {
-                // Programs know the word `there`.
+                // The JSON output keeps the word `there`, because programs depend on it.
                 let state = state.replacen("there", "present", 1);
                 vec![Cell::new(name.clone()), Cell::painted(state, *paint)]
             };

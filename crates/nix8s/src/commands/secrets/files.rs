@@ -1,4 +1,4 @@
-//! `nix8s secrets files`: the files with secrets that an installation copies to a machine; nix8s calls it itself.
+//! `nix8s secrets files`: an internal command that prints the files with secrets that an installation copies to a machine.
 
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;

@@ -1,4 +1,4 @@
-//! `nix8s secrets first-boot`: the cloud-init data of new virtual machines; nix8s calls it itself.
+//! `nix8s secrets first-boot`: an internal command that prints the cloud-init data of new virtual machines.
 
 use std::collections::BTreeSet;
 use std::io::Read;

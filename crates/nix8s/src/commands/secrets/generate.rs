@@ -30,7 +30,7 @@ If the secrets of a running cluster are permanently lost, generate new secrets w
 /var/lib/nix8s/secrets/token on a machine into `nix8s secrets edit`, and run `nix8s secrets deliver`. These steps need your own SSH access \
 to the machines.";
 
-/// A limit that no list of names reaches.
+/// The most bytes that are read from stdin. No list of names reaches this limit.
 const NAMES_MAX: u64 = 64 << 20;
 
 /// Generate missing secrets, without changing existing secrets

@@ -1,4 +1,4 @@
-//! `nix8s secrets logins`: the keys that a run logs in with; nix8s calls it itself.
+//! `nix8s secrets logins`: an internal command that prints the SSH keys that a run logs in with.
 
 use nix8s_core::secret::delivery;
 use nix8s_core::tool::secrets;

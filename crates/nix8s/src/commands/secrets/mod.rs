@@ -92,7 +92,7 @@ impl Of {
     }
 }
 
-/// Runs a verb on secrets.
+/// Runs a subcommand of `nix8s secrets`.
 pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
     let SecretsArgs { verb } = args;
     match verb {
@@ -115,7 +115,7 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
 /// The purpose of a former server token.
 const FOR_SNAPSHOTS: &str = "for snapshots from before that time";
 
-/// Names of secrets as a list for people.
+/// The display names of secrets.
 fn list_secret_names<'a>(secrets: impl IntoIterator<Item = &'a Secret>) -> Vec<String> {
     secrets.into_iter().map(ToString::to_string).collect()
 }
@@ -132,7 +132,7 @@ fn describe_deleted_values(come: &BTreeSet<Secret>) -> String {
     text
 }
 
-/// The next steps, a line each.
+/// Formats the next steps of a rotation, one line each.
 fn format_next_steps(follows: &[Follow]) -> String {
     let line = |follow: &Follow| {
         let machines: Vec<String> = follow.machines.iter().map(ToString::to_string).collect();
@@ -141,7 +141,8 @@ fn format_next_steps(follows: &[Follow]) -> String {
     follows.iter().map(line).collect()
 }
 
-/// Refuses to print values to a terminal: they are for programs, through a pipe.
+/// Allows secret values in the output if it is JSON and does not go to a terminal, and fails otherwise: the values are for
+/// programs.
 fn ensure_json_pipe(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json && !std::io::stdout().is_terminal() {
         cx.out.reveal_secrets();

@@ -1,4 +1,4 @@
-//! `nix8s secrets settled`: a machine shows its own host key from now on; nix8s calls it itself.
+//! `nix8s secrets settled`: an internal command that forgets the installer's host key once a machine presents its own key.
 
 use crate::context::Cx;
 use crate::context::project;

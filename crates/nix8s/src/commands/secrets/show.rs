@@ -217,7 +217,7 @@ fn describe_value_state(value: &Value, is_fixed: bool) -> &'static str {
     }
 }
 
-/// A value with its name; one with several lines starts on a new line.
+/// Formats a value with its name. A multi-line value starts on a new line.
 fn format_revealed_value(name: &str, text: &Redacted) -> String {
     let text = text.expose().trim_end();
     if text.contains('\n') { format!("{name}:\n{text}\n") } else { format!("{name}: {text}\n") }

@@ -70,7 +70,7 @@ struct MigrateArgs {
     yes: bool,
 }
 
-/// Runs a verb on the state directory.
+/// Runs a subcommand of `nix8s state`.
 pub fn run(cx: &Cx<'_>, args: &StateArgs) -> Result<Exit, CliError> {
     let MigrateArgs { cluster, from, yes } = match &args.verb {
         Verb::Migrate(args) => args,

@@ -93,7 +93,7 @@ fn convert_cluster_config(flake: &Flake, json: &str) -> Result<Source, CliError>
     let mut imported = convert(Design::ClusterConfig, &flake.name, json)?;
     for (name, cluster) in imported.document["clusters"].as_object_mut().into_iter().flatten() {
         cluster["systemsFrom"] = "clusterConfig".into();
-        // The app `bootstrap` of 1a9b4f0 kept its project in this directory.
+        // At commit 1a9b4f0, the flake app `bootstrap` kept its project in this directory.
         let secrets = format!(".nix8s/secrets/{name}.yaml");
         if flake.dir.join(&secrets).exists() && cluster["secrets"].is_null() {
             cluster["secrets"]["file"] = secrets.into();
@@ -114,7 +114,8 @@ fn convert(design: Design, name: &str, json: &str) -> Result<Imported, CliError>
     })
 }
 
-/// Validation reports missing values itself, unless a fragment supplies them.
+/// Turns an imported document into a source. Notes about added and missing values are dropped: validation reports a missing value
+/// itself, unless a fragment supplies the value.
 fn build_source(name: &str, Imported { document, notes, .. }: Imported) -> Source {
     let notes = notes.into_iter().filter(|note| !matches!(note.why, Why::Added | Why::Missing));
     let at = At::Derived(notes.map(|note| [note.path, note.message, note.help]).collect());

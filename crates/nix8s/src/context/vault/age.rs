@@ -17,10 +17,10 @@ use crate::computer::identity;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The first line of such a file.
+/// The first line of an armoured age file.
 const BEGIN: &str = "-----BEGIN AGE ENCRYPTED FILE-----";
 
-/// Whether a string is such a file.
+/// Whether a string is an armoured age file.
 pub fn is_encrypted(text: &str) -> bool {
     text.trim_start().starts_with(BEGIN)
 }
@@ -51,7 +51,7 @@ pub fn encrypt_bytes(plain: &[u8], recipients: &[String]) -> Result<Vec<u8>, Cli
     Ok(out)
 }
 
-/// Decrypts a file.
+/// Decrypts the text of an armoured age file.
 pub fn decrypt_text(text: &str, identity: Option<&Path>) -> Result<Redacted, CliError> {
     let Some(path) = identity else {
         return Err(CliError::new(ErrorKind::Secrets, "there is no age identity")

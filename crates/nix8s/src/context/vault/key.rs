@@ -1,4 +1,4 @@
-//! New tokens and keys, and the public halves of keys.
+//! Generates tokens and SSH keys, and derives public keys.
 
 use std::io;
 
@@ -19,8 +19,7 @@ pub fn generate_token() -> io::Result<Redacted> {
     while out.len() < TOKEN {
         let mut bytes = [0; 2 * TOKEN];
         getrandom::fill(&mut bytes).map_err(io::Error::other)?;
-        // Of the 256 values, the last few are left out, because they would make some characters more likely than
-        // others.
+        // The highest byte values are rejected, because they would make some characters more likely than others (modulo bias).
         let usable = bytes.iter().filter(|byte| usize::from(**byte) < 256 / ALPHABET.len() * ALPHABET.len());
         let left = TOKEN - out.len();
         out.extend(usable.take(left).map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])));
@@ -38,7 +37,7 @@ pub fn generate_private_key(comment: &str) -> io::Result<Redacted> {
     key
 }
 
-/// The ed25519 key that follows from a seed, in the format of OpenSSH.
+/// Derives an ed25519 key from a seed, in the format of OpenSSH.
 pub fn derive_private_key(seed: &[u8; 32], comment: &str) -> io::Result<Redacted> {
     let pair = Ed25519Keypair::from_seed(seed);
     let key = PrivateKey::new(pair.into(), comment).map_err(io::Error::other)?;

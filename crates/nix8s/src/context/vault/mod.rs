@@ -52,7 +52,7 @@ pub struct Vault {
     cluster: Arc<Cluster>,
     /// The directory of the configuration.
     directory: PathBuf,
-    /// The file's path, to print it.
+    /// The file's path, for messages.
     pub shown: String,
     path: PathBuf,
     /// The path of the age identity, if there is one.
@@ -82,17 +82,17 @@ impl VaultContent {
     }
 }
 
-/// While this exists, no other process changes the file.
+/// The lock on the secrets file. While this value exists, no other process changes the file.
 pub struct Lock {
     _directory: File,
 }
 
-/// The plain text of another file of the user's; `None` if it is not encrypted.
+/// Decrypts a user's file other than the secrets file. Returns `None` if the file is not encrypted.
 pub fn decrypt_if_encrypted(path: &Path, stored: &str) -> Option<Result<Redacted, CliError>> {
     if age::is_encrypted(stored) {
         return Some(age::decrypt_text(stored, identity::find_identity_file().as_deref()));
     }
-    // A comment may explain the format.
+    // Comment lines are skipped, because a comment may quote the cipher text format of sops.
     let mut lines = stored.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#'));
     lines.any(nix8s_core::tool::sops::has_cipher_text).then(|| {
         let identity = identity::find_identity_file().map(|path| path.display().to_string());
@@ -223,7 +223,7 @@ impl Vault {
         CliError { message, ..error }
     }
 
-    /// The error for an invalid document, with its lines.
+    /// The error for an invalid secrets document, with one line for each problem.
     pub fn explain_invalid_content(&self, wrong: &[document::Wrong]) -> CliError {
         let messages = wrong.iter().map(ToString::to_string).collect();
         let message = format!("the content of {} cannot be used", self.shown);
@@ -253,7 +253,7 @@ impl Vault {
     /// The recipients that the file is encrypted for when it is written; `before` are those of the existing file.
     ///
     /// # Errors
-    /// When there are none, or the user is not among them.
+    /// When there is no recipient, or the user is not among the recipients.
     pub fn choose_recipients(&self, before: &[String]) -> Result<Vec<String>, CliError> {
         recipients::choose_recipients(self, &self.list_own_recipients()?, before)
     }
@@ -261,7 +261,7 @@ impl Vault {
     /// The recipients of backups and support bundles: those who can read the secrets.
     ///
     /// # Errors
-    /// When there are none.
+    /// When there is no age recipient.
     pub fn list_readers(&self) -> Result<Vec<String>, CliError> {
         recipients::list_readers(self, &self.list_own_recipients()?)
     }
@@ -282,8 +282,8 @@ impl Vault {
         Ok(Some(made))
     }
 
-    /// Encrypts and writes the file, whole or not at all. If known_hosts has a host key that nix8s generated, it gets
-    /// the new one too.
+    /// Encrypts the file and writes it atomically. Machines that already have a generated host key in known_hosts get their new
+    /// key there too.
     pub fn write(&self, kept: &ClusterSecrets, _lock: &Lock) -> Result<ClusterSecrets, CliError> {
         let kept = ClusterSecrets { recipients: self.choose_recipients(&kept.recipients)?, ..kept.clone() };
         let publics = self.derive_public_keys(&kept)?;
@@ -303,7 +303,7 @@ impl Vault {
                 return Err(self.explain_read_only());
             }
         };
-        // A link to the file is kept.
+        // If the path is a symbolic link, the link stays and its target is replaced.
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         file::replace_private_files(&[(path, text.as_bytes())], Durability::Fsync)
             .map_err(|error| self.explain_write_error(error))?;
@@ -327,9 +327,9 @@ impl Vault {
         env::format_variable_name(&self.cluster.name, secret)
     }
 
-    /// Writes the host keys that nix8s generated to known_hosts: for machines that have them, and for `given`, which is
-    /// getting its key now. When several machines are installed at the same time, each gets its key from its own
-    /// process.
+    /// Writes the host keys that nix8s generated to known_hosts: for the machines that already have their key, and for `given`,
+    /// which is getting its key now. When several machines are installed at the same time, a separate process handles each
+    /// machine.
     pub fn trust_host_keys(&self, publics: &Publics, given: Option<&MachineName>) -> Result<(), CliError> {
         let merge =
             |existing: &str| known_hosts::merge_generated_keys(existing, &self.cluster, publics, given);
@@ -343,7 +343,7 @@ impl Vault {
         })
     }
 
-    /// Accepts the host keys of virtual machines that were just created, and no longer those of the ones before.
+    /// Accepts the host keys of virtual machines that were just created, in place of the keys of their predecessors.
     pub fn trust_created_vms(&self, keys: &BTreeMap<MachineName, String>) -> Result<(), CliError> {
         let machines = |name| self.cluster.machines.get(name);
         edit_known_hosts(&self.state, |existing| {
@@ -371,7 +371,7 @@ impl Vault {
     }
 }
 
-/// Creates a new value.
+/// Generates a new value for a secret: a private key or a token.
 pub fn generate_secret(secret: &Secret) -> Result<Redacted, CliError> {
     let made = if nix8s_core::secret::is_key(secret) {
         key::generate_private_key(&secret.to_string())

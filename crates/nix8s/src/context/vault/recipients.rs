@@ -11,8 +11,9 @@ use crate::context::vault::Vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The recipients of a vault; `own` are those of the local identity, and `before` those of the existing file. They stay if the project names
-/// none: it may be a copy without its `.sops.yaml`, and others would lose their access.
+/// Chooses the recipients of a vault. `own` are the recipients of the local identity, and `before` are those of the existing file.
+/// If the project names no recipients, the existing recipients stay: the project may be a copy without its `.sops.yaml`, and other
+/// users would lose their access.
 pub fn choose_recipients(vault: &Vault, own: &[String], before: &[String]) -> Result<Vec<String>, CliError> {
     let Some(all) = find_configured_recipients(vault)? else {
         if own.is_empty() {
@@ -38,13 +39,13 @@ pub fn choose_recipients(vault: &Vault, own: &[String], before: &[String]) -> Re
     Ok(all)
 }
 
-/// The recipients of what is encrypted like the secrets, such as a backup. The user need not be among them: a service
-/// that makes backups has no reason to read them.
+/// The recipients of files that are encrypted like the secrets, such as backups. The user need not be among the recipients: a
+/// service that makes backups has no reason to read them.
 pub fn list_readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliError> {
     let mut all = match find_configured_recipients(vault)? {
         Some(all) => all,
         None if own.is_empty() => Vec::new(),
-        // The file may be the very thing that is lost.
+        // A failure to read the secrets file is ignored, because that file may be lost or damaged.
         None => choose_recipients(
             vault,
             own,

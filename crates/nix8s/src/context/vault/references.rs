@@ -1,4 +1,5 @@
-//! Resolves references to the user's secrets. The secrets are decrypted at the first reference, so other projects need no key.
+//! Resolves references to the user's secrets. The secrets are decrypted at the first reference, so a project without references
+//! needs no key.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -28,7 +29,8 @@ impl Resolver {
         Self { vault: open_vault(cx, &Arc::new(cluster.clone())).ok(), secrets: OnceCell::new() }
     }
 
-    /// Resolves a string with a function of `reference`. A missing secret is a configuration error, unlike a missing key.
+    /// Resolves the secret references in a string with `resolve`. A missing secret is a configuration error, whereas a missing
+    /// decryption key is a secrets error.
     pub fn resolve_with(
         &self,
         text: &str,

@@ -1,4 +1,4 @@
-//! Uploads a file that is too large for one request in parts, which the bucket then joins.
+//! Multipart upload, for a file that is too large for one request.
 
 use std::fs;
 use std::fs::File;
@@ -51,7 +51,7 @@ impl S3<'_> {
         let key = self.key(name);
         let url = CreateMultipartUpload::new(&self.bucket, self.signer()?, &key).sign(SIGNED);
         let body = self.send_request(DOING, url.as_str(), "request = \"POST\"\n")?.body;
-        // Servers disagree on the name and the namespace of the element around it: rclone's differs from Amazon's.
+        // Servers disagree on the name and the namespace of the element around `UploadId`: rclone's differs from Amazon's.
         let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
         let (id, _) = id.ok_or_else(|| self.explain_rejected_upload(&body))?;
         self.upload_parts(file, &key, id, size).inspect_err(|_| {

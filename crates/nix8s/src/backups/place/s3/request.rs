@@ -89,7 +89,8 @@ impl S3<'_> {
         }
     }
 
-    /// A redirect is an error too: the signature is valid for one host and one region only.
+    /// Builds the error for a refused request. A redirect counts as a refusal, because the signature is valid for only one host
+    /// and one region.
     fn explain_refusal(&self, doing: &str, status: u16, body: &str, region_header: &str) -> CliError {
         let find_element = |name: &str| Some(body.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
         let details: String = ["Code", "Message"]
