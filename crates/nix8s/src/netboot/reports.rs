@@ -33,14 +33,14 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::netboot::server;
 
-/// The journal of simulated machines, next to that of real ones.
+/// The journal with the reports of simulated machines, next to the journal for real machines.
 const SIMULATED: &str = "simulated.jsonl";
 
 /// The current configuration, shared with other threads.
 pub type Current = Arc<Mutex<Fleet>>;
 
-/// Returns the function that accepts the reported host keys of configured machines: a report contains a token that only the installer
-/// of this machine got.
+/// Returns the callback that accepts the host keys that configured machines report. A report can be trusted because it contains a
+/// token that only the machine's installer received.
 pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliError> {
     let (base, fleet) = (state_dir::find_state_base(cx.global)?, Arc::clone(fleet));
     Ok(Box::new(move |changes| {
@@ -58,7 +58,7 @@ pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliEr
     }))
 }
 
-/// Updates the host keys in the state directory of a cluster. A machine without a report loses its installer's key.
+/// Updates the host keys in a cluster's state directory. If a machine's report is `None`, its installer's key is removed.
 fn update_host_keys(
     state: &Path,
     cluster: &Cluster,
@@ -69,7 +69,7 @@ fn update_host_keys(
         let Some(report) = machine.mac.and_then(|mac| reports.get(&mac)) else { continue };
         let mut machine = Machine::clone(machine);
         if let Some(accepted_report) = report {
-            // `ip: auto`: the address that it got.
+            // A VM with `ip: auto` has no configured address, so the reported address is recorded.
             if machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none()) {
                 file::make_directory(state)?;
                 created::record_reported_address(state, &machine.name, accepted_report.ip)?;
@@ -100,7 +100,7 @@ pub fn write_simulated_report(cx: &Cx<'_>, accepted: &AcceptedReport) -> Result<
     })
 }
 
-/// Every report, by network card.
+/// Reads the boot reports of all machines, one for each MAC address.
 pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
     let path = server::locate_boot_directory(cx)?.join(if cx.global.simulate { SIMULATED } else { REPORTS });
     let reports = Reports::read(&path).map_err(|error| {
@@ -115,21 +115,21 @@ pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
     Ok(reports.all().into_iter().map(Arc::unwrap_or_clone).collect())
 }
 
-/// Tells which machines that have reported are not configured, compared by all their network cards.
+/// Returns a predicate that is true for a report if none of its MAC addresses belongs to a configured machine.
 pub fn build_unconfigured_filter(fleet: &Fleet) -> impl Fn(&AcceptedReport) -> bool + use<> {
     let machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
     let known: BTreeSet<MacAddr> = machines.filter_map(|machine| machine.mac).collect();
     move |accepted| accepted.cards().all(|mac| !known.contains(&mac))
 }
 
-/// Machines that have reported and are not configured.
+/// Lists the reports of machines that are not in the configuration.
 pub fn list_discovered(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<AcceptedReport>, CliError> {
     let mut found = read_reports(cx)?;
     found.retain(build_unconfigured_filter(fleet));
     Ok(found)
 }
 
-/// The template that rules assign to a machine.
+/// Returns the template that the discovery rules assign to a machine.
 pub fn match_template(fleet: &Fleet, found: &AcceptedReport) -> Result<Option<String>, CliError> {
     let template = discovery::find_template(&fleet.pxe.discovery.rules, &found.report.hardware);
     template.map(|template| template.map(str::to_owned)).map_err(|error| {

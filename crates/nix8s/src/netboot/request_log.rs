@@ -1,5 +1,5 @@
-//! The last request of each machine to the boot server, and the answer. They are in the state directory, so that every
-//! process can show them.
+//! Records each machine's last request to the boot server, and the response. The log is in the state directory, so that other
+//! processes can show it.
 
 use std::io;
 use std::num::NonZeroUsize;
@@ -19,22 +19,22 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::netboot::server;
 
-/// The file, in the boot server's directory.
+/// The name of the log file in the boot server's directory.
 const FILE: &str = "asked.json";
 
-/// How many machines are recorded. The one with the oldest request is removed first.
+/// How many machines the log holds. The machine with the oldest request is evicted first.
 const MACHINES_MAX: NonZeroUsize = NonZeroUsize::new(2000).expect("it is not zero");
 
 /// The last request of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asked {
-    /// The address of its network card.
+    /// The machine's MAC address.
     pub mac: MacAddr,
     /// The time of the request.
     pub at: Timestamp,
     /// What the server sent.
     pub got: String,
-    /// The reason for that.
+    /// Why the server sent this response.
     pub why: String,
 }
 
@@ -80,7 +80,7 @@ fn locate_log(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     Ok(server::locate_boot_directory(cx)?.join(FILE))
 }
 
-/// The last requests of machines. They are only displayed, so an invalid file counts as empty.
+/// Reads the last request of each machine. The requests are only displayed, so an invalid file counts as empty.
 pub fn read_requests(cx: &Cx<'_>) -> Result<Vec<Asked>, CliError> {
     let path = locate_log(cx)?;
     match std::fs::read(&path) {

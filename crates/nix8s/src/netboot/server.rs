@@ -48,17 +48,18 @@ use crate::error::ErrorKind;
 const DIRECTORY: &str = "boot.d";
 /// The certificate and the key of the HTTPS server.
 const IDENTITY: &str = "tls.pem";
-/// The directory with loaders, next to the images or in the general one.
+/// The name of the subdirectory with boot loaders, both in the image directory and in its subdirectory [`ANY`].
 const LOADERS: &str = "ipxe";
-/// Where Debian's package `ipxe` installs them.
+/// Where Debian's package `ipxe` installs the boot loaders.
 const PACKAGED: &str = "/usr/lib/ipxe";
 
-/// The default location of loaders and images.
+/// Returns the boot server's directory, which is the default location of boot loaders and images.
 pub fn locate_boot_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     Ok(state_dir::find_state_base(cx.global)?.join(DIRECTORY))
 }
 
-/// The loaders next to these images. For each architecture, the user's own come first, and those of the system last.
+/// Reads the boot loaders for an image directory. For each architecture, the user's own loaders take precedence, and the system's
+/// package comes last.
 pub fn read_loaders(images: &Path) -> Result<Loaders, CliError> {
     let mut loaders = Loaders::default();
     for directory in [images.join(LOADERS), images.join(ANY).join(LOADERS), PACKAGED.into()] {
@@ -91,7 +92,8 @@ pub fn lock_directory(directory: &Path) -> Result<LockedFile, CliError> {
     }
 }
 
-/// The server's certificate. It is kept, because machines that are booting trust no other.
+/// Reads the server's TLS certificate and key, or creates them. They are reused, because machines that are booting trust no other
+/// certificate.
 pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, CliError> {
     let path = directory.join(IDENTITY);
     match std::fs::read(&path)
@@ -114,14 +116,14 @@ pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, Cl
     made().map_err(|error| explain_write_error(&path, error))
 }
 
-/// The error for a file of the server that cannot be written.
+/// Builds the error for a boot server file that cannot be written.
 pub fn explain_write_error(path: &Path, error: io::Error) -> CliError {
     let hint = state_dir::suggest_storage_fix(&error);
     let wrong = CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error);
     hint.into_iter().fold(wrong, CliError::hint)
 }
 
-/// The interface that machines are reached through.
+/// Chooses the network interface on which the boot server listens.
 pub fn choose_interface(pxe: &Pxe) -> Result<Interface, CliError> {
     let ip = pxe.ip.map(|ip| require_ipv4("server.ip", ip)).transpose()?;
     interface::find(pxe.interface.as_deref(), ip).map_err(|error| {
@@ -149,7 +151,7 @@ fn require_ipv4(key: &str, ip: IpAddr) -> Result<Ipv4Addr, CliError> {
     }
 }
 
-/// The server's settings, and the range of addresses that it may assign.
+/// Builds the server's settings, and returns them with the range of addresses that DHCP may assign.
 pub fn build_settings(
     pxe: &Pxe,
     interface: &Interface,
@@ -223,7 +225,7 @@ pub fn describe_boot_target(boots: Boots) -> &'static str {
     }
 }
 
-/// The configured machines, with their recorded states.
+/// Reads the recorded state of all configured machines.
 pub fn read_known_machines(
     cx: &Cx<'_>,
     fleet: &Fleet,
@@ -238,7 +240,7 @@ pub fn read_known_machines(
     Ok(all)
 }
 
-/// The public key that nix8s logs in with; `None` if it has not been generated yet.
+/// Reads the public deploy key, with which nix8s logs in; `None` if the key has not been generated yet.
 pub fn read_deploy_key(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Option<PublicKey>, CliError> {
     let vault = vault::open_vault(cx, cluster)?;
     let publics = vault.derive_public_keys(&vault.read()?.all())?;

@@ -22,7 +22,7 @@ const MODELS: [(&str, usize, u64, &[u64]); 3] = [
     ("Control 50", 8, 32, &[240]),
 ];
 
-/// The next new machine, with an address in the network of the configured ones.
+/// Makes up the report of a new machine, with a free address in the network of the configured machines.
 pub fn invent_machine(fleet: &Fleet, before: &[AcceptedReport]) -> Option<AcceptedReport> {
     let machines = || fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
     let virtuals = fleet.clusters.values().filter_map(|cluster| cluster.ha.vip);
@@ -44,7 +44,7 @@ pub fn invent_machine(fleet: &Fleet, before: &[AcceptedReport]) -> Option<Accept
         .map(|last| MacAddr::new([0x52, 0x54, 0, 0x5e, 0, last]))
         .find(|mac| !cards.contains(mac))?;
     let hardware = invent_hardware(mac);
-    // It has the format of a key, but is not one.
+    // The text has the format of a host key, but is not a real key.
     let host_key =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA".to_owned().try_into().expect("it has the form of one");
     Some(AcceptedReport {

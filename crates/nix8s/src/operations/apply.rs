@@ -44,7 +44,7 @@ pub struct RunApproval {
     pub approval: Approval,
     /// Who confirms the plan.
     pub asked: Approver,
-    /// The risk that is confirmed already.
+    /// The highest risk that the user has already confirmed.
     pub covered: Option<Risk>,
     /// The saved plan that the run must stay within.
     pub saved_plan: Option<Arc<SavedCluster>>,
@@ -57,7 +57,7 @@ impl RunApproval {
     }
 }
 
-/// Carries out the steps that the user approves, and prints the result, unless a cluster is being taken down.
+/// Carries out the approved steps. Prints a summary afterwards, unless the cluster is being destroyed.
 pub fn converge_cluster(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -68,7 +68,7 @@ pub fn converge_cluster(
     let offered = approval.offered.clone();
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
     let (destroys, task, is_saved) = (approval.destroy, approval.task, saved_plan.is_some());
-    // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
+    // A user who destroys a cluster is waiting, and should soon see which machines do not answer.
     let (command, patience) = if destroys {
         ("destroy", Duration::from_secs(30))
     } else {
@@ -130,7 +130,8 @@ pub fn converge_cluster(
     Ok(report)
 }
 
-/// The exit code for the result. A rolled back machine has its own code, whatever else happened.
+/// Converts the report of a run into an exit code or an error. A rollback has its own exit code, unless the run was interrupted or
+/// its plan was refused, outdated or unsafe.
 pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> Result<Exit, CliError> {
     let name = &cluster.name;
     match &report.ending {

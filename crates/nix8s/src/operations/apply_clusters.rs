@@ -65,7 +65,7 @@ pub struct Request {
     pub saved_plans: BTreeMap<ClusterName, SavedCluster>,
 }
 
-/// Applies the clusters. After a simulation, it names the checks that the simulation leaves out.
+/// Applies the clusters. After a successful simulation, names the checks that the simulation left out.
 pub fn apply_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
     let exit = select_and_apply(cx, args, fleet)?;
     if cx.global.simulate && exit == Exit::Done {
@@ -128,7 +128,7 @@ fn select_and_apply(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, 
     apply_several(cx, args, fleet, &clusters, asked)
 }
 
-/// The clusters of these names, each once.
+/// Looks up the named clusters, and drops duplicates.
 fn select_named_clusters(
     fleet: &Fleet,
     names: &[String],
@@ -148,7 +148,7 @@ fn select_named_clusters(
     Ok(chosen)
 }
 
-/// A cluster with its lock, so that no other process works on it.
+/// A cluster that is prepared for a run. The job holds the cluster's lock, so that no other process works on the cluster.
 struct Job {
     cluster: Arc<Cluster>,
     state: Arc<StateDir>,
@@ -194,11 +194,11 @@ impl Job {
     }
 }
 
-/// Applies one cluster. The plan is made once, and what was shown is what the user approves.
+/// Applies one cluster. The plan is computed once, so the user approves exactly the plan that was shown.
 fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
     let Job { cluster, state, mut run } = job;
     let report = converge_cluster(cx, &cluster, &state, run.clone())?;
-    // What policy does not allow unattended can be approved on a terminal.
+    // At a terminal, the user can approve a plan that affects more machines than policy allows for an unattended run.
     if let (Ending::NeedsApproval { .. }, Approver::Person) = (&report.ending, asked)
         && let PlannedCluster { changed, plan, forecast, systems, over_limit: Some(count), .. } =
             plan::plan_with_approval(cx, &cluster, &run.approval)?
@@ -220,7 +220,7 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
     choose_exit_code(&report, asked, &cluster)
 }
 
-/// The phase with the name that the user gave.
+/// Finds the bootstrap phase that the user named.
 fn find_phase(cluster: &Cluster, name: &str) -> Result<String, CliError> {
     let known: Vec<String> = cluster.bootstrap.phases.iter().map(|phase| phase.name.clone()).collect();
     match known.iter().any(|phase| phase == name) {
@@ -255,7 +255,7 @@ fn apply_several(
             Err(error) => drop(note(Err(error))),
         }
     }
-    // The disks of several clusters would not all be next to the one question.
+    // Do not offer to erase disks: with several plans, not all disks would be listed next to the single confirmation prompt.
     jobs.iter_mut().for_each(|job| job.run.approval.offered.clear());
     let covered = match asked {
         // Each plan is shown before it is carried out, because there is no user to ask.

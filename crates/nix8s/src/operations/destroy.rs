@@ -38,7 +38,7 @@ pub fn destroy_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Arc<State
     Ok((state, report))
 }
 
-/// The planned steps, a line each.
+/// Returns the lines that tell the user what `destroy` removes, and from which machines.
 pub fn describe_destruction(cluster: &Cluster, state: &StateDir) -> Result<Vec<String>, CliError> {
     let history = state_dir::read_history(state)?;
     let mut machines: Vec<MachineName> =
@@ -63,7 +63,7 @@ pub fn describe_destruction(cluster: &Cluster, state: &StateDir) -> Result<Vec<S
     Ok(lines)
 }
 
-/// Machines that are configured or have state.
+/// Lists the machines that are configured, or that are recorded as provisioned or joined.
 fn list_known_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
     let remembered = history
         .machines

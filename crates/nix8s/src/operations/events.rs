@@ -26,13 +26,13 @@ pub struct EventQuery<'q> {
     pub cluster: Option<&'q str>,
     /// Only events of this machine.
     pub node: Option<&'q str>,
-    /// Only this many of the recorded events.
+    /// How many of the newest recorded events to show.
     pub last: Option<usize>,
     /// Whether to wait for new events.
     pub follow: bool,
 }
 
-/// Calls `print` with each batch of events, and with whether several clusters have events.
+/// Calls `print` with each batch of events. The callback's second argument says whether several clusters have events.
 pub fn stream_events(
     cx: &Cx<'_>,
     query: &EventQuery<'_>,
@@ -70,12 +70,12 @@ pub fn stream_events(
     })
 }
 
-/// Reads each event once, from the end of its log.
+/// Reads event logs backwards, and returns each event only once.
 struct LogReader<'q> {
     machines: Option<&'q [String]>,
     /// The number of the last event that was read, for each cluster.
     ends: BTreeMap<ClusterName, u64>,
-    /// The machines whose events were passed over.
+    /// The machines whose events were filtered out, to suggest names in an error.
     other_machines: BTreeSet<(ClusterName, MachineName)>,
 }
 
@@ -119,7 +119,7 @@ impl LogReader<'_> {
     }
 }
 
-/// The member name of an event's machine.
+/// Returns a machine's member name, which is its name without the prefix `CLUSTER-`.
 fn strip_cluster_name<'a>(cluster: &ClusterName, machine: &'a str) -> Option<&'a str> {
     machine.strip_prefix(cluster.as_str())?.strip_prefix('-')
 }

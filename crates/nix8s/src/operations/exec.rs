@@ -23,9 +23,9 @@ use crate::error::CliError;
 /// The result on one machine.
 pub enum Outcome {
     Ran(Output),
-    /// It did not run, or the result is unknown.
+    /// The command did not run, or its result is unknown.
     NotReached(String),
-    /// The user stopped it on the machine.
+    /// The user interrupted the command on the machine.
     Stopped,
 }
 
@@ -47,7 +47,7 @@ pub fn run_on_machines(
     ))
 }
 
-/// Prints each answer as it arrives, and returns all of them in the order of the machines.
+/// Passes each outcome to `show` as it arrives, and returns all outcomes in the order of the commands.
 async fn run_in_parallel(
     machines: Machines,
     commands: Vec<(MachineName, Command)>,

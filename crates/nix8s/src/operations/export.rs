@@ -60,7 +60,7 @@ pub fn export_configuration(
     })
 }
 
-/// The document, without resolving it.
+/// Exports the configuration as YAML or JSON, without resolving it.
 fn export_document(
     cx: &Cx<'_>,
     sources: &[Source],

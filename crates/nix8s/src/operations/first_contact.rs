@@ -29,10 +29,10 @@ use crate::context::host_key::ask_about_host_keys;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// How many machines are asked at once.
+/// How many machines are probed at once.
 const PARALLEL: usize = 64;
 
-/// The plan reports silent machines, so they must not delay the plan here.
+/// The TCP connect timeout. It is short because the plan reports unreachable machines anyway.
 const CONNECT: Duration = Duration::from_secs(2);
 
 /// Asks about the unknown host keys of new machines. Returns the new machines that the plan may offer to erase.
@@ -93,7 +93,7 @@ pub fn meet_new_machines(
     })?
 }
 
-/// Probes each machine. The result is `None` if the machine is silent, or if its answer cannot be read.
+/// Probes each machine. A result is `None` if the machine does not accept a connection, or if its output cannot be parsed.
 async fn probe_machines(exec: &Machines, machines: &[&Machine]) -> Vec<Option<Result<Probe, ExecError>>> {
     let probe_machine = async |machine: &&Machine| {
         let direct = machine

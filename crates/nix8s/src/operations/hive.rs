@@ -40,10 +40,11 @@ fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'
     selected.unwrap_or_else(|| all().collect())
 }
 
-/// The name of the configuration of OpenSSH in [`write_login_files`].
+/// The name of the OpenSSH configuration file that [`write_login_files`] writes.
 const CONFIG: &str = "ssh_config";
 
-/// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
+/// Writes the SSH configuration and the `known_hosts` files with which colmena logs in. Without these files, colmena would accept
+/// any unknown host key.
 fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
     let cannot = |error| {
         CliError::new(ErrorKind::File, "could not write the SSH configuration for colmena").because(error)
@@ -80,12 +81,13 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
     Ok(files)
 }
 
-/// Whether only nix8s knows where a machine is: it got its address when it was created, or is behind a port of this computer.
+/// Whether only nix8s knows a machine's address, because the address was assigned when the machine was created, or because the
+/// machine is behind a port of this computer.
 fn is_hidden(machine: &Machine) -> bool {
     machine.ssh.host.is_none() || machine.provisioner == Provisioner::Lima
 }
 
-/// The machines that are not left alone.
+/// Lists the names of the machines without `skip`, and fails if there are none.
 fn list_managed_machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError> {
     let machines = cluster.machines.values().filter(|machine| !machine.skip);
     let names: Vec<String> = machines.map(|machine| machine.name.to_string()).collect();
@@ -102,7 +104,7 @@ pub fn run_colmena(
     verb: &str,
     args: &[String],
 ) -> Result<Exit, CliError> {
-    // While it has the lock, no other nix8s works on these machines.
+    // The state directory holds the lock, so no other nix8s process works on these machines while colmena runs.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
     catch_up::import_latest_record(cx, cluster, &state)?;
     systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
@@ -130,7 +132,7 @@ pub fn run_colmena(
     let command = colmena::run_on_hive(&version, &flake, verb, &list_managed_machines(cluster)?, args);
     let (program, words) = command.argv.split_first().expect("it has a program");
     let mut colmena = Command::new(program);
-    // The agent with the deploy key and the files exist until these are dropped.
+    // The SSH agent with the deploy key and the login files exist until `_login` is dropped.
     let _login = match verb {
         "apply" => {
             let machines = environment::connect_machines(cx, cluster)?;

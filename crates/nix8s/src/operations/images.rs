@@ -64,7 +64,7 @@ pub fn list_images(
     Ok(images)
 }
 
-/// A control plane runs every image of the distribution that a worker runs.
+/// Lists the distribution's images from the system of one control plane, which runs every such image that a worker runs.
 fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<ImageName>, CliError> {
     let Some(machine) = cluster.control_planes().next() else { return Ok(Vec::new()) };
     let doing = format!("could not list the images of {}", cluster.distribution);

@@ -1,4 +1,4 @@
-//! Reads a document of another tool: JSON as it is, Nix through `nix eval`.
+//! Reads another tool's configuration for import: JSON directly, and Nix through `nix eval`.
 
 use std::io::Read;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Reads the document as JSON.
+/// Reads the configuration from a file, a directory or stdin, and returns it as JSON.
 pub fn read_document(design: Design, path: &Path) -> Result<Source, CliError> {
     let name = path.display().to_string();
     let source = |bytes| Source { name: name.clone(), at: At::Document, bytes };
@@ -47,7 +47,7 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
     let file = |name: &str| dir.join(name).display().to_string();
     match design {
         Design::ClusterConfig => {
-            // Nix evaluates a copy of the flake, so paths lead into the store.
+            // Nix evaluates a copy of the flake, so paths point into the Nix store and must be mapped back.
             let json = evaluate_with_nix(Earlier::Flake(&format!("{}#clusterConfig", dir.display())))?;
             let json = String::from_utf8_lossy(&json);
             if !json.contains("-source/") {
@@ -73,7 +73,7 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
     }
 }
 
-/// Evaluates a document with Nix. Paths below the current directory are written relative to it, as users do.
+/// Evaluates a document with Nix. Paths below the current directory become relative, as users would write them.
 fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
     let command = nix::read_earlier(what);
     let evaluated = real_time::block_on(evaluate::run_evaluation(&command, &real_time::open_local_exec()))?;
@@ -102,7 +102,7 @@ fn shorten_paths(json: String) -> Vec<u8> {
     here.map(|here| nix::make_paths_relative(&json, &here.display().to_string())).unwrap_or(json).into_bytes()
 }
 
-/// Reads to the end, or to the size limit of a source.
+/// Reads the whole input, within the size limit for configuration sources. Empty input is an error.
 fn read_nonempty(from: &mut dyn Read, name: &str) -> Result<Vec<u8>, CliError> {
     let bytes = source::read_limited(from, name).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "could not read the configuration to import").because(error)

@@ -27,7 +27,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Replaces the saved kubeconfig with a new one, also in the user's own file if it was merged there.
+/// Fetches a new kubeconfig and replaces the saved copy. Also updates the user's own files into which the kubeconfig was merged.
 pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<(), CliError> {
     let text = fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, state, Approval::default())?)?;
     let kept = state.write(KUBECONFIG, text.as_bytes());
@@ -37,7 +37,7 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
         // A file that cannot be written without losing content is left to the user.
         match kubeconfig::merge_entries(&theirs, &text) {
             Ok(merged) if merged != theirs && kubeconfig::has_cluster(&theirs, cluster) => {
-                // A restore or a rotation must not stop halfway for this.
+                // A failed write is only a warning, because a restore or a rotation must not stop halfway.
                 cx.out.say(&match write_kubeconfig(&choose_backup_path(&path), &theirs)
                     .and_then(|()| write_kubeconfig(&path, &merged))
                 {
@@ -53,7 +53,7 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
     Ok(())
 }
 
-/// Asks the control planes one after the other.
+/// Fetches the kubeconfig from the control planes in turn, and prefers a kubeconfig whose API server answers.
 pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
     let runtime = environment::build_runtime(cx.global)?;
     let mut failures = Vec::new();
@@ -66,7 +66,7 @@ pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> 
                 if !matches!(seen, Ok(KubeconfigSeen::Away(_))) {
                     return Ok(text);
                 }
-                // Its server does not answer, so another control plane's kubeconfig is better.
+                // This kubeconfig's API server does not answer, so the kubeconfig is only a fallback.
                 silent.get_or_insert(text);
             }
             Err(failure) => {
@@ -93,7 +93,7 @@ pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> 
     Err(hints.into_iter().fold(error.with_output(failures), CliError::hint))
 }
 
-/// The kubeconfig that kubectl would change.
+/// Returns the path of the kubeconfig file that kubectl would change.
 pub fn find_merge_target() -> Result<PathBuf, CliError> {
     let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
     if let Some(list) = from("KUBECONFIG") {
@@ -111,17 +111,17 @@ pub fn find_merge_target() -> Result<PathBuf, CliError> {
     })
 }
 
-/// A kubeconfig of the user that contains the entries of a cluster, and its content without them.
+/// A kubeconfig file of the user into which a cluster's entries were merged.
 pub struct Merged {
     /// The path of the file.
     pub path: PathBuf,
-    /// Its content.
+    /// The file's content.
     pub text: String,
-    /// Its content without the entries.
+    /// The file's content without the cluster's entries.
     pub without: String,
 }
 
-/// The files that the saved kubeconfig was merged into, as far as they can be read; kubectl cannot use unreadable files
+/// Finds the files into which the saved kubeconfig was merged. Unreadable files are skipped, because kubectl cannot use them
 /// either.
 pub fn find_merged_files(kept: &str) -> Vec<Merged> {
     let merged = |path: PathBuf| {
@@ -147,7 +147,7 @@ pub fn choose_backup_path(path: &Path) -> PathBuf {
     path.with_file_name(format!("{name}.{}.backup", Timestamp::now().strftime("%Y-%m-%dT%H-%M-%S%.6fZ")))
 }
 
-/// Replaces a file as a whole, or the target of a link.
+/// Replaces a kubeconfig file atomically. If the path is a symbolic link, the link's target is replaced.
 pub fn write_kubeconfig(path: &Path, text: &str) -> Result<(), CliError> {
     let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path));
     let written = target
@@ -173,7 +173,7 @@ pub fn check_saved_kubeconfig(cx: &Cx<'_>, cluster: &Cluster) -> Result<Kubeconf
 
 /// A kubeconfig from a control plane.
 pub struct Fetched {
-    /// Its content.
+    /// The kubeconfig's content.
     pub text: String,
     /// The kubeconfig that was saved before; empty if there was none.
     pub previous: String,
@@ -193,7 +193,7 @@ pub fn fetch_and_save(
         fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, &reader, Approval::default())?)?;
     let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&reader, error))?;
     let keeper = match keeper {
-        // If another run holds the lock, its kubeconfig is kept, which is fine if it is the same.
+        // Another run holds the lock. The lock is only needed if the saved kubeconfig differs and there is no other target.
         None if target.is_none() && kept.as_deref() != Some(text.as_bytes()) => {
             Some(state_dir::open_to_plan(cx, &cluster.name, "kubeconfig")?)
         }

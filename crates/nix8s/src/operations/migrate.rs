@@ -19,7 +19,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::requests::FixedClock;
 
-/// The default state directory of the other tool.
+/// Returns the default directory in which cozystack-bootstrap keeps a cluster's state.
 pub fn locate_default_directory(cluster: &Cluster) -> Result<PathBuf, CliError> {
     let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = from("XDG_STATE_HOME").or_else(|| from("HOME").map(|home| home.join(".local/state")));

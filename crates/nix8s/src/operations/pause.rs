@@ -48,14 +48,15 @@ pub fn uncordon_machine(cx: &Cx<'_>, found: &ConfiguredMachine) -> Result<(), Cl
     })
 }
 
-/// Updates `status`. If another process holds the lock, it observes the machines soon anyway.
+/// Records whether a machine is paused, for `nix8s status`. Does nothing if another process holds the lock, because that process
+/// soon observes the machines anyway.
 pub fn record_paused(cx: &Cx<'_>, found: &ConfiguredMachine, is_paused: bool) -> Result<(), CliError> {
     let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, "node")? else { return Ok(()) };
     overview::set_paused(&*state, &found.machine.name, is_paused)
         .map_err(|error| state_dir::explain_io_error(&state, error))
 }
 
-/// Works on a cluster without taking its lock: only a Node object changes, as with kubectl.
+/// Runs `work` on a cluster. A real cluster is not locked, because only a Node object changes, as with kubectl.
 fn run_in_world<T>(
     cx: &Cx<'_>,
     found: &ConfiguredMachine,
@@ -102,7 +103,7 @@ fn explain_api_error(name: &MachineName, what: &str, error: &KubeError) -> CliEr
     CliError::new(ErrorKind::MachineFailed, format!("{name} {what}: {error}"))
 }
 
-/// What is unavailable while a control plane is off, if that includes the API.
+/// Returns a warning if etcd would lose its quorum, and the API would be unavailable, while this machine is switched off.
 pub fn predict_api_outage(api: &ApiSeen, name: &MachineName) -> Option<String> {
     if !api.nodes.get(name)?.control_plane {
         return None;

@@ -60,7 +60,7 @@ pub struct PlannedCluster {
     pub changed: Vec<String>,
     /// The steps that are possible now.
     pub plan: Plan,
-    /// The expected following steps until the cluster has converged.
+    /// The steps that are expected to follow until the cluster has converged.
     pub forecast: Vec<Step>,
     /// What changes in the systems of the machines.
     pub systems: Vec<SystemChange>,
@@ -70,7 +70,7 @@ pub struct PlannedCluster {
     pub saved: Option<SavedCluster>,
 }
 
-/// Where the facts of a plan come from, and what becomes of the plan.
+/// Where a plan's observation comes from, and whether the plan is saved.
 enum Mode {
     Observe,
     ObserveAndSave,
@@ -80,7 +80,7 @@ enum Mode {
 }
 
 impl PlannedCluster {
-    /// What describes it.
+    /// Returns the view from which the plan is rendered.
     pub fn view<'a>(&'a self, cluster: &'a Cluster) -> View<'a> {
         View {
             cluster,
@@ -105,13 +105,13 @@ pub fn plan_in_parallel<T: Sync, R: Send>(
     plan: impl Fn(&Cx<'_>, &T) -> Result<R, CliError> + Sync,
 ) -> Result<Vec<R>, CliError> {
     if !cx.global.simulate {
-        // Ask for the password before several threads might do it.
+        // Ask for the sudo password once, before several threads could prompt for it.
         askpass::ask_sudo_password(cx.global)?;
     }
     parallel::map_in_parallel(cx, items, plan).into_iter().collect()
 }
 
-/// Observes a cluster and plans as `apply` with these flags begins.
+/// Observes a cluster, and returns the plan with which `apply` would start, given these flags.
 pub fn plan_with_flags(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -259,7 +259,8 @@ fn plan_cluster(
             observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?
         };
         let now = ports.clock.now();
-        // Steps beyond the limit of policy are shown as well, because the user has to decide on them.
+        // The plan also shows the steps that exceed the policy's limit on affected machines, because the user has to decide on
+        // them.
         let over_limit = reconcile::count_affected_over_limit(cluster, &seen, now, &world.approval);
         let approval =
             Approval { max_affected: over_limit.or(world.approval.max_affected), ..world.approval.clone() };
@@ -316,7 +317,7 @@ async fn record_plan(
     Ok(SavedCluster::record(&seen, steps, settings, sources))
 }
 
-/// The parts of a change that a saved plan cannot contain, so that `apply --plan` may stop early.
+/// Describes the parts of a change that a saved plan cannot contain, and at which `apply --plan` may therefore stop.
 fn list_gaps(cluster: &Cluster, seen: &Observed, steps: &[&Step]) -> Vec<String> {
     let has_system =
         |name: &MachineName| seen.wanted.known().is_some_and(|systems| systems.contains_key(name));

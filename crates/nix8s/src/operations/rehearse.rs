@@ -72,7 +72,7 @@ pub fn rehearse_clusters(
     Ok(Some(rehearsals))
 }
 
-/// The starting point of every run of a cluster.
+/// Prepares the simulated state from which every run of a cluster's rehearsal starts.
 pub fn prepare_start(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -121,7 +121,7 @@ fn create_progress_bar(out: &Output, start: &Start, settings: Settings) -> Progr
     bar
 }
 
-/// Prints the history of the most interesting run, by running it again.
+/// Repeats the worst run, and prints its progress.
 fn print_worst_run(cx: &Cx<'_>, start: &Start, settings: Settings, runs: &[Run], stop: &Stop) {
     let Some(worst) = tally::find_worst_run(runs) else { return };
     let at = u32::try_from(worst.seed.wrapping_sub(settings.seed)).expect("a run's seed follows the first");
@@ -131,7 +131,7 @@ fn print_worst_run(cx: &Cx<'_>, start: &Start, settings: Settings, runs: &[Run],
     cx.out.data("\n");
 }
 
-/// The command that shows the run of a seed again.
+/// Returns the command that replays the run with this seed.
 fn format_replay_command(
     cx: &Cx<'_>,
     cluster: &Cluster,
@@ -152,7 +152,7 @@ fn format_replay_command(
     command
 }
 
-/// The exit code for the results. A broken rule is more severe than a run that did not converge.
+/// Fails if a run broke a safety rule, or neither converged nor stopped after a rollback. A broken rule is reported first.
 pub fn ensure_converged(rehearsal: &Rehearsal) -> Result<(), CliError> {
     let name = &rehearsal.cluster;
     if let Some(bug) = rehearsal.bugs.first() {

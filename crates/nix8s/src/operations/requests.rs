@@ -28,8 +28,8 @@ use crate::output::Format;
 use crate::report::json::RequestOutput;
 use crate::report::json::VERSION;
 
-/// Tells the user that the only control plane can only be reinstalled after another one has joined, because it has the
-/// only copy of the cluster's data.
+/// Warns if the machine is the only control plane. Such a machine has the only copy of the cluster's data, so it is reinstalled
+/// only after another control plane has joined.
 pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
     let RecordedMachine { cluster, overview, machine } = found;
     let is_server = |name: &MachineName| {
@@ -46,7 +46,7 @@ pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
     }
 }
 
-/// Every machine that can be rebuilt, in the named cluster or the only one.
+/// Lists the machines that can be rebuilt, in the named cluster or in the only cluster.
 pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMachine>, CliError> {
     catch_up::ensure_state_exists(cx, cluster)?;
     let mut clusters = known_clusters::open_clusters(cx, cluster)?;
@@ -75,7 +75,8 @@ pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMa
     Ok(found.collect())
 }
 
-/// The machine, if it is configured and a member: others are neither built nor installed.
+/// Returns the machine's name, or fails if the machine is not configured or was removed. Such machines are neither built nor
+/// installed.
 pub fn ensure_configured(found: &RecordedMachine) -> Result<&MachineName, CliError> {
     let machine = &found.machine;
     if found.overview.machines.get(machine).is_none_or(|is| is.role.is_none()) {
@@ -85,7 +86,8 @@ pub fn ensure_configured(found: &RecordedMachine) -> Result<&MachineName, CliErr
     ensure_not_removed(found)
 }
 
-/// The machine, unless it was removed: nothing is done to a removed machine until the removal is withdrawn.
+/// Returns the machine's name, or fails if the machine was removed. nix8s leaves a removed machine alone until the removal is
+/// withdrawn.
 pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliError> {
     let (machine, state) = (&found.machine, &found.cluster.state);
     if !was_removed(found)? {
@@ -113,8 +115,8 @@ pub fn was_removed(found: &RecordedMachine) -> Result<bool, CliError> {
     Ok(history.machines.get(&found.machine).is_some_and(|history| history.removed))
 }
 
-/// Records events, or passes them to the owner of the lock: an `apply` or a `run` records them before its next
-/// observation.
+/// Records the user's requests as events. If an `apply` or a `run` holds the lock, that process records the requests before its
+/// next observation.
 pub fn submit_requests(
     cx: &Cx<'_>,
     found: &RecordedMachine,
@@ -155,7 +157,7 @@ pub fn record_events(
         .map_err(|error| state_dir::explain_io_error(state, error))
 }
 
-/// A clock that returns the time of the last event.
+/// A clock that always returns the same time, such as the time of the last event.
 pub struct FixedClock(pub Timestamp);
 
 #[async_trait]

@@ -25,7 +25,8 @@ pub struct LocalState {
     pub merged: Vec<Merged>,
 }
 
-/// Moves the state to a directory next to it, and returns its path; includes simulated machines if `machines` is set.
+/// Moves the recorded state into a new sibling of the state directory, and returns the new path. If `machines` is set, the
+/// simulated machines move too.
 pub fn move_state_aside(state: &StateDir, memory: &LocalState, machines: bool) -> Result<PathBuf, CliError> {
     let directory = choose_aside_path(state);
     // The simulation is in the same directory.

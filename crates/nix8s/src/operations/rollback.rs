@@ -33,8 +33,8 @@ pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
         .map_err(|error| state_dir::explain_io_error(state, error))
 }
 
-/// The hold at the run with this number, or at the previous run. A held cluster stays at its run, so that a user who repeats an
-/// interrupted command never goes further back.
+/// Prepares the hold for the run with this number, or for the previous run. Without a number, a cluster that is already held stays
+/// at its run, so that repeating an interrupted command never rolls back further.
 pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> Result<Arc<Hold>, CliError> {
     let LockedCluster { cluster, state, history } = locked;
     locked.ensure_not_shut_down()?;
@@ -80,7 +80,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         let world = environment::open_read_only(cx, cluster, state, Approval::default())?;
         prepare_hold(&world, history, run, &configured).await.map_err(|error| explain_refusal(run, &error))
     })?;
-    // The version of a silent machine's earlier system is assumed to be the version of the other machines.
+    // For an unreachable machine, the hold assumes that the earlier system had the same Kubernetes version as the other machines.
     for (name, machine) in overview.iter().flat_map(|overview| &overview.machines) {
         let earlier = hold.machines.get(name).and_then(|held| held.system.version.as_ref());
         if machine.version.as_ref().zip(earlier).is_some_and(|(runs, earlier)| runs.minor > earlier.minor) {

@@ -82,7 +82,8 @@ fn format_apply_command(path: &Path, plan: &SavedPlan) -> String {
     escape_controls(&format!("nix8s apply --plan {}{flags}", quote_for_shell(&path.to_string_lossy())))
 }
 
-/// Reads a saved plan, and checks everything that needs no machine. Returns the plans of the `named` clusters, or of all its clusters.
+/// Reads a saved plan, and runs the checks that need no connection to a machine. Returns the plans of the `named` clusters, or of
+/// all clusters in the file.
 pub fn open_plan(
     cx: &Cx<'_>,
     path: &Path,

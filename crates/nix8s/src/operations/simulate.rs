@@ -70,10 +70,12 @@ pub fn simulate_incident(
     Ok((cluster, name, text))
 }
 
-/// How much simulated time passes with an event: machines boot, and the API server notices which ones are gone.
+/// How much simulated time passes after an incident: enough for machines to boot, and for the API server to notice which machines
+/// are gone.
 const PASSES: i64 = 180 * SECOND;
 
-/// A configured machine, or one that has left the configuration and still exists, which cannot be replaced.
+/// Finds a configured machine. Unless the incident replaces hardware, also finds a machine that has left the configuration but
+/// still exists.
 fn find_simulated_machine(
     cx: &Cx<'_>,
     node: &str,

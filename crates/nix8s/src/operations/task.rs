@@ -60,12 +60,12 @@ pub struct LockedCluster {
     pub history: History,
 }
 
-/// Takes the lock, for which a running `nix8s run` pauses.
+/// Locks the state of a cluster for a task. A running `nix8s run` pauses to release the lock.
 pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<LockedCluster, CliError> {
     let state = state_dir::open_to_plan(cx, &cluster.name, task.as_str())?;
     catch_up::import_latest_record(cx, &cluster, &state)?;
     let history = state_dir::read_history(&state)?;
-    // The machines of a cluster that is shut down cannot tell a new computer about themselves.
+    // `start` skips this check: while a cluster is shut down, a new computer cannot import the history from its machines.
     if task != Task::Start {
         ensure_installed(
             &cluster,
@@ -77,7 +77,7 @@ pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<Lo
 }
 
 impl LockedCluster {
-    /// A request for a cluster that is shut down would surprise the user after the next start.
+    /// Fails if the cluster is shut down, because a request that only took effect after the next start would surprise the user.
     pub fn ensure_not_shut_down(&self) -> Result<(), CliError> {
         if !self.history.is_shut_down {
             return Ok(());
@@ -133,7 +133,7 @@ pub fn run_task(
     if exit == Exit::Done {
         let history = state_dir::read_history(state)?;
         ensure_installed(cluster, &history, "Run `nix8s apply` first.")?;
-        // A paused machine is only a note in the plan.
+        // The plan skips a paused machine with only a note, so a reboot that is still pending must fail the command here.
         let is_left = |name| history.machines.get(name).is_some_and(|machine| machine.reboot.is_some());
         if task == Task::Reboot && selected.iter().flatten().any(is_left) {
             exit = Exit::Failed;

@@ -35,7 +35,7 @@ use crate::output::Detail;
 use crate::output::Format;
 use crate::report::names::pluralise;
 
-/// Machines share the start of an evaluator, and each of them stays in its memory with a fifth of a gigabyte.
+/// How many systems one Nix process evaluates. The systems share its startup cost, but each keeps about 200 MB of its memory.
 const MACHINES_PER_EVALUATOR: usize = 6;
 
 /// The result for one system or one set of objects.
@@ -119,7 +119,7 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
     Ok(checks)
 }
 
-/// Returns the error of Nix if it refuses the system of one of these machines.
+/// Returns Nix's error message if the system of one of these machines does not evaluate.
 fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<String>, CliError> {
     let doing = "could not evaluate the systems";
     let output = real_time::block_on(real_time::open_local_exec().run(&systems.check(machines)))?.map_err(
@@ -157,7 +157,7 @@ fn render_objects(cluster: &Cluster, places: &Places) -> Vec<ValidationCheck> {
         };
         let (result, exit) = match error.as_ref().map(|error| error.cause) {
             None => (CheckResult::Passed, Exit::Done),
-            // CI usually has no key.
+            // CI usually has no decryption key.
             Some(SetErrorCause::Encrypted) => (CheckResult::Skipped, Exit::Done),
             Some(SetErrorCause::Invalid) => (CheckResult::Failed, Exit::Configuration),
             Some(SetErrorCause::Download) => (CheckResult::Failed, Exit::Failed),

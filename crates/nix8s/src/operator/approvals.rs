@@ -1,4 +1,4 @@
-//! Approvals and requests in annotations, each of which is for one time.
+//! Tracks approvals and requests in annotations, each of which can be used only once.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,10 +19,10 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use nix8s_core::approval::Approval;
 
-/// What was done when each approval appeared, in the state directory.
+/// The file in the state directory with a baseline for each approval: what had already been done when the approval appeared.
 const APPROVALS: &str = "approvals.json";
 
-/// The value of the annotation for which failures were last forgotten, in the state directory.
+/// The file in the state directory with the last value of the retry annotation that was handled.
 const RETRIED: &str = "retried";
 
 fn read_baselines(state: &StateDir) -> annotation::Before {
@@ -30,7 +30,7 @@ fn read_baselines(state: &StateDir) -> annotation::Before {
     kept.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
 }
 
-/// The annotation of an object without approvals that are used.
+/// Returns an object's annotations without the approvals that have already been used.
 pub fn list_unused_approvals(
     state: &StateDir,
     history: &History,

@@ -36,7 +36,7 @@ fn render_template() -> String {
         unattended: true,
         git_repo: None,
     });
-    // Helm makes the namespace.
+    // Helm creates the namespace.
     let all = all.into_iter().filter(|object| object["kind"] != "Namespace");
     all.map(render_object).collect()
 }

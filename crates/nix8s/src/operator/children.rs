@@ -1,5 +1,5 @@
-//! The NixosConfiguration of each machine of a cluster: what people and dashboards of the NIO operator look at. The cluster's
-//! own loop does what they say.
+//! Builds the child NixosConfiguration of each machine of a cluster, for users and dashboards that come from the NIO operator.
+//! These objects have no control loop of their own: the cluster's loop deploys the machines.
 
 use jiff::Timestamp;
 use nix8s_core::operator::CLUSTER_LABEL;
@@ -17,12 +17,12 @@ use nix8s_core::operator::status::format_configuration_name;
 use serde_json::Value;
 use serde_json::json;
 
-/// What the configuration of a machine says.
+/// Builds the spec of a machine's NixosConfiguration.
 pub fn build_spec(cluster: &KubernetesCluster, machine: &str) -> NixosConfigurationSpec {
     let spec = &cluster.spec;
     NixosConfigurationSpec {
         git_repo: spec.git_repo.clone(),
-        // Without one, the API server would add a branch.
+        // Without a `gitRef`, the API server would fill in a default branch.
         git_ref: Some(spec.git_ref.clone().unwrap_or_else(|| "HEAD".to_owned())),
         flake: Some(format!("#{machine}")),
         on_remove_flake: Some("#minimal".to_owned()),
@@ -34,7 +34,7 @@ pub fn build_spec(cluster: &KubernetesCluster, machine: &str) -> NixosConfigurat
     }
 }
 
-/// The object, for server-side apply.
+/// Builds a machine's NixosConfiguration for server-side apply.
 pub fn build_object(cluster: &KubernetesCluster, machine: &str, role: &str) -> Value {
     let row = Kind::NixosConfiguration.row();
     let owner = Kind::KubernetesCluster.row();
@@ -59,7 +59,7 @@ pub fn build_object(cluster: &KubernetesCluster, machine: &str, role: &str) -> V
     })
 }
 
-/// Whether a configuration says what the operator wrote. Other fields may be set by others.
+/// Whether the spec fields that the operator sets have the wanted values. Other clients may set other fields.
 pub fn is_up_to_date(child: &NixosConfiguration, cluster: &KubernetesCluster, machine: &str) -> bool {
     let json = |spec: &NixosConfigurationSpec| serde_json::to_value(spec).unwrap_or_default();
     let (is, wanted) = (json(&child.spec), json(&build_spec(cluster, machine)));
@@ -71,7 +71,7 @@ pub fn belongs_to_cluster(child: &NixosConfiguration, cluster: &str) -> bool {
     child.metadata.labels.get(CLUSTER_LABEL).is_some_and(|owner| owner == cluster)
 }
 
-/// The status of the configuration of a machine: the commit that it has, once it has it.
+/// Builds the status of a machine's NixosConfiguration. `has` is the commit that the machine runs, once that commit is applied.
 pub fn build_status(
     child: &NixosConfiguration,
     has: Option<&str>,

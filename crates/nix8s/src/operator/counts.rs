@@ -1,4 +1,4 @@
-//! What is counted while the operator runs. Names and labels are those of the NICO and NIO operators.
+//! The operator's Prometheus counters and histograms. Their names and labels match the NICO and NIO operators.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -20,10 +20,10 @@ pub type Labels = Vec<(&'static str, String)>;
 type Counters = Family<Labels, Counter<u64, AtomicU64>>;
 type Times = Family<Labels, Histogram, fn() -> Histogram>;
 
-/// Steps that make systems, or give them to machines.
+/// The kinds of steps that build systems or deploy them to machines.
 const SYSTEMS: [EffectKind; 3] = [EffectKind::Build, EffectKind::Install, EffectKind::Switch];
 
-/// Numbers that only grow. Copies count together.
+/// The operator's counters and histograms. Clones share the same values.
 #[derive(Clone)]
 pub struct Counts {
     reconciled: Counters,
@@ -46,7 +46,7 @@ pub struct Counts {
     requests: Requests,
 }
 
-/// Labels as metrics take them.
+/// Converts pairs of names and values into the labels of a metric.
 pub fn to_labels<const N: usize>(all: [(&'static str, &str); N]) -> Labels {
     all.map(|(name, value)| (name, value.to_owned())).to_vec()
 }
@@ -60,7 +60,7 @@ fn create_histograms(buckets: fn() -> Histogram) -> Times {
 }
 
 impl Counts {
-    /// Nothing is counted yet but requests.
+    /// Creates empty metrics around the existing counter of API requests.
     pub fn new(requests: Requests) -> Self {
         let hours = || Histogram::new([10.0, 60.0, 120.0, 300.0, 600.0, 1200.0, 1800.0, 3600.0, 7200.0]);
         Self {
@@ -84,12 +84,12 @@ impl Counts {
         }
     }
 
-    /// A cluster's resources were compared with what is kept.
+    /// Counts a reconciliation of a cluster's resources, and records its duration.
     pub fn count_reconciliation(&self, namespace: &str, cluster: &str, is_well: bool, took: Duration) {
         let own = [("namespace", namespace), ("cluster", cluster)];
         match is_well {
             true => self.reconciled.get_or_create(&to_labels(own)).inc(),
-            // The operator tries all of them again.
+            // The operator retries after every error, so all errors are temporary.
             false => self
                 .not_reconciled
                 .get_or_create(&to_labels([own[0], own[1], ("error_type", "temporary")]))
@@ -98,24 +98,24 @@ impl Counts {
         self.reconciling.get_or_create(&to_labels(own)).observe(took.as_secs_f64());
     }
 
-    /// The NixosConfiguration of a cluster's machine was written.
+    /// Counts a NixosConfiguration that was written for a cluster's machine.
     pub fn count_created_child(&self, namespace: &str, cluster: &str, role: &str) {
         let labels = to_labels([("namespace", namespace), ("cluster", cluster), ("role", role)]);
         self.created.get_or_create(&labels).inc();
     }
 
-    /// The NixosConfiguration of a machine that has left its cluster was deleted.
+    /// Counts a NixosConfiguration that was deleted because its machine left the cluster.
     pub fn count_deleted_child(&self, namespace: &str, cluster: &str) {
         self.deleted.get_or_create(&to_labels([("namespace", namespace), ("cluster", cluster)])).inc();
     }
 
-    /// The Secret with a cluster's kubeconfig was written, or could not be.
+    /// Counts an attempt to write the Secret with a cluster's kubeconfig.
     pub fn count_kubeconfig(&self, namespace: &str, cluster: &str, is_well: bool) {
         let family = if is_well { &self.published } else { &self.not_published };
         family.get_or_create(&to_labels([("namespace", namespace), ("cluster", cluster)])).inc();
     }
 
-    /// A machine was asked what it is, over SSH.
+    /// Counts an SSH probe of a machine.
     pub fn count_probe(&self, namespace: &str, machine: &str, answered: bool) {
         let labels = to_labels([
             ("namespace", namespace),
@@ -125,7 +125,7 @@ impl Counts {
         self.asked.get_or_create(&labels).inc();
     }
 
-    /// A commit was fetched, or could not be.
+    /// Counts an attempt to fetch a Git commit, and records its duration if it succeeded.
     pub fn count_fetch(&self, namespace: &str, repository: &str, is_well: bool, took: Duration) {
         let own = [("namespace", namespace), ("repository", repository)];
         self.fetched.get_or_create(&to_labels([own[0], own[1], ("result", describe_result(is_well))])).inc();
@@ -134,7 +134,7 @@ impl Counts {
         }
     }
 
-    /// Hears the loop that keeps an object: what it does with systems is counted.
+    /// Counts the builds, installations and switches that an object's control loop reports as progress.
     pub fn count_progress(&self, (kind, owner): &(Kind, Metadata), progress: &Progress) {
         let (step, failure, took) = match progress {
             Progress::StepDone { step, took_ms, .. } => (step, None, Duration::from_millis(*took_ms)),
@@ -169,7 +169,7 @@ impl Counts {
         }
     }
 
-    /// Adds everything that was counted.
+    /// Adds all metrics to a Prometheus registry.
     pub fn register(&self, all: &mut Registry) {
         let requests = Counters::default();
         for (method, count) in self.requests.by_method() {
@@ -180,7 +180,7 @@ impl Counts {
         self.times().into_iter().for_each(|(name, help, family)| all.register(name, help, family.clone()));
     }
 
-    /// Names without `_total`, and meanings.
+    /// Lists each counter with its name, which lacks the suffix `_total`, and its help text.
     fn counters(&self) -> [(&'static str, &'static str, &Counters); 12] {
         [
             ("nico_cluster_reconcile_success", "Clusters that were reconciled", &self.reconciled),

@@ -40,13 +40,13 @@ use crate::output::log_line;
 /// Where a configuration was written.
 pub struct Written {
     pub place: PathBuf,
-    /// The commit that it is from.
+    /// The Git commit that the configuration comes from.
     pub commit: Option<String>,
-    /// Why the repository could not be asked whether that is still the right one.
+    /// The error that prevented updating the checkout, in which case the commit may be outdated.
     pub outage: Option<CliError>,
 }
 
-/// Writes the configuration; `Err` inside: it has values that cannot be used.
+/// Writes the configuration of an order to disk. The inner `Err` lists the values of the resource that cannot be used.
 pub fn write_config(
     workspace: &Workspace,
     global: &Global,
@@ -89,7 +89,7 @@ fn write_cluster_config(
         save_document(&last, &found)?;
         base = Some(found);
     } else {
-        // It only exists if the cluster had a repository before.
+        // The file only exists if the cluster had a repository before.
         let _ = std::fs::remove_file(last);
     }
     match convert::build_cluster_document(cluster, claim, machines, base) {
@@ -202,7 +202,7 @@ fn write_system_config(
     }
 }
 
-/// A document that says where the operator keeps the secrets.
+/// Adds the path and the recipients of the operator's secrets file to a configuration.
 fn add_secrets_settings(
     mut document: Value,
     workspace: &Workspace,
@@ -212,7 +212,7 @@ fn add_secrets_settings(
     if !global.simulate {
         let (name, recipient) =
             (&order.metadata().name, identity::ensure_identity_at(workspace.identity.clone())?.recipient);
-        // The user's keys open backups when the operator's is gone.
+        // The user's recipients are kept, so that backups can be decrypted if the operator's key is lost.
         let given = document["clusters"][name]["secrets"]["recipients"].as_array().into_iter().flatten();
         let recipients: Vec<Value> = given.cloned().chain([recipient.into()]).collect();
         let secrets = json!({ "file": workspace.locate_secrets(name), "recipients": recipients });
@@ -228,7 +228,7 @@ fn save_document(path: &Path, document: &Value) -> Result<(), CliError> {
         })
 }
 
-/// Checks out the commit that a reference names now, unless it is there.
+/// Checks out the commit that the Git reference currently points to, unless that commit is already checked out.
 fn check_out(
     workspace: &Workspace,
     order: &Order,
@@ -252,7 +252,7 @@ fn check_out(
     Ok(Written { place: workspace.locate_in_checkout(from, order.subdir())?, commit: Some(commit), outage })
 }
 
-/// The configuration that the repository has itself.
+/// Reads the repository's own nix8s configuration with `read`.
 fn evaluate_repository(
     workspace: &Workspace,
     global: &Global,

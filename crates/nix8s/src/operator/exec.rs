@@ -52,10 +52,10 @@ pub struct Request {
 
 /// Pauses the cluster, runs the command, and lets the operator go on.
 ///
-/// An annotation pauses the cluster and names the holder of its state. It stays until the state is in the Secrets again, so that the
-/// operator never goes on with less than a command has recorded.
+/// An annotation pauses the cluster and names the holder of its state. The annotation stays until the state is back in the
+/// Secrets, so that the operator never resumes without the changes that a command has recorded.
 pub fn execute_command(cx: &Cx<'_>, args: &Request) -> Result<Exit, CliError> {
-    // Ctrl-C is for the command, which says what it does then.
+    // This process must survive Ctrl-C. The command receives the signal too, and reports how it stops.
     signal::stop_on_signal(|_| {})?;
     let runtime = environment::build_runtime(cx.global)?;
     let taken = runtime.block_on(Taken::new(cx, args))?;
@@ -68,7 +68,7 @@ pub fn execute_command(cx: &Cx<'_>, args: &Request) -> Result<Exit, CliError> {
     ended
 }
 
-/// A cluster of the operator, and the copy of its state.
+/// A cluster that is borrowed from the operator, with the local copy of its state.
 struct Taken<'a> {
     cx: &'a Cx<'a>,
     args: &'a Request,
@@ -100,7 +100,8 @@ async fn read_cluster(
 }
 
 impl<'a> Taken<'a> {
-    /// Sets the annotation, unless another computer has the state or the operator has gone on without what is here.
+    /// Sets the annotation that pauses the cluster. Fails if another computer holds the state, or if the operator has resumed
+    /// without the unsaved state on this computer.
     async fn new(cx: &'a Cx<'a>, args: &'a Request) -> Result<Self, CliError> {
         let resources = Resources::connect("exec")
             .await
@@ -155,7 +156,7 @@ impl<'a> Taken<'a> {
         self.check_holder(&cluster).map(|()| cluster)
     }
 
-    /// The cluster, once the operator has stopped working on it for this holder.
+    /// Waits until the operator has paused the cluster for this holder, and returns the cluster.
     async fn wait_until_paused(&self) -> Result<KubernetesCluster, CliError> {
         self.cx.out.say(&format!("Waiting until the operator has paused {}.", self.args.cluster));
         let is_it = |it: &Condition| {
@@ -171,7 +172,8 @@ impl<'a> Taken<'a> {
         Err(explain_not_run().hint("Check that the operator is running."))
     }
 
-    /// Reads what the operator would work with, and its state unless the copy is newer.
+    /// Builds the order that the operator would carry out, and downloads the cluster's state unless the local copy has unsaved
+    /// changes.
     async fn fetch(&self) -> Result<(Operator, Order), CliError> {
         let cluster = self.wait_until_paused().await?;
         let namespace = cluster.metadata.namespace.clone();
@@ -249,12 +251,12 @@ impl<'a> Taken<'a> {
             .unwrap_or(Exit::Failed))
     }
 
-    /// Writes the state if a command may have changed it, and removes the annotation.
+    /// Uploads the state if a command may have changed it, and removes the annotation so that the operator resumes.
     async fn give_back(self) -> Result<(), CliError> {
         self.reread_cluster().await?;
         if let Some(place) = self.copy.find_unsaved_config() {
             if !self.copy.list_forgotten_states().is_empty() {
-                // The new state does not know which approvals were used.
+                // The state was reset and no longer records which approvals were used, so the approvals are removed.
                 self.annotate(ANNOTATION, None).await?;
             }
             self.copy.workspace.save_overview(&self.args.cluster);

@@ -1,5 +1,5 @@
-//! A flake that knows nothing of nix8s: its own `flake.nix` is put aside, and one around it has the same outputs and those that
-//! nix8s reads.
+//! Wraps a flake that knows nothing of nix8s. The flake's own `flake.nix` is renamed, and a wrapper provides the same outputs plus
+//! the outputs that nix8s reads.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +21,7 @@ use crate::git::Repository;
 
 const FLAKE: &str = "flake.nix";
 
-/// Adds the files of the flake around the repository's own.
+/// Adds the wrapper flake and the files that it needs to `files`.
 pub fn wrap_flake(
     from: &Repository,
     place: &Path,
@@ -54,7 +54,8 @@ pub fn wrap_flake(
     Ok(())
 }
 
-/// Locks what the repository has not locked, and refuses inputs that are files of the operator.
+/// Locks the flake inputs that the repository has not locked, and refuses inputs that are local paths on the operator's file
+/// system.
 pub fn lock_inputs(from: &Repository, place: &Path) -> Result<(), CliError> {
     if !place.join(FLAKE).exists() {
         return Ok(());
@@ -63,7 +64,7 @@ pub fn lock_inputs(from: &Repository, place: &Path) -> Result<(), CliError> {
         &nix::lock_inputs(&place.display().to_string()),
         "could not look up the inputs of the flake",
     )?;
-    // There is none for a flake without inputs.
+    // A flake without inputs has no lock file.
     let lock = fs::read_to_string(place.join("flake.lock")).unwrap_or_default();
     let local = project_flake::list_local_inputs(&lock);
     if local.is_empty() {

@@ -16,12 +16,13 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// The first collection is one interval from now.
+    /// Creates a schedule whose first collection is one interval from now.
     pub fn every(interval: Duration) -> Self {
         Self { interval, last: Instant::now() }
     }
 
-    /// Begins a collection if it is due and no cluster has work: a system that was just built has not been copied yet.
+    /// Starts a garbage collection if one is due and all clusters are idle. A busy cluster may have built a system that is not
+    /// copied to its machine yet.
     pub fn collect_if_due<'a>(&mut self, mut keepers: impl Iterator<Item = &'a Keeper>) {
         if self.last.elapsed() < self.interval || !keepers.all(Keeper::is_idle) {
             return;

@@ -1,4 +1,4 @@
-//! What Kubernetes and monitoring ask the operator over HTTP.
+//! Serves the operator's liveness probe, readiness probe and metrics over HTTP.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,24 +20,24 @@ use crate::error::ErrorKind;
 use crate::serve::listener::serve_requests;
 use crate::serve::metrics;
 
-/// How the operator is.
+/// The operator's health and metrics, shared with the HTTP server.
 #[derive(Clone, Default)]
 pub struct Health(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
-    /// When its loop last came round.
+    /// The time of the control loop's last heartbeat.
     alive: Timestamp,
-    /// Why it is of no use at the moment.
+    /// Why the operator is not ready; `None` if it is ready.
     unready: Option<String>,
     metrics: String,
 }
 
-/// How long the loop may be silent.
+/// How long the control loop may go without a heartbeat before the liveness probe fails.
 const SILENT_MAX: SignedDuration = SignedDuration::from_secs(120);
 
 impl Health {
-    /// It works, and this is what monitoring gets.
+    /// Records a heartbeat of the control loop, with the operator's readiness and, if given, new metrics.
     pub fn beat(&self, unready: Option<&str>, metrics: Option<String>) {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         (inner.alive, inner.unready) = (Timestamp::now(), unready.map(str::to_owned));
@@ -59,8 +59,8 @@ impl Health {
     }
 }
 
-/// Answers at these addresses, in a thread of its own, until the process ends. Both have the same answers, and the paths of
-/// the NIO operator too.
+/// Serves the probes and metrics in a separate thread until the process ends, and returns the bound addresses. Every address
+/// serves all paths, including the paths of the NIO operator.
 pub fn serve_health(health: &Health, at: &[SocketAddr]) -> Result<Vec<SocketAddr>, CliError> {
     let respond = |problem: Option<String>| match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),

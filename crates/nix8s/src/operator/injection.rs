@@ -50,7 +50,8 @@ impl Checkout<'_> {
         Ok(convert::render_cluster_nix(cluster, claim, &order.machines, vip).into_bytes())
     }
 
-    /// The secrets that a Nix file in the flake's directory names. Nix copies them to its store, so other flakes get no secrets.
+    /// Returns the secret files that a Nix file in the flake's directory refers to. Other secrets are withheld, because Nix copies
+    /// these files to its store.
     pub fn list_secret_files(
         &self,
         workspace: &Workspace,

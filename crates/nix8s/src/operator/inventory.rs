@@ -1,4 +1,4 @@
-//! Looks at the machines of a namespace: do they answer, and what are they?
+//! Probes the machines of a namespace for their reachability and their hardware.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ use crate::operator::workspace::Workspace;
 use crate::output::Output;
 use crate::output::log_line;
 
-/// Which machines are looked at, and how they are reached.
+/// The machines to probe, and how to connect to them.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Order {
     pub document: Value,
@@ -41,7 +41,7 @@ pub struct Order {
     pub scans_host_keys: bool,
 }
 
-/// How machines answered at the last probe.
+/// The results of the last probe.
 #[derive(Debug, Clone, Default)]
 pub struct Seen {
     pub at: Timestamp,
@@ -50,18 +50,18 @@ pub struct Seen {
     pub first_keys: BTreeMap<MachineName, PublicKey>,
 }
 
-/// Looks at the machines of a namespace, again and again.
+/// A background thread that probes the machines of a namespace periodically.
 pub struct Inventory {
     order: Arc<Mutex<Order>>,
     seen: Arc<Mutex<Option<Seen>>>,
     caller: Caller,
 }
 
-/// How often machines are looked at, as NIO did.
+/// How often the machines are probed; NIO used the same interval.
 const INTERVAL: Duration = Duration::from_secs(60);
 
 impl Inventory {
-    /// Begins to look. The thread ends with the process: it only reads.
+    /// Starts the probing thread. The thread only reads, so it is never joined and ends with the process.
     pub fn begin(
         global: &Global,
         workspace: Workspace,
@@ -101,7 +101,7 @@ impl Inventory {
         inventory
     }
 
-    /// Changes which machines are looked at.
+    /// Replaces the machines to probe, and triggers a probe if they have changed.
     pub fn set_order(&self, order: Order) {
         let mut current = lock(&self.order);
         if *current != order {
@@ -111,7 +111,7 @@ impl Inventory {
         }
     }
 
-    /// How they answered.
+    /// Returns the results of the last probe.
     pub fn get_last_probe(&self) -> Option<Seen> {
         lock(&self.seen).clone()
     }

@@ -1,4 +1,4 @@
-//! Keeps one cluster, in a thread of its own.
+//! Runs the control loop of one cluster in its own thread.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -21,9 +21,9 @@ use crate::operator::worker::lock;
 use crate::serve::board::Board;
 use crate::serve::board::Shared;
 
-/// A cluster that is being kept.
+/// A handle to the thread that runs a cluster's control loop.
 pub struct Keeper {
-    /// What its loop says.
+    /// The status that the control loop publishes.
     pub board: Shared,
     order: Arc<Mutex<Order>>,
     report: Arc<Mutex<Report>>,
@@ -34,7 +34,7 @@ pub struct Keeper {
 }
 
 impl Keeper {
-    /// Begins to keep a cluster.
+    /// Starts the control loop of a cluster.
     pub fn begin(beginning: Beginning, order: Order) -> Self {
         let board = Shared::new(Board::new(&beginning.owner.1.name, Timestamp::now(), PATIENCE));
         let (stopper, stop) = stop::channel();
@@ -56,7 +56,7 @@ impl Keeper {
         Self { board, order, report, caller, stopper, stop, thread }
     }
 
-    /// Changes what the cluster is to be like.
+    /// Replaces the cluster's desired state, and makes the loop reload if that state has changed.
     pub fn set_order(&self, order: Order) {
         let mut current = lock(&self.order);
         if *current != order {
@@ -67,13 +67,13 @@ impl Keeper {
         }
     }
 
-    /// What is known of it.
+    /// Returns the control loop's latest report.
     pub fn get_report(&self) -> Report {
         lock(&self.report).clone()
     }
 
-    /// What is known of it, for the status of its object. `is_observed`: the object is as it was when that was last written; otherwise the
-    /// last plan says nothing of it.
+    /// Returns the facts for the status of the cluster's resource. `is_observed` says whether the resource is unchanged since its
+    /// status was last written; otherwise the last plan is left out as outdated.
     pub fn describe_cluster(&self, is_observed: bool) -> ClusterSeen {
         let report = self.get_report();
         let plan = self.board.get().plan.filter(|_| is_observed && !report.is_outdated);
@@ -90,24 +90,24 @@ impl Keeper {
         }
     }
 
-    /// Whether its last plan had no steps, and is for the current order.
+    /// Whether the last plan had no steps, and was made for the current order.
     pub fn is_idle(&self) -> bool {
         self.board.get().steps == 0 && !lock(&self.report).is_outdated
     }
 
-    /// Asks it to end after the steps that run.
+    /// Asks the control loop to stop after the running steps.
     pub fn stop(&self) {
         if !self.is_stopped() {
             self.stopper.ask();
         }
     }
 
-    /// Whether it was asked to end.
+    /// Whether the control loop was asked to stop.
     pub fn is_stopped(&self) -> bool {
         self.stop.level() != Level::Go
     }
 
-    /// Whether it has ended.
+    /// Whether the control loop's thread has finished.
     pub fn is_over(&self) -> bool {
         self.thread.is_finished()
     }

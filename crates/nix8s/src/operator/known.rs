@@ -22,11 +22,11 @@ pub struct Known {
 /// Objects of one kind, by name.
 pub struct Objects<T> {
     pub all: BTreeMap<String, T>,
-    /// Whether every object was received once.
+    /// Whether the watch has delivered its initial list of objects.
     pub is_complete: bool,
-    /// What was received since a watch began again.
+    /// The names of the objects received since the watch restarted; `None` once that list is complete.
     relisted: Option<BTreeSet<String>>,
-    /// The versions of objects that were written here, until the watch has reported them.
+    /// The resource versions of the objects that this operator wrote, until the watch reports those versions.
     ahead: BTreeMap<String, u64>,
 }
 
@@ -37,7 +37,7 @@ impl<T> Default for Objects<T> {
 }
 
 impl Known {
-    /// Takes in an object that was written here.
+    /// Caches an object that this operator has written.
     pub fn record_write(&mut self, kind: Kind, object: Value) {
         match kind {
             Kind::Machine => self.machines.record_write(object),
@@ -46,7 +46,8 @@ impl Known {
         }
     }
 
-    /// Whether everything was received once. Before that, what is missing may be there.
+    /// Whether all watches have delivered their initial lists. Until then, an object that is missing from the cache may still
+    /// exist.
     pub fn is_complete(&self) -> bool {
         self.machines.is_complete && self.configurations.is_complete && self.clusters.is_complete
     }
@@ -58,7 +59,7 @@ fn read_name_and_version(object: &Value) -> (String, u64) {
 }
 
 impl<T: DeserializeOwned> Objects<T> {
-    /// Takes in an object that was written here. Earlier versions of it that the watch still has to report are ignored.
+    /// Caches an object that this operator has written. Older versions that the watch delivers later are ignored.
     pub fn record_write(&mut self, object: Value) {
         let (name, version) = read_name_and_version(&object);
         if let Ok(object) = serde_json::from_value(object) {
@@ -67,7 +68,7 @@ impl<T: DeserializeOwned> Objects<T> {
         }
     }
 
-    /// Takes in what a watch tells; returns what is wrong with it.
+    /// Applies a watch event to the cache. Returns a message if the watch failed or the object cannot be read.
     pub fn apply_change(&mut self, change: Change) -> Option<String> {
         match change {
             // Versions start lower if the API server was restored from a backup.
@@ -83,7 +84,7 @@ impl<T: DeserializeOwned> Objects<T> {
                 self.ahead.remove(&name);
                 match serde_json::from_value(value) {
                     Ok(object) => drop(self.all.insert(name, object)),
-                    // Only objects from before the definition had a schema.
+                    // This only happens for objects that were created before the CRD had a schema.
                     Err(error) => return Some(format!("{name} cannot be read and is ignored: {error}")),
                 }
             }

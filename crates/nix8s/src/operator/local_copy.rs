@@ -1,4 +1,4 @@
-//! The directory in which `nix8s operator exec` has the state of a cluster. It outlasts a command that is killed.
+//! The directory in which `nix8s operator exec` keeps a copy of a cluster's state. The copy survives if the command is killed.
 
 use std::fs;
 use std::fs::File;
@@ -16,16 +16,16 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operator::workspace::Workspace;
 
-/// The file with the name of the holder. It is locked.
+/// The lock file, which contains the name of the holder.
 const HOLDER: &str = "holder";
 
-/// The link to the directory of the configuration, which exists while this copy may be newer than the Secrets.
+/// The symbolic link to the project directory. The link exists while this copy may be newer than the state in the Secrets.
 const NEWEST: &str = "newest";
 
-/// A copy of a cluster's state, which no other command uses.
+/// A local copy of a cluster's state, locked against other commands.
 pub struct LocalCopy {
     pub workspace: Workspace,
-    /// This computer and a random number: it stays the same until the copy is removed.
+    /// The holder's name: this computer's host name and a random number. The name stays the same until the copy is closed.
     pub holder: String,
     pub directory: PathBuf,
     cluster: String,
@@ -33,7 +33,8 @@ pub struct LocalCopy {
 }
 
 impl LocalCopy {
-    /// Opens the copy of an earlier command, or an empty one. Objects of several API servers may have the same name.
+    /// Opens the copy that an earlier command has left, or an empty copy. The path includes the object's UID, because objects on
+    /// different API servers may have the same name.
     pub fn open(base: &Path, Metadata { uid, name: cluster, .. }: &Metadata) -> Result<Self, CliError> {
         let directory = base.join(cluster).join(uid);
         let (lock, holder) = lock_holder_file(&directory).map_err(|error| match error.kind() {
@@ -48,17 +49,17 @@ impl LocalCopy {
         Ok(Self { workspace, holder, directory, cluster: cluster.to_owned(), _lock: lock })
     }
 
-    /// The directory of its configuration, if it may have what the Secrets do not have yet.
+    /// Returns the project directory if this copy may have changes that are not saved in the Secrets yet.
     pub fn find_unsaved_config(&self) -> Option<PathBuf> {
         fs::read_link(self.directory.join(NEWEST)).ok()
     }
 
-    /// Records that commands work on it from now on, with the configuration in this directory.
+    /// Marks this copy as newer than the Secrets, and records `place` as its project directory.
     pub fn mark_newest(&self, place: &Path) -> Result<(), CliError> {
         if self.find_unsaved_config().is_some() {
             return Ok(());
         }
-        // After a loss of power, a copy with the link must be whole.
+        // Flush the copy before the link is created: after a power failure, a copy with the link must be complete.
         let directory = File::open(&self.directory);
         let marked = directory.and_then(|directory| {
             rustix::fs::sync();
@@ -68,7 +69,7 @@ impl LocalCopy {
         marked.map_err(|error| explain_write_error(&self.directory, error))
     }
 
-    /// The states that `destroy` has moved aside.
+    /// Lists the state directories that `destroy` has moved aside.
     pub fn list_forgotten_states(&self) -> Vec<PathBuf> {
         let all = fs::read_dir(&self.workspace.state).into_iter().flatten().flatten();
         all.filter(|it| it.file_name().to_string_lossy().contains(".forgotten-"))
@@ -85,7 +86,7 @@ impl LocalCopy {
             .try_for_each(|path| remove_path(path).map_err(|error| explain_write_error(path, error)))
     }
 
-    /// Lets the next command be another holder.
+    /// Removes the holder file, so that the next command gets a new holder name.
     pub fn close(self) -> Result<(), CliError> {
         remove_path(&self.directory.join(HOLDER)).map_err(|error| explain_write_error(&self.directory, error))
     }
@@ -98,7 +99,7 @@ fn lock_holder_file(directory: &Path) -> io::Result<(File, String)> {
         TryLockError::WouldBlock => io::ErrorKind::WouldBlock.into(),
         TryLockError::Error(error) => error,
     })?;
-    // The command inherits the lock: it goes on if only this process is killed.
+    // The child process inherits the lock, because the child keeps running if only this process is killed.
     rustix::io::fcntl_setfd(&lock, FdFlags::empty())?;
     let mut holder = io::read_to_string(&lock)?;
     if holder.is_empty() {

@@ -1,4 +1,4 @@
-//! Has the machines of a namespace observed, and writes their status.
+//! Reconciles the Machines of a namespace: passes them to the probing thread, and writes their status.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ use crate::operator::reconcile::to_json;
 use crate::operator::workspace::Workspace;
 use crate::output::log_line;
 
-/// Requests at the same time.
+/// How many Machines are updated through the API server at once.
 const REQUESTS: usize = 16;
 
 impl Operator {
@@ -68,7 +68,8 @@ impl Operator {
             self.trust_first_keys(&machines, seen).await;
         }
         let mut changes = Vec::new();
-        // These get a last system when their configuration is deleted, also together with them.
+        // A machine whose configuration has `onRemoveFlake` needs the finalizer: it gets a last system when the configuration is
+        // deleted, even if the Machine is deleted at the same time.
         let configurations =
             self.known.get(namespace).into_iter().flat_map(|known| known.configurations.all.values());
         let with_last = configurations.filter(|it| it.spec.on_remove_flake.is_some());
@@ -84,7 +85,7 @@ impl Operator {
             let after = after.unwrap_or_else(|| status::build_unchecked_status(&machine, Timestamp::now()));
             let after = MachineStatus { claimed_by: owner, ..after };
             let is_held = machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
-            // None can be added to an object that is being deleted.
+            // A finalizer cannot be added to an object that is being deleted.
             let is_needed = (after.claimed_by.is_some() || with_last.contains(&name))
                 && (is_held || !machine.is_leaving());
             if after != machine.status || is_needed != is_held {
@@ -125,7 +126,7 @@ impl Operator {
         }
     }
 
-    /// The cluster that has chosen each machine.
+    /// Maps each selected machine to the cluster that has selected it.
     fn map_machines_to_clusters(&self, namespace: &str) -> BTreeMap<String, String> {
         let clusters =
             self.known.get(namespace).into_iter().flat_map(|known| known.clusters.all.iter().rev());
@@ -140,7 +141,7 @@ impl Operator {
         chosen.collect()
     }
 
-    /// The cluster that a machine is in, or is to be in.
+    /// Returns the cluster that a machine belongs to or is selected for.
     fn find_owner(&self, name: &str, machine: &Machine, chosen: Option<&String>) -> Option<String> {
         let namespace = &machine.metadata.namespace;
         let clusters = &self.known.get(namespace)?.clusters.all;
@@ -157,7 +158,7 @@ impl Operator {
         chosen.or(before).cloned()
     }
 
-    /// The NixosConfiguration that a machine is to have, and what its keeper reports.
+    /// Returns the name of a machine's NixosConfiguration, and the report of the keeper that manages the machine.
     fn find_keeper_report(
         &self,
         name: &str,
@@ -192,7 +193,7 @@ impl Operator {
         if observation.probe.is_some() {
             self.answered.insert(key.clone(), seen.at);
         }
-        // After a start, nothing is known of the time before.
+        // Earlier answers are unknown after the operator starts, so the first probe counts as the last answer.
         let answered = *self.answered.entry(key).or_insert(seen.at);
         let (configuration, report) = self.find_keeper_report(name, machine, cluster);
         let is_installed = matches!(

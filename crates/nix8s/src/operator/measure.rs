@@ -18,7 +18,7 @@ use crate::operator::known::Known;
 
 type Gauges = Family<Labels, Gauge>;
 
-/// All metrics as text.
+/// Renders all metrics in the OpenMetrics text format.
 pub fn render_metrics(known: &BTreeMap<String, Known>, counts: &Counts) -> String {
     let mut all = Registry::default();
     for name in ["nico_operator", "nio_operator"] {

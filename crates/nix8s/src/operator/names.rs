@@ -4,7 +4,7 @@ use nix8s_core::setting::form;
 
 use crate::context::Cx;
 
-/// The name of a namespace.
+/// Parses the name of a namespace or another resource, which must be a DNS label.
 pub fn parse_resource_name(text: &str) -> Result<String, String> {
     (form::LABEL.check)(text).map(|()| text.to_owned()).map_err(|_| format!("it is not {}", form::LABEL.what))
 }

@@ -1,4 +1,4 @@
-//! What a cluster or a machine is to be like, and what its keeper reports.
+//! The desired state of a cluster or a single machine, and the report of the keeper that reconciles it.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,32 +17,32 @@ use nix8s_core::redacted::Redacted;
 
 use crate::git::Repository;
 
-/// What is kept, and how it is to be.
+/// The desired state that the operator sends to a keeper.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
-    /// The object: its spec, without its status.
+    /// The resource, with its spec but without its status.
     pub wanted: Wanted,
-    /// Its machines.
+    /// The resource's Machines, by name.
     pub machines: BTreeMap<String, Machine>,
-    /// The keys that machines are reached with.
+    /// The SSH keys and passwords for logging in to the machines.
     pub keys: BTreeMap<String, Redacted>,
-    /// The repository with its flake.
+    /// The Git repository with the resource's flake.
     pub repository: Option<Repository>,
     /// With `--unattended`, the machines that may be erased for their first installation.
     pub unattended: Option<BTreeSet<MachineName>>,
 }
 
-/// The object that is kept.
+/// The resource that a keeper reconciles.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Wanted {
-    /// A cluster, and which machines it has.
+    /// A cluster, and the machines that it has claimed.
     Cluster(Box<KubernetesCluster>, Claim),
     /// The system of one machine, and the additional files of its repository.
     System(Box<NixosConfiguration>, BTreeMap<String, Redacted>),
 }
 
 impl Order {
-    /// The object's name, whether it is deleted, and its approvals.
+    /// Returns the resource's metadata: its name, its deletion timestamp, and the annotations with approvals.
     pub fn metadata(&self) -> &Metadata {
         match &self.wanted {
             Wanted::Cluster(cluster, _) => &cluster.metadata,
@@ -73,32 +73,32 @@ impl Order {
     }
 }
 
-/// What is known of a cluster that is kept.
+/// The state of a cluster, as reported by its keeper.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
     /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
     /// The system of each machine.
     pub systems: BTreeMap<String, String>,
-    /// A kubeconfig that works from here.
+    /// A kubeconfig that works from the operator's network.
     pub kubeconfig: Option<Redacted>,
-    /// The key that installed machines accept, if one of them has no key of its own.
+    /// The deploy key, which installed machines accept. It is only set if a machine has no SSH key of its own.
     pub deploy_key: Option<Redacted>,
-    /// Why nothing is done.
+    /// The problem that keeps the keeper from working.
     pub trouble: Option<String>,
-    /// Values that cannot be used.
+    /// The values in the resources that cannot be used.
     pub refusals: Vec<Refusal>,
     /// The commit that all machines have, if the configuration is from a repository.
     pub commit: Option<String>,
     /// Whether the order has changed since the machines were last observed.
     pub is_outdated: bool,
-    /// Words that approve nothing.
+    /// The words in the approval annotation that approve nothing.
     pub unknown_approvals: Vec<String>,
-    /// Whether its machines were released.
+    /// Whether the cluster's machines were released.
     pub is_released: bool,
-    /// Why the repository could not be asked for new commits.
+    /// Why new commits could not be fetched from the repository.
     pub outage: Option<String>,
-    /// Whether its keeper has ended.
+    /// Whether the keeper has ended.
     pub has_ended: bool,
     /// The latest request for a restore or a recovery.
     pub ticket: Option<Ticket>,

@@ -48,13 +48,13 @@ use crate::error::ErrorKind;
 use crate::operations::reset;
 use crate::operator::workspace::Workspace;
 
-/// The annotation of a cluster until its push is complete.
+/// The annotation that marks a cluster until its push is complete.
 const UNFINISHED: &str = "nix8s.io/push-unfinished";
 
-/// The entry of a Secret with an SSH key.
+/// The key under which a Secret stores a private SSH key.
 const KEY: &str = "ssh-privatekey";
 
-/// What the operator gets besides the state directory.
+/// Everything that is handed over to the operator: the resources, the deploy key, and the files of the state.
 struct Parcel {
     described: Described,
     /// The Secret with the deploy key, and its name.
@@ -81,14 +81,14 @@ pub fn push_cluster(
     let host_keys = read_host_keys(cx, &cluster)?;
     let to = Destination { namespace, repository, host_keys: &host_keys };
     let described = describe::build_resources(&written.document, &cluster, &to).map_err(explain_unfit)?;
-    // No cluster has a dot in its name.
+    // This directory cannot belong to a cluster, because no cluster has a dot in its name.
     let base = state.root().with_extension("push");
     let workspace = Workspace::new(&base, namespace, cluster.name.as_str());
     let mut parcel =
         Parcel { described, key: None, roots: vec![Root { name: "state", path: state.root().to_owned() }] };
     parcel.roots.extend(systems::find_lock_file(cx).map(|path| Root { name: "lock", path }));
     let pushed = add_secrets(cx, &cluster, &workspace, &mut parcel).and_then(|()| create_resources(parcel));
-    // It has the secrets' new key.
+    // The directory contains the new age identity for the secrets, so it is removed even after a failure.
     let _ = std::fs::remove_dir_all(&base);
     pushed?;
     let aside = reset::move_state_aside(&state, &reset::inspect_local_state(&state)?, cx.global.simulate)?;
@@ -111,7 +111,7 @@ fn explain_unfit(why: Unfit) -> CliError {
     }
 }
 
-/// The host key that each machine shows, which must be the one that is trusted here: the operator accepts no other.
+/// Reads each machine's host key, which must be the key that this computer trusts. The operator will accept no other key.
 fn read_host_keys(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<MachineName, String>, CliError> {
     askpass::ask_sudo_password(cx.global)?;
     let machines = environment::connect_machines(cx, cluster)?;
@@ -132,7 +132,7 @@ fn read_host_keys(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<MachineName
     Ok(keys)
 }
 
-/// Encrypts the secrets for a key of the cluster's own: the user's key stays here.
+/// Encrypts the secrets for a new age identity that belongs to the cluster, so that the user's identity stays on this computer.
 fn add_secrets(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -187,7 +187,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
                 ));
             }
         }
-        // Paused until everything on record is there: otherwise its machines would look like new ones.
+        // The cluster is paused until its whole state is uploaded, because its machines would otherwise look like new machines.
         let mut paused = cluster.clone();
         (paused["spec"]["paused"], paused["metadata"]["annotations"]) =
             (true.into(), json!({ UNFINISHED: "true" }));
@@ -195,10 +195,10 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
             resources.apply(Kind::KubernetesCluster, namespace, name, &paused).await.map_err(refused)?;
         let made: KubernetesCluster = serde_json::from_value(made).unwrap_or_default();
         let about = About { kind: Kind::KubernetesCluster, metadata: &made.metadata };
-        // Before its Machines exist, so that no other cluster gets one.
+        // The status claims the Machines before they exist, so that no other cluster can select them.
         resources.set_status(about, &json!({}), &status).await.map_err(refused)?;
         if let Some((secret, key)) = key {
-            // It has no owner: the machines accept it after their cluster is gone.
+            // The Secret has no owner, because the machines still accept this key after their cluster is deleted.
             let data = BTreeMap::from([(KEY.to_owned(), key)]);
             resources.set_secret((namespace, &secret), None, &data).await.map_err(refused)?;
         }

@@ -1,4 +1,4 @@
-//! Compares the resources of a namespace with the clusters that are kept, and writes their status.
+//! Reconciles the resources of a namespace: starts, updates and stops their keepers, and writes their status.
 
 mod orders;
 pub mod standalone;
@@ -53,14 +53,14 @@ use crate::operator::worker::Beginning;
 use crate::operator::workspace::Workspace;
 use crate::output::log_line;
 
-/// The namespace and the name of something.
+/// The namespace and the name of an object.
 type Key = (String, String);
 
-/// Everything that the operator knows and keeps.
+/// The operator's state: its caches of resources, its keepers and its metrics.
 pub struct Operator {
     pub resources: Resources,
     pub global: Global,
-    /// Where working copies are.
+    /// The directory with the keepers' workspaces.
     pub base: PathBuf,
     pub runtime: Handle,
     pub instance: String,
@@ -75,16 +75,16 @@ pub struct Operator {
     /// When machines last answered.
     pub answered: BTreeMap<Key, Timestamp>,
     pub secrets: Secrets,
-    /// The kubeconfigs that were published, and when: a user may delete the Secret.
+    /// The kubeconfigs that were published, and when. They are published again periodically, because a user may delete the Secret.
     pub published: BTreeMap<Key, (Instant, Redacted)>,
     pub counts: Counts,
 }
 
-/// How long a kubeconfig is not published again that has not changed.
+/// The interval at which an unchanged kubeconfig is published again.
 const PUBLISHED_AGE: Duration = Duration::from_secs(600);
 
 impl Operator {
-    /// An operator that knows no resources yet. Must be called on the runtime that requests run on.
+    /// Creates an operator with empty caches. Must be called on the runtime that runs the API requests.
     pub fn new(
         resources: Resources,
         global: Global,
@@ -111,8 +111,8 @@ impl Operator {
         }
     }
 
-    /// Brings a namespace up to date. Returns whether it has to be tried again without any change: something failed, or a Secret is
-    /// missing.
+    /// Reconciles a namespace. Returns whether a retry is needed even if no resource changes, because something failed or a Secret
+    /// is missing.
     pub async fn reconcile(&mut self, namespace: &str) -> bool {
         let Some(known) = self.known.get(namespace).filter(|known| known.is_complete()) else { return false };
         self.secrets.begin(Instant::now());
@@ -134,7 +134,7 @@ impl Operator {
             }
         }
         is_well &= self.reconcile_standalone(namespace).await;
-        // What keepers reported at their end was taken in by now.
+        // The final reports of finished keepers have been processed by now.
         self.prune_keepers(namespace);
         self.take_written(namespace);
         is_well &= self.reconcile_machines(namespace).await;
@@ -147,7 +147,7 @@ impl Operator {
         self.resources.written.take().into_iter().for_each(|(kind, object)| known.record_write(kind, object));
     }
 
-    /// Stops the keepers of objects that are gone, and forgets those that have ended.
+    /// Stops the keepers of deleted objects, and drops the keepers that have finished.
     fn prune_keepers(&mut self, namespace: &str) {
         let Some(known) = self.known.get(namespace) else { return };
         self.keepers.retain(|(space, name), keeper| {
@@ -161,7 +161,8 @@ impl Operator {
             if is_leaving.is_none() {
                 keeper.stop();
             }
-            // Another keeper would release the machines a second time, if the object could not be let go at once.
+            // A keeper that has released its machines stays until the object is gone. Otherwise a new keeper would release the
+            // machines again if the finalizer could not be removed at once.
             !keeper.is_over() || (is_leaving == Some(true) && keeper.get_report().is_released)
         });
         let is_known = |(space, name): &Key| {
@@ -197,13 +198,13 @@ impl Operator {
         let after = status::build_cluster_status(&cluster, &claim, &seen, Timestamp::now());
         let metadata = cluster.metadata.clone();
         let about = About { kind: Kind::KubernetesCluster, metadata: &metadata };
-        // Which machines it has is written before anything is done to them.
+        // The selected machines are written to the status before anything is done to them.
         if self.resources.set_status(about, &to_json(&cluster.status), &to_json(&after)).await? {
             self.publish_event(about, &cluster.status, &after).await;
         }
         cluster.status = after;
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
-        // Also without a Machine that is left: a cluster that has machines is taken down first.
+        // A cluster that has claimed machines must be destroyed first, even if none of its Machine objects exists any more.
         let has_begun = claim.machines().next().is_some();
         if cluster.is_leaving() {
             if is_guarded && (report.is_released || !has_begun) {
@@ -276,7 +277,7 @@ impl Operator {
         }
     }
 
-    /// Says in Events what a person would want to know.
+    /// Publishes Kubernetes Events when a procedure request, the cluster's phase, or the reason of its `Ready` condition changes.
     async fn publish_event(
         &self,
         about: About<'_>,
@@ -309,7 +310,8 @@ impl Operator {
         self.resources.tell(about, tone, &now.reason, &note).await;
     }
 
-    /// The keys to log in with, and machines whose key cannot be had.
+    /// Reads the SSH keys and passwords of machines from their Secrets. Also returns a refusal for each credential that cannot be
+    /// read.
     pub(super) async fn read_login_keys(
         &mut self,
         namespace: &str,
@@ -349,7 +351,7 @@ impl Operator {
         (keys, missing)
     }
 
-    /// What is in a Secret, which may be this old.
+    /// Returns the data of a Secret. The data is cached, and becomes due for a refresh after `age`.
     pub(super) async fn read_secret(
         &mut self,
         namespace: &str,
@@ -366,12 +368,13 @@ impl Operator {
                 self.secrets.put(key, data.clone(), Instant::now());
                 data.ok_or_else(missing)
             }
-            // What was there a while ago is better than nothing: without its keys, a machine cannot be reached.
+            // A stale copy is better than an error, because a machine cannot be reached without its keys.
             Err(error) => self.secrets.last(&key).ok_or(error),
         }
     }
 
-    /// NixosConfigurations that have the names of those of this cluster's machines, and belong to others. They are left as they are.
+    /// Returns a refusal for each NixosConfiguration that has a name that this cluster needs, but belongs to another owner. Such
+    /// objects are not changed.
     fn find_name_conflicts(&self, cluster: &KubernetesCluster, claim: &Claim) -> Vec<Refusal> {
         let Metadata { namespace, name: owner, .. } = &cluster.metadata;
         let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_leaving()) else {

@@ -1,5 +1,5 @@
-//! Secrets that were read, and when. A thousand machines may have one each, and the API server is not to be asked for all of them again
-//! and again.
+//! A cache of Secrets with rate-limited refreshes. A thousand machines may have a Secret each, and the operator must not keep
+//! asking the API server for all of them.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -11,39 +11,40 @@ use nix8s_core::redacted::Redacted;
 /// The namespace and the name of a Secret.
 type Key = (String, String);
 
-/// What is in a Secret.
+/// The data of a Secret, by key.
 pub type Data = BTreeMap<String, Redacted>;
 
-/// After how long a Secret is read again whose machine answers.
+/// The refresh interval for the Secret of a machine that answers.
 pub const SETTLED_AGE: Duration = Duration::from_secs(600);
 
-/// After how long one is read again that does not exist, or whose machine does not answer: it may soon be corrected.
+/// The refresh interval for a Secret that does not exist, or whose machine does not answer. It is short because a user may soon
+/// correct such a Secret.
 pub const DOUBTED_AGE: Duration = Duration::from_secs(60);
 
-/// How many are read again in a minute. If more are due, the most overdue come first, and the others are taken as they were.
+/// How many Secrets are refreshed per minute. If more are due, the most overdue come first, and the others keep their cached data.
 const AGAIN_MAX: usize = 30;
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Everything that was read.
+/// The cache of all Secrets that were read.
 #[derive(Default)]
 pub struct Secrets {
     all: BTreeMap<Key, Read>,
-    /// Those that are read again in this round.
+    /// The Secrets that are refreshed in this round.
     due: BTreeSet<Key>,
-    /// When the minute began, and how many were read again in it.
+    /// When the current minute of the rate limit began, and how many Secrets were refreshed in that minute.
     minute: Option<(Instant, usize)>,
 }
 
 struct Read {
     at: Instant,
-    /// When it was last needed, and how old it may be for that.
+    /// When the Secret was last requested, and the refresh interval of that request.
     wanted: (Instant, Duration),
     /// `None`: there is no such Secret.
     data: Option<Data>,
 }
 
 impl Secrets {
-    /// Begins a round: forgets those that are not needed any more, and chooses those to be read again.
+    /// Begins a round of reconciliation: evicts the Secrets that are no longer needed, and chooses the Secrets to refresh.
     pub fn begin(&mut self, now: Instant) {
         self.all.retain(|_, read| now - read.wanted.0 < SETTLED_AGE);
         let (begun, count) = self.minute.filter(|(begun, _)| now - *begun < MINUTE).unwrap_or((now, 0));
@@ -55,25 +56,26 @@ impl Secrets {
         self.minute = Some((begun, count + self.due.len()));
     }
 
-    /// What is known of a Secret that may be this old. `None`: it has to be read.
+    /// Returns the cached data of a Secret, and sets its refresh interval to `age`. The outer `None` means that the Secret must be
+    /// read, and the inner `None` that it does not exist.
     pub fn get(&mut self, key: &Key, age: Duration, now: Instant) -> Option<Option<Data>> {
         let known = self.all.get_mut(key)?;
         known.wanted = (now, if known.data.is_none() { DOUBTED_AGE } else { age });
         (!self.due.remove(key)).then(|| known.data.clone())
     }
 
-    /// Keeps what was read.
+    /// Caches the result of reading a Secret.
     pub fn put(&mut self, key: Key, data: Option<Data>, now: Instant) {
         let age = if data.is_none() { DOUBTED_AGE } else { SETTLED_AGE };
         self.all.insert(key, Read { at: now, wanted: (now, age), data });
     }
 
-    /// What was in a Secret when it was last read, however long ago.
+    /// Returns the cached data of a Secret, however old it is.
     pub fn last(&self, key: &Key) -> Option<Data> {
         self.all.get(key)?.data.clone()
     }
 
-    /// Whether one is wanted in this namespace that does not exist.
+    /// Whether a requested Secret in this namespace does not exist.
     pub fn lacks(&self, namespace: &str) -> bool {
         let own = self.all.range((namespace.to_owned(), String::new())..);
         own.take_while(|((other, _), _)| other == namespace).any(|(_, read)| read.data.is_none())

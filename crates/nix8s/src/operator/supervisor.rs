@@ -37,18 +37,18 @@ use crate::operator::keeper::Keeper;
 use crate::operator::measure;
 use crate::operator::reconcile::Operator;
 
-/// How long changes are collected before something is done: they often come together.
+/// How long the loop collects changes before it reconciles, because changes often come in bursts.
 const TOGETHER: Duration = Duration::from_millis(200);
 
-/// How often the loop comes round when nothing happens.
+/// How often the loop runs and records a heartbeat when nothing changes.
 const BEAT: Duration = Duration::from_secs(15);
 
-/// Minutes of simulated time in each second, if the user does not say.
+/// The default pace of a simulation, in simulated minutes per second.
 const PACE: f64 = 10.0;
 
 /// The settings of one instance of the operator.
 pub struct Settings {
-    /// The namespaces whose resources it manages.
+    /// The namespaces whose resources the operator manages.
     pub watch: Vec<String>,
     /// The namespace of the lease for leader election.
     pub namespace: String,
@@ -118,7 +118,7 @@ async fn lead_and_supervise(
     let lease = tokio::spawn(async move {
         tokio::select! {
             why = election.hold(&mut held) => {
-                // At once: another instance begins, and what runs here would do the same a second time.
+                // Exit immediately: another instance takes over, and the work that is running here would be done twice.
                 eprintln!("This instance is no longer the leader and stops: {why}.");
                 std::process::exit(1);
             }
@@ -146,7 +146,7 @@ async fn lead_and_supervise(
     Ok(Exit::Done)
 }
 
-/// Waits until this instance leads; `None` if it is asked to stop before.
+/// Waits until this instance is the leader; `None` if it is asked to stop first.
 async fn wait_for_leadership(
     cx: &Cx<'_>,
     election: &Election,
@@ -158,13 +158,13 @@ async fn wait_for_leadership(
         tokio::select! {
             () = stop.reaches(Level::AfterRunning) => return None,
             held = &mut win => return Some(held),
-            // An instance that waits is well: Kubernetes may count on it.
+            // A standby instance reports that it is ready, so that Kubernetes counts it as available.
             () = beat_after_interval(health) => {}
         }
     }
 }
 
-/// Follows the resources, and reconciles each namespace in which something changed, until it is asked to stop.
+/// Watches the resources, and reconciles each namespace in which something changed, until the operator is asked to stop.
 async fn supervise_namespaces(
     cx: &Cx<'_>,
     operator: &mut Operator,
@@ -215,7 +215,7 @@ async fn supervise_namespaces(
     }
 }
 
-/// Ends after the steps that run, or at once if it is asked again.
+/// Stops all keepers and waits for their running steps. A second signal ends the wait immediately.
 async fn stop_keepers(operator: &Operator, health: &Health, stop: &Stop) {
     health.beat(Some("the operator is stopping"), None);
     operator.keepers.values().for_each(Keeper::stop);
@@ -225,7 +225,8 @@ async fn stop_keepers(operator: &Operator, health: &Health, stop: &Stop) {
     }
 }
 
-/// Keeps the operator alive for Kubernetes while it writes: the first comparison of thousands of objects takes minutes.
+/// Records heartbeats for the liveness probe while the operator keeps writing objects. The first reconciliation of thousands of
+/// objects takes minutes.
 async fn beat_while_writing(written: &Written, health: &Health) -> Infallible {
     loop {
         let before = written.count();

@@ -1,4 +1,4 @@
-//! The thread that keeps one cluster: the loop of `nix8s run`, with the state in the API server.
+//! A keeper's thread, which runs the loop of `nix8s run` for one cluster and saves the state in the API server.
 
 mod own_flake;
 mod procedure;
@@ -74,51 +74,51 @@ use crate::report::lines::Lines;
 use crate::report::lines::Starts;
 use crate::serve::board::Shared;
 
-/// What a keeper needs to begin.
+/// The settings and handles with which a keeper starts.
 pub struct Beginning {
     pub global: Global,
     pub workspace: Workspace,
     pub resources: Resources,
-    /// The runtime of the main thread: requests about state run there.
+    /// The main thread's runtime, on which the API requests for the state run.
     pub runtime: Handle,
     pub owner: (Kind, Metadata),
-    /// This instance.
+    /// The name of this instance of the operator.
     pub instance: String,
-    /// Notified when something has changed.
+    /// Receives the namespace whenever the keeper's report changes.
     pub tell: UnboundedSender<String>,
     pub counts: Counts,
 }
 
-/// Locks what the thread shares with its keeper.
+/// Locks data that the thread shares with its keeper, even if the mutex is poisoned.
 pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// An error with what a program has printed and what to try, for a status.
+/// Formats an error, with its program output and its hints, as one line for a status.
 fn format_in_one_line(error: &CliError) -> String {
     error.output.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
 }
 
-/// The thread of a keeper, and what it shares with that.
+/// The state of a keeper's thread, including the data that it shares with the `Keeper` handle.
 pub struct Worker {
     pub beginning: Beginning,
     pub order: Arc<Mutex<Order>>,
     pub report: Arc<Mutex<Report>>,
     pub caller: Caller,
     pub board: Shared,
-    /// Whether the webhook has heard of a rollout that has not finished.
+    /// Whether the webhook was notified of a rollout that has not finished yet.
     pub is_rolling: AtomicBool,
 }
 
-/// How long to wait after something failed: longer each time, up to the second.
+/// The first delay after a failure. The delay doubles with each further failure, up to the maximum below.
 const AGAIN_MIN: Duration = Duration::from_secs(2);
 const AGAIN_MAX: Duration = Duration::from_secs(300);
 
-/// How often a repository is asked for new commits.
+/// How often a repository is polled for new commits.
 const FOLLOW: Duration = Duration::from_secs(120);
 
 impl Worker {
-    /// Keeps the cluster until it is released, or this is to end.
+    /// Manages the cluster, and retries after failures, until the machines are released or the keeper is stopped.
     pub fn work(self, mut stop: Stop) {
         let mut pause = AGAIN_MIN;
         while stop.level() == Level::Go && !lock(&self.report).is_released {
@@ -143,20 +143,20 @@ impl Worker {
         self.change(|report| report.has_ended = true);
     }
 
-    /// Takes the state over and keeps the cluster until that fails, or it is to end.
+    /// Takes over the saved state, and processes orders until an error occurs or the keeper is stopped.
     fn attempt(&self, stop: &mut Stop) -> Result<(), CliError> {
         let place = self.beginning.workspace.locate_config(lock(&self.order).subdir())?;
         let kept = self.open(&place)?;
         let ended = self.process_orders(&place, &kept, stop);
         let is_released = lock(&self.report).is_released;
         if !is_released && self.beginning.workspace.save_overview(&self.state_name()) {
-            // Everything that a step depends on was written before.
+            // A failure is harmless, because everything that a step depends on was saved earlier.
             let _ = kept.save();
         }
         ended
     }
 
-    /// Works on one order after the other.
+    /// Carries out the current order, and starts over whenever the order changes.
     fn process_orders(
         &self,
         place: &Path,
@@ -170,7 +170,7 @@ impl Worker {
             let mut wake = self.caller.listen();
             let order = lock(&self.order).clone();
             if self.beginning.workspace.locate_config(order.subdir())? != place {
-                // Its lock file is in another directory: the state is opened again.
+                // The project directory has changed, and with it the path of `nix8s.lock`, so the state must be opened again.
                 return Ok(());
             }
             if matches!(order.wanted, Wanted::Cluster(..)) && order.repository.is_some() {
@@ -178,7 +178,7 @@ impl Worker {
             }
             let Some((project, commit)) = self.write_config(&order)? else {
                 if order.is_leaving() && !workspace.state.join(self.state_name()).join(layout::LOG).exists() {
-                    // Nothing was ever done to its machines.
+                    // There is no event log, so the machines were never changed and need no cleanup.
                     self.change(|report| report.is_released = true);
                     return Ok(());
                 }
@@ -234,7 +234,8 @@ impl Worker {
         }
     }
 
-    /// Writes the configuration; returns where, and the commit that it is from. `None`: it has values that cannot be used.
+    /// Writes the configuration, and returns its directory and its Git commit; `None` if the resources have values that cannot be
+    /// used.
     fn write_config(&self, order: &Order) -> Result<Option<(PathBuf, Option<String>)>, CliError> {
         let Beginning { workspace, global, counts, .. } = &self.beginning;
         match document::write_config(workspace, global, order, counts)? {
@@ -250,7 +251,7 @@ impl Worker {
         }
     }
 
-    /// Reports whether the repository has answered.
+    /// Logs and reports it when the Git repository becomes unavailable or available again.
     fn report_outage(&self, outage: Option<&CliError>) {
         let outage =
             outage.map(|error| format!("The last commit stays in use: {}", format_in_one_line(error)));
@@ -260,7 +261,7 @@ impl Worker {
         }
     }
 
-    /// Waits for another order, for the end, or for as long as this.
+    /// Waits until the order changes, the keeper is stopped, or the pause has passed.
     fn idle(&self, wake: &mut Wake, stop: &mut Stop, pause: Option<Duration>) -> Result<(), CliError> {
         environment::build_runtime(&Global { simulate: false, ..self.beginning.global.clone() })?.block_on(
             async {
@@ -290,7 +291,7 @@ impl Worker {
             CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
         })?;
         if !self.beginning.global.simulate {
-            // The first time, there is none to open. It is saved before it is used.
+            // A new cluster has no saved age identity yet. The new identity is saved before it is used.
             identity::ensure_identity_at(workspace.identity.clone())?;
         }
         Ok(kept)
@@ -302,7 +303,7 @@ impl Worker {
         format!("{}{}", owner.1.name, if global.simulate { ".sim" } else { "" })
     }
 
-    /// Keeps the cluster as it is ordered. Returns whether that is over.
+    /// Keeps the cluster converged. Returns true if the keeper was stopped, and false if the order must be read again.
     fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
         let approval = Approval { is_unattended: true, ..approval };
         let mut hear = self.build_listener(work);
@@ -310,7 +311,7 @@ impl Worker {
             let environment = work.environment(approval)?;
             let kept = tokio::select! {
                 kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear, &self.is_rolling) => kept,
-                // Ends never: it causes the loop to end.
+                // This future never completes. It ends the loop above by requesting a reload.
                 kept = self.follow(work) => kept,
             };
             environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
@@ -320,7 +321,7 @@ impl Worker {
         Ok(kept == LoopEnd::Stopped)
     }
 
-    /// Asks the repository now and then whether its reference names another commit.
+    /// Polls the repository, and requests a reload when its reference points to another commit.
     async fn follow(&self, work: &Work<'_>) -> std::io::Result<LoopEnd> {
         let Some((repository, commit)) = work.follows else { return std::future::pending().await };
         loop {
@@ -338,7 +339,8 @@ impl Worker {
         }
     }
 
-    /// Lets the machines go; one with `onRemoveFlake` gets that system first. Returns whether that is over.
+    /// Releases the machines of a deleted resource. A machine with `onRemoveFlake` gets that system first. Always returns true,
+    /// because no further order is processed.
     fn release(
         &self,
         work: &Work<'_>,
@@ -367,7 +369,8 @@ impl Worker {
         Ok(true)
     }
 
-    /// Runs until nothing is left to do. Returns whether it came to that, and was not asked to end.
+    /// Converges the cluster once. Returns true if it has converged and false if the run was interrupted; any other ending is an
+    /// error.
     fn finish(
         &self,
         work: &Work<'_>,
@@ -402,7 +405,7 @@ impl Worker {
         Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").with_output(waits))
     }
 
-    /// Hears the loop: for the log, for the status, and for metrics.
+    /// Builds the progress callback that updates the log, the report for the status, and the metrics.
     fn build_listener<'a>(&'a self, work: &'a Work<'_>) -> impl FnMut(&Progress) + Send + 'a {
         let mut lines = Lines::new(Paint::PLAIN, work.cx.out.detail, Starts::Long);
         move |progress| {
@@ -415,7 +418,7 @@ impl Worker {
                 && state_dir::read_history(work.state)
                     .is_ok_and(|history| approvals::has_used(work.state, &history, work.approvals))
             {
-                // Otherwise what was approved once would be approved for ever.
+                // Reload to drop the used approval, which would otherwise stay valid for ever.
                 self.caller.reload();
             }
             if let Progress::CycleBegan { .. } | Progress::Rested { .. } | Progress::Waiting { .. } = progress
@@ -460,7 +463,7 @@ impl Worker {
     }
 }
 
-/// One round of a worker.
+/// The data that a worker needs while it carries out one order.
 struct Work<'a> {
     cx: &'a Cx<'a>,
     cluster: &'a Arc<Cluster>,
@@ -470,7 +473,7 @@ struct Work<'a> {
     /// The annotation with approvals that are not used yet.
     approvals: &'a BTreeMap<String, String>,
     order: &'a Order,
-    /// The repository, and the commit of it that is kept.
+    /// The repository to poll, and the commit that is being deployed.
     follows: Option<(&'a Repository, &'a str)>,
 }
 

@@ -1,4 +1,4 @@
-//! A directory with a configuration, as the command line has one, made from resources and a repository.
+//! A keeper's project directory, like that of a command-line user, but generated from resources and a Git repository.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,30 +28,32 @@ use crate::global::Global;
 use crate::output::Colour;
 use crate::output::Format;
 
-/// Where a cluster has its files.
+/// The paths of a cluster's files.
 #[derive(Debug, Clone)]
 pub struct Workspace {
-    /// The configuration, or the repository that it is in.
+    /// The project directory, or the checkout of the repository that contains the project.
     pub project: PathBuf,
-    /// State directories.
+    /// The parent of the state directories.
     pub state: PathBuf,
-    /// What its secrets are encrypted for: each cluster has its own, which is kept with its state.
+    /// The file with the age identity for the cluster's secrets. Each cluster has its own identity, which is saved with its state.
     pub identity: PathBuf,
-    /// The directory with its secrets. It is not in the repository, which may have a file of that name for another key.
+    /// The directory with the cluster's secrets. It is outside the repository, which may have a file of the same name that is
+    /// encrypted for another key.
     pub secrets: PathBuf,
 }
 
-/// The name of the configuration: the repository has none with it.
+/// The name of the generated configuration file, chosen so that it does not collide with a file of the repository.
 const FILE: &str = "nix8s.operator.yaml";
 
-/// The copy of the overview that is kept in Secrets. The overview itself is not, because each observation changes it.
+/// The copy of the overview that is saved in Secrets. The overview itself is not saved, because each observation changes it.
 const SAVED_OVERVIEW: &str = "saved-overview.json";
 
 /// The largest overview that is copied: a Secret has room for little more.
 const OVERVIEW_MAX: usize = 512 << 10;
 
 impl Workspace {
-    /// Lets the overview be kept in Secrets: commands of `operator exec` look for machines in it. Returns whether there is one.
+    /// Copies the overview into the state that is saved in Secrets, because commands under `operator exec` look up machines in the
+    /// overview. Returns whether a copy was written.
     pub fn save_overview(&self, state: &str) -> bool {
         let [from, to] = [layout::OVERVIEW, SAVED_OVERVIEW].map(|name| self.state.join(state).join(name));
         let bytes = fs::read(from).ok().filter(|bytes| bytes.len() <= OVERVIEW_MAX);
@@ -60,13 +62,13 @@ impl Workspace {
         })
     }
 
-    /// Uses the overview that was kept in Secrets, if there is one.
+    /// Restores the overview from its saved copy, if there is one.
     pub fn load_overview(&self, state: &str) {
         let [from, to] = [SAVED_OVERVIEW, layout::OVERVIEW].map(|name| self.state.join(state).join(name));
         let _ = fs::copy(from, to);
     }
 
-    /// The directories of a cluster.
+    /// Computes the paths of a cluster's files below `base`.
     pub fn new(base: &Path, namespace: &str, cluster: &str) -> Self {
         let own = base.join(namespace).join(cluster);
         Self {
@@ -87,13 +89,14 @@ impl Workspace {
         self.secrets.join("join-token")
     }
 
-    /// The file with the last configuration that came from a cluster's repository: it is taken down with that, also when the
-    /// repository is gone.
+    /// Returns the path of the last configuration that came from a cluster's repository. The cluster is destroyed with that
+    /// configuration, even if the repository is gone.
     pub fn locate_last_config(&self, cluster: &str) -> PathBuf {
         self.state.join(cluster).join("repository.json")
     }
 
-    /// What is kept in Secrets: this state directory, the secrets with their key, and the lock file next to the configuration.
+    /// Lists the paths that are saved in Secrets: the state directory, the secrets with their age identity, and the project's lock
+    /// file.
     pub fn list_saved_roots(&self, state: &str, place: &Path) -> Vec<Root> {
         vec![
             Root { name: "state", path: self.state.join(state) },
@@ -103,7 +106,7 @@ impl Workspace {
         ]
     }
 
-    /// The flags of a command line with the configuration in this directory.
+    /// Builds the global flags for commands that use the configuration in `place`.
     pub fn build_flags(&self, global: &Global, place: &Path) -> Global {
         Global {
             config: Some(place.join(FILE)),
@@ -117,7 +120,7 @@ impl Workspace {
         }
     }
 
-    /// The directory with the configuration: that of the project, or one in its repository.
+    /// Returns the directory with the configuration: the project directory, or a subdirectory of the repository.
     pub fn locate_config(&self, subdir: Option<&str>) -> Result<PathBuf, CliError> {
         let subdir = Path::new(subdir.unwrap_or_default());
         if subdir.components().all(is_plain) {
@@ -127,7 +130,8 @@ impl Workspace {
         Err(CliError::new(ErrorKind::Configuration, message))
     }
 
-    /// Records which additional files the repository gets now. Returns those that it got before, and gets no more.
+    /// Records which additional files are written into the checkout now. Returns the files that were written earlier and are no
+    /// longer wanted.
     pub fn record_additional_files<'n>(
         &self,
         names: impl Iterator<Item = &'n String>,
@@ -154,8 +158,8 @@ impl Workspace {
     }
 }
 
-/// Writes the configuration, further files, and the keys and passwords of machines. Nothing is written outside of the directory, also
-/// where a repository has links.
+/// Writes the configuration, further files, and the keys and passwords of machines. Nothing is written outside the directory, not
+/// even through a symbolic link in the repository.
 pub fn write_project(
     place: &Path,
     document: &Value,
@@ -170,7 +174,7 @@ pub fn write_project(
     let mut files = vec![(FILE.to_owned(), text)];
     files.extend(more.iter().map(|(name, bytes)| (name.clone(), bytes.clone())));
     for (name, key) in keys {
-        // ssh wants a line end.
+        // ssh requires a trailing newline in a key file.
         files.push((format!("{KEYS}/{name}"), format!("{}\n", key.expose().trim_end()).into_bytes()));
     }
     let mut all = Vec::new();
@@ -190,7 +194,7 @@ pub fn write_project(
     there.filter(unneeded).try_for_each(|entry| fs::remove_file(entry.path())).map_err(failed)
 }
 
-/// Whether a part of a path leads down, and not to where git reads what it runs.
+/// Whether a path component stays inside its directory and is not `.git`, whose files can make Git run commands.
 fn is_plain(part: Component<'_>) -> bool {
     match part {
         Component::Normal(name) => !name.eq_ignore_ascii_case(".git"),
@@ -199,7 +203,7 @@ fn is_plain(part: Component<'_>) -> bool {
     }
 }
 
-/// A path below a directory; `None` if it leads out of it, by itself or through a link.
+/// Joins a path to a directory; `None` if the result is outside the directory, directly or through a symbolic link.
 fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
     if !path.components().all(is_plain) {
         return None;
@@ -208,7 +212,7 @@ fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
         return Some(directory.to_owned());
     }
     let full = directory.join(path);
-    // What is there already of the way to it.
+    // The nearest ancestor that already exists.
     let there = full.ancestors().skip(1).find(|above| above.exists())?;
     let root = directory.canonicalize().ok()?;
     let real = there.canonicalize().ok()?;
@@ -216,7 +220,8 @@ fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
     (real.starts_with(&root) && !is_link_out).then_some(full)
 }
 
-/// What the flake around a system prints. It is no whole configuration yet: how the machine is reached is in its object.
+/// Reads the configuration that the wrapper flake of a standalone system outputs. It is incomplete, because the connection
+/// settings are in the Machine resource.
 pub fn read_flake_output(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
     let sources = sources::read_sources(&Cx { global: &global, out: cx.out })?;
@@ -226,7 +231,7 @@ pub fn read_flake_output(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
     })
 }
 
-/// The configuration that a repository has itself, in YAML or as a flake.
+/// Reads the repository's own configuration, from YAML or from a flake.
 pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
     let cx = Cx { global: &global, out: cx.out };

@@ -57,7 +57,7 @@ pub enum Detail {
     Verbose,
 }
 
-/// Colours text, or leaves it as it is.
+/// Styles text for a terminal, or leaves it plain if colour is off.
 #[derive(Debug, Clone, Copy)]
 pub struct Paint {
     colour: Colour,
@@ -84,32 +84,32 @@ impl Paint {
         }
     }
 
-    /// Headings and names.
+    /// Makes text bold, for headings and names.
     pub fn bold(self, text: impl Display) -> String {
         self.with(Style::new().bold(), text)
     }
 
-    /// Less important text.
+    /// Dims less important text.
     pub fn dim(self, text: impl Display) -> String {
         self.with(Style::new().dimmed(), text)
     }
 
-    /// Errors, and steps that erase.
+    /// Colours text red, for errors and for steps that erase data.
     pub fn red(self, text: impl Display) -> String {
         self.with(AnsiColor::Red.on_default().bold(), text)
     }
 
-    /// Warnings, and steps that interrupt.
+    /// Colours text yellow, for warnings and for steps that interrupt a service.
     pub fn yellow(self, text: impl Display) -> String {
         self.with(AnsiColor::Yellow.on_default(), text)
     }
 
-    /// Good results.
+    /// Colours text green, for good results.
     pub fn green(self, text: impl Display) -> String {
         self.with(AnsiColor::Green.on_default(), text)
     }
 
-    /// Paths and ids.
+    /// Colours text cyan, for paths and ids.
     pub fn cyan(self, text: impl Display) -> String {
         self.with(AnsiColor::Cyan.on_default(), text)
     }
@@ -129,7 +129,7 @@ pub trait Document: Serialize {
 
 /// Standard output and standard error, with the user's settings for them.
 pub struct Output {
-    /// The form of data.
+    /// The format of the data on stdout.
     pub format: Format,
     /// How much is printed.
     pub detail: Detail,
@@ -149,7 +149,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// The streams of this process.
+    /// Creates the output for this process's stdout and stderr.
     pub fn new(format: Format, detail: Detail, colour: Colour) -> Self {
         let paint = match format {
             Format::Text => Paint::resolve(colour, &io::stdout()),
@@ -169,7 +169,7 @@ impl Output {
         }
     }
 
-    /// Says whether machines are simulated: suggested commands then include `--simulate`.
+    /// Sets whether machines are simulated, in which case suggested commands include `--simulate`.
     pub fn simulating(self, simulate: bool) -> Self {
         Self { simulate, ..self }
     }
@@ -179,15 +179,15 @@ impl Output {
         self.reveals.store(true, Ordering::Relaxed);
     }
 
-    /// Writes data. The first failure is kept for [`Self::failure`] and stops all further output: a reader that has
-    /// closed the pipe (`| head`) must not stop a run that changes machines.
+    /// Writes data to stdout. The first write error is kept for later and stops all further output: a reader that has closed the
+    /// pipe (`| head`) must not stop a run that changes machines.
     pub fn data(&self, text: &str) {
         self.write_stdout(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
     }
 
     /// Writes data that is meant for people, such as a plan. On a terminal, long lines are wrapped.
     pub fn report(&self, text: &str) {
-        // Commands get their flags before the text is wrapped, because that makes lines longer.
+        // `--simulate` is added to suggested commands before the text is wrapped, because the flag makes lines longer.
         let text = redact(text);
         let text = if self.simulate { add_simulate_flags(&text) } else { Cow::Borrowed(&*text) };
         self.write_stdout(&fit_terminal(&text, io::stdout()));
@@ -276,7 +276,7 @@ impl Output {
         *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar.downgrade();
     }
 
-    /// An output with the same settings that collects its messages instead of printing them.
+    /// Returns an output with the same settings that collects its messages instead of printing them.
     pub fn kept(&self) -> Self {
         let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, collected: _, bar: _ } =
             *self;
@@ -307,12 +307,12 @@ impl Output {
         let _ = write!(err, "{text} ").and_then(|()| err.flush());
     }
 
-    /// Whether the reader of the data is gone.
+    /// Whether a write to stdout has failed, for example because the reader has closed the pipe.
     pub fn is_unread(&self) -> bool {
         self.failed().is_some()
     }
 
-    /// Why data could not be written, unless the reader closed the pipe.
+    /// Takes the error of the first failed write to stdout. A closed pipe does not count as an error.
     pub fn failure(&self) -> Option<io::Error> {
         self.failed().take().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
     }

@@ -52,7 +52,8 @@ fn is_source_line(plain: &str) -> bool {
     plain.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit()).starts_with('|')
 }
 
-/// A line with columns continues below its last column, unless too little room would be left there.
+/// Returns the hanging indent of a line. A line with columns continues below its last column, unless too little room would be left
+/// there.
 fn measure_indent(plain: &str, width: usize) -> usize {
     let leading = plain.len() - plain.trim_start_matches(' ').len();
     let gaps =

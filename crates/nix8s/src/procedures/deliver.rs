@@ -34,7 +34,7 @@ pub struct Delivery {
     pub error: Option<CliError>,
 }
 
-/// Delivers the secrets. Fails only if the delivery was not begun.
+/// Delivers the secrets. Fails only if the delivery could not start; later errors are in [`Delivery::error`].
 pub fn deliver_secrets(order: &Order<'_>) -> Result<Delivery, CliError> {
     let (approved, _) = order.prepare_plan()?;
     let state = order.lock_state(&approved)?;

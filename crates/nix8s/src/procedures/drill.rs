@@ -26,7 +26,7 @@ use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::screen::Time;
 
-/// Loses the named machines in a copy of the cluster, and brings the copy back.
+/// Simulates the loss of the named machines in a copy of the cluster, and recovers that copy.
 pub fn run_drill(cx: &Cx<'_>, start: Start, names: &[String]) -> Result<DrillReport, CliError> {
     let Start { cluster, world, store, assumed, .. } = start;
     if cx.global.faults.is_some() {

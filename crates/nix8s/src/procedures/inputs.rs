@@ -19,7 +19,7 @@ use crate::context::vault::supply::decrypt_secrets;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The control planes in `--lost` and in `--on`.
+/// Resolves the control planes that `--lost` and `--on` name.
 pub fn resolve_restart(cluster: &Cluster, lost: &[String], on: Option<&str>) -> Result<Restart, CliError> {
     let lost: BTreeSet<_> =
         lost.iter().map(|name| find_control_plane(cluster, name)).collect::<Result<_, _>>()?;

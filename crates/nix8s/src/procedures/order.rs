@@ -54,7 +54,7 @@ impl<'o> Order<'o> {
         Self { cx, cluster, request, supplies: Supplies::default() }
     }
 
-    /// Shows the procedure, asks for the cluster's name unless `confirm` has it, and carries the procedure out.
+    /// Shows the procedure, asks the user to type the cluster's name unless `confirm` provides it, and carries the procedure out.
     pub fn confirm_and_run(&self, confirm: Option<&str>) -> Result<Exit, CliError> {
         let Self { cx, cluster, request, .. } = self;
         catch_up::import_latest_record(cx, cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
@@ -167,14 +167,15 @@ impl<'o> Order<'o> {
         if self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey) {
             systems::prepare_systems(self.cx, &self.cluster, &state_dir::read_history(state)?)?;
         }
-        // The CA that has signed the user's kubeconfig is removed next.
+        // Renew the user's kubeconfig first, because the next step removes the CA that signed it.
         if self.request == Request::RotateAuthorities(Goal::NewAlone) && approved.procedure.record.is_some() {
             self.renew_kubeconfigs(state);
         }
         Ok(())
     }
 
-    /// The user's own kubeconfig must never get the credentials of a simulation, and is no reason to stop halfway.
+    /// Renews the user's kubeconfigs, except in a simulation, whose credentials must never get into them. A failure is only a
+    /// warning, so that the procedure does not stop halfway.
     fn renew_kubeconfigs(&self, state: &Arc<StateDir>) {
         if !self.cx.global.simulate
             && let Err(error) = kubeconfig::renew_kubeconfig(self.cx, &self.cluster, state)

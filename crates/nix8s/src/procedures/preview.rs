@@ -28,7 +28,7 @@ const SHOWN: usize = 20;
 const KINDS: &str =
     "namespaces,deployments,statefulsets,daemonsets,cronjobs,services,ingresses,persistentvolumeclaims";
 
-/// Completes the sentence "prod will be …".
+/// Returns the words that complete the sentence "prod will be …" for a request.
 pub fn name_change(request: &Request) -> &'static str {
     match request {
         Request::Restore { .. } => "restored",

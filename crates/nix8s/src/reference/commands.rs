@@ -61,7 +61,7 @@ fn table(out: &mut String, args: &[&Arg]) {
     }
 }
 
-/// The spelling of an argument: `-o, --output <FORMAT>`, `[CLUSTER]`.
+/// Formats an argument as in a usage line: `-o, --output <FORMAT>`, `[CLUSTER]`.
 fn format_argument(arg: &Arg) -> String {
     let value = || {
         let names = arg.get_value_names().unwrap_or_default();

@@ -19,10 +19,10 @@ use crate::explain::Defaults;
 #[derive(Default)]
 struct Part {
     title: &'static str,
-    /// The beginnings of the paths of its keys. The section without prefixes takes the remaining keys.
+    /// The path prefixes of the section's keys. The section without prefixes takes the remaining keys.
     prefixes: Vec<&'static str>,
     introduction: String,
-    /// YAML. The examples of all sections together are a valid configuration.
+    /// An example in YAML. The examples of all sections together are a valid configuration.
     example: String,
 }
 
@@ -46,7 +46,7 @@ fn parse_parts() -> Vec<Part> {
     parts
 }
 
-/// A key under the path by which it is described.
+/// A key, with the path under which it is documented.
 type Row = (String, KeyAtPath);
 
 pub fn render_page() -> String {
@@ -75,7 +75,7 @@ pub fn render_page() -> String {
     out
 }
 
-/// Every key once, with a path where it is allowed.
+/// Lists every key once, with one of the paths at which it is allowed.
 fn rows() -> Vec<Row> {
     let mut seen = BTreeSet::new();
     let mut rows = Vec::new();
@@ -104,7 +104,7 @@ fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath,
         kind if kind.ends_with("and holds a map") => "a map by name".to_owned(),
         kind => kind,
     };
-    // Settings of templates are in the members after resolution.
+    // Resolution moves the settings of templates into the members, so the default is looked up there.
     let asked = path.replacen("nodes.*.", "clusters.*.members.*.", 1);
     let default = defaults.of(&asked, key).map(|value| format!("`{value}`")).unwrap_or_default();
     let mut what = about.unwrap_or_default().to_owned();

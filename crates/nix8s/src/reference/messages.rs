@@ -67,7 +67,7 @@ fn write_page(out: &mut String, page: &Page) {
     }
 }
 
-/// Names of programs and settings keep their spelling at the beginning of a sentence.
+/// Capitalises the first word, unless it is the name of a program or a setting.
 fn capitalise(text: &str) -> String {
     let word = text.split(' ').next().unwrap_or_default();
     let is_name = word == "etcd" || word.contains(|c: char| c.is_ascii_digit() || c.is_ascii_uppercase());

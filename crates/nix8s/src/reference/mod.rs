@@ -27,7 +27,7 @@ fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
-/// Compares a page with the one in the repository, or writes it.
+/// Asserts that a page equals the committed file, or overwrites that file with `SNAPSHOTS=overwrite`.
 fn compare(name: &str, page: &str) {
     let path = root().join("docs/reference").join(name);
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
@@ -56,7 +56,7 @@ fn the_reference_of_json_output_is_that_of_the_code() {
     compare("json.md", &json::render_page(&schema));
 }
 
-/// The NixOS options for these keys are generated from it (nix/lib/schema.nix).
+/// nix/lib/schema.nix generates the NixOS options from this schema.
 #[test]
 fn the_schema_that_nix_reads_is_that_of_the_code() {
     let path = root().join("nix/options/schema.json");
@@ -65,7 +65,7 @@ fn the_schema_that_nix_reads_is_that_of_the_code() {
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(schema.expect("it is JSON") + "\n", there);
 }
 
-/// The text for a table's cell: on one line, with `|` escaped.
+/// Escapes text for a Markdown table cell: joins its lines, and escapes `|`.
 fn cell(text: &str) -> String {
     text.replace('\n', " ").replace('|', "\\|")
 }

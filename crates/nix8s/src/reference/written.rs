@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// A document: its path and its text.
 pub type Document = (PathBuf, String);
 
-/// README, and every page in docs.
+/// Reads README.md, CONTRIBUTING.md and every page in `docs`.
 pub fn read_documents(root: &Path) -> Vec<Document> {
     let mut paths = vec![root.join("README.md"), root.join("CONTRIBUTING.md")];
     let mut directories = vec![root.join("docs")];
@@ -28,7 +28,7 @@ pub fn read_documents(root: &Path) -> Vec<Document> {
     paths.into_iter().map(read).collect()
 }
 
-/// Each command with its position, split into words. Redirections and pipes are left out.
+/// Returns each command of a document with its file and line, split into words. Redirections and pipes are left out.
 pub fn extract_commands((path, text): &Document) -> Vec<(String, Vec<String>)> {
     let mut commands = Vec::new();
     let mut console = false;

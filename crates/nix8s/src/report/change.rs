@@ -10,7 +10,7 @@ use crate::report::status;
 use crate::report::waits;
 use crate::report::words;
 
-/// A line for each change: clusters in order, for each first its machines, then its waits.
+/// Renders one line for each change, cluster by cluster. Changes to a cluster's machines come before its newly blocked steps.
 pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Vec<String> {
     let mut lines = Vec::new();
     for now in after {

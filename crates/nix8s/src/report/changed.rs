@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::report::names::pluralise;
 
-/// Longer values are not printed.
+/// The length, in characters, above which a value is not printed.
 const VALUE_MAX: usize = 60;
 
 /// How many lines are printed before the rest is only counted.
@@ -54,7 +54,7 @@ pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
     for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         let (was, is) = (old.get(path), new.get(path));
         let shared = path.strip_prefix(SHARED).and_then(|path| path.strip_prefix('.'));
-        // A configuration that an earlier version of nix8s saved does not contain them.
+        // A configuration that an earlier version of nix8s saved does not contain the shared settings.
         if shared.is_some() && before.get(SHARED).is_none() {
             continue;
         }
@@ -103,7 +103,7 @@ fn describe_change(was: Option<&String>, is: Option<&String>) -> String {
     }
 }
 
-/// Every value with its path; a list counts as one value.
+/// Maps the dotted path of every value to its text; a list counts as one value.
 fn flatten_values(value: &Value) -> BTreeMap<String, String> {
     fn walk(value: &Value, path: &str, out: &mut BTreeMap<String, String>) {
         match value {

@@ -1,4 +1,4 @@
-//! Problems of the input as text: errors first, each with its position, its line, and how to fix it.
+//! Renders configuration problems as text: errors first, each with its position, its source line, and how to fix it.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -72,7 +72,7 @@ fn group_alike_problems(sorted: Vec<&Diagnostic>) -> Vec<Vec<&Diagnostic>> {
     groups
 }
 
-/// The other positions of the same problem, the first few by their paths.
+/// Formats the other positions of the same problem. The first few are listed with their paths, and the rest is counted.
 fn format_other_places(problems: &[&Diagnostic]) -> String {
     /// How many positions are listed.
     const NAMED: usize = 6;
@@ -87,7 +87,7 @@ fn format_other_places(problems: &[&Diagnostic]) -> String {
     named.join(", ")
 }
 
-/// `2 errors and 1 warning`, or nothing.
+/// Formats the number of problems, such as `2 errors and 1 warning`; `None` if there are none.
 pub fn format_counts(problems: &[Diagnostic]) -> Option<String> {
     let of = |severity| problems.iter().filter(|problem| problem.severity == severity).count();
     match (of(Severity::Error), of(Severity::Warning)) {
@@ -132,7 +132,7 @@ fn collect_excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Exce
     let scrubber = Scrubber::new([]);
     let mut wanted: BTreeMap<&str, BTreeMap<u32, BTreeSet<&Place>>> = BTreeMap::new();
     let shown = problems.iter().filter(|problem| !is_secret_path(&problem.path));
-    // Where the document cannot be parsed, a secret can be without its quotes, or below its key.
+    // In a document with a syntax error, a secret may lack its quotes, or be on the line below its key.
     let unparsed: BTreeSet<&Place> = shown
         .clone()
         .filter(|problem| problem.path.is_empty())
@@ -179,9 +179,9 @@ const AFTER: usize = 3 * LINE_MAX;
 
 /// A part of a line.
 struct Part {
-    /// Its position in the line.
+    /// The part's byte range in the line.
     range: Range<usize>,
-    /// The column of the problem in it.
+    /// The column of the problem in the excerpt.
     column: usize,
     /// The excerpt to print, unless it contains a secret.
     text: String,
@@ -216,8 +216,8 @@ impl SecretSearch<'_> {
 /// The start of a part, in bytes and characters, and the quote character that is open there.
 type Begin = (usize, usize, Option<char>);
 
-/// For each position in a line, by column, the part of the line around it, and its column in that part: a document may
-/// be one line of several megabytes. `None` if the position is in a string that is longer than the part.
+/// Cuts out the part of a line around each position, because a document may be one line of several megabytes. `places` must be
+/// sorted by column. A result is `None` if its position is in a string that is longer than the part.
 fn cut_parts_near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
     let columns: Vec<usize> = places.iter().map(|place| (place.column.max(1) - 1) as usize).collect();
     // The start and the end of each part, with the quote character that is open there.
@@ -254,11 +254,10 @@ fn cut_parts_near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
     columns.into_iter().zip(begins).zip(ends).map(part).collect()
 }
 
-/// The offset from which on the strings in a part are preceded by their keys: a long string at the start may be a
-/// secret whose key is before the part. `quote` is set if the part starts in a string. `None` if the whole part is one
-/// string.
+/// Returns the offset from which every string in a part has its key: a long string at the start may be a secret whose key precedes
+/// the part. `quote` is set if the part starts inside a string. Returns `None` if the whole part is one string.
 fn without_nameless(part: &str, mut quote: Option<char>) -> Option<usize> {
-    /// No key is longer.
+    /// The maximum length of a key.
     const NAME_MAX: usize = BEFORE / 5;
     let (mut is_escaped, mut began) = (false, 0);
     for (index, (at, c)) in part.char_indices().enumerate() {
@@ -286,8 +285,8 @@ fn without_nameless(part: &str, mut quote: Option<char>) -> Option<usize> {
     None
 }
 
-/// A part of a line without secrets, and the column of the problem in it. The output may be public, because CI systems
-/// keep it. `None` if the position cannot be shown without a secret.
+/// Removes the secrets from a part of a line, and returns the problem's new column with the text. The output may become public,
+/// because CI systems keep it. Returns `None` if the position cannot be shown without a secret.
 fn scrub_line(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize, String)> {
     // The name in a reference is no secret.
     let scrub = |text: &str| scrubber.scrub(&text.replace("${secret:", "${\0")).replace("${\0", "${secret:");

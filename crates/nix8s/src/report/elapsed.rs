@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nix8s_core::value::size::format_duration;
 
-/// The time that something took, after a comma. Empty if it took none.
+/// Formats a duration as a suffix, such as `, 1.5s`. A duration of zero gives an empty string.
 pub fn format_elapsed_suffix(ms: u64) -> String {
     if ms == 0 { String::new() } else { format!(", {}", format_elapsed(ms)) }
 }

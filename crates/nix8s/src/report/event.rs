@@ -153,7 +153,7 @@ fn describe_what(what: &What, paint: Paint) -> String {
     }
 }
 
-/// An effect with its machine.
+/// Formats an effect with its machine and the hash of its system.
 fn format_step(effect: &Effect, paint: Paint) -> String {
     describe_step(effect, Detail::Verbose, paint)
 }

@@ -14,7 +14,7 @@ pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
     out.paint_err.red(format_args!("error[{}]:", kind.code()))
 }
 
-/// Prints an error for people, and for programs.
+/// Prints an error to stderr and, with `-o json`, also to stdout as JSON.
 pub fn print_error(out: &Output, error: &CliError) {
     let paint = out.paint_err;
     out.say(&format!("{} {}", format_error_prefix(out, error.kind), escape_controls(&error.to_string())));
@@ -29,7 +29,7 @@ pub fn print_error(out: &Output, error: &CliError) {
     }
 }
 
-/// Prints an error for programs.
+/// Prints an error to stdout as a line of JSON.
 pub fn print_error_json(out: &Output, error: &CliError) {
     out.json_line(&Message::Error {
         version: VERSION,

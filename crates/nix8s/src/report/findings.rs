@@ -17,7 +17,7 @@ use crate::output::escape_controls;
 use crate::report::json::ClusterFindings;
 use crate::report::names;
 
-/// Up to this number, machines without problems have a line each.
+/// How many machines that pass a check get a line each. More machines share one line.
 const LINES_MAX: usize = 3;
 
 /// The results for one cluster.
@@ -99,7 +99,7 @@ fn format_finding_line(verdict: Verdict, check: Check, text: &str, paint: Paint)
     format!("  {word}  {:10}  {}\n", check.as_str(), escape_controls(text))
 }
 
-/// Machines without problems, by check, if there are so many that they share a line.
+/// Groups the machines that passed by check, for the checks where so many passed that they share a line.
 fn group_healthy_machines<'a>(findings: &[&'a Finding]) -> BTreeMap<Check, Vec<&'a MachineName>> {
     let mut well: BTreeMap<Check, Vec<&MachineName>> = BTreeMap::new();
     for finding in findings.iter().filter(|finding| finding.verdict == Verdict::Ok) {

@@ -13,8 +13,8 @@ use crate::output::Paint;
 use crate::output::escape_controls;
 use crate::report::names;
 
-/// The health checks of a cluster's machines: one line for all machines where every check passes, and for the others
-/// each failed check. In full: every check of every machine.
+/// Renders the health checks of a cluster's machines. Machines that pass every check share one line, and the other machines list
+/// each check that did not pass. Verbose output lists every check of every machine.
 pub fn render(
     cluster: &Cluster,
     asked: &BTreeMap<MachineName, Vec<HealthCheck>>,

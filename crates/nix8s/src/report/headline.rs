@@ -41,7 +41,7 @@ pub fn render(view: View<'_>, paint: Paint) -> String {
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
 }
 
-/// The effect of the steps, in the order of a machine's life.
+/// Describes the effects of the steps as phrases, in the order of a machine's lifecycle.
 fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     let mut machines: BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>> = BTreeMap::new();
     for step in steps {
@@ -102,7 +102,7 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     words
 }
 
-/// Describes the removals that an installation under the same name follows, and the other removals.
+/// Returns two phrases: one for machines that are removed and then installed under the same name, and one for all other removals.
 fn describe_removals(
     machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>,
 ) -> (Option<String>, Option<String>) {
@@ -115,7 +115,7 @@ fn describe_removals(
     (describe(replaced, purpose), describe(removed.len() - replaced, ""))
 }
 
-/// The smaller effects, which are mentioned if there are no bigger ones.
+/// Describes the minor effects, which are only mentioned if the plan has no major effect.
 fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec<String> {
     machines
         .iter()
@@ -126,7 +126,7 @@ fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&Machi
         .collect()
 }
 
-/// The risk as a sentence, without what the outcome already says.
+/// Describes the risks in a sentence, and leaves out the phrases that `outcome` already contains.
 fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     let mut worst: BTreeMap<&MachineName, Risk> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.risk > Risk::None) {
@@ -193,12 +193,12 @@ pub fn detect_resolved_waits(view: View<'_>) -> impl Fn(&Wait) -> bool {
             .filter(is_start)
             .any(|step| machine.is_none() || step.effect.machine() == machine)
     };
-    // These steps are planned only once the answer is known.
+    // A forecast step is planned as soon as the unknown fact has been observed.
     let foreseen = move |machine: Option<&MachineName>| match machine {
         Some(_) => view.forecast.iter().any(|step| step.effect.machine() == machine),
         None => view.forecast.iter().any(|step| step.effect.kind() == EffectKind::Init),
     };
-    // A machine that was just installed is booting: the rest follows by itself.
+    // A machine that was just installed is booting, so this wait ends without the user.
     let boots = |wait: &Wait| matches!(wait.reason, Some(Reason::FirstStart { .. }));
     let is_booting = view.plan.waits.iter().any(boots);
     move |wait: &Wait| {

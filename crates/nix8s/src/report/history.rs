@@ -172,7 +172,7 @@ impl Run {
         }
     }
 
-    /// Ends the latest step with this effect; if its start is not in the log, it has no duration.
+    /// Ends the latest open step of this kind. A step whose start is not in the log gets no duration.
     fn close(&mut self, effect: &Effect, at: Timestamp, end: End) {
         self.end_trouble(effect.machine(), Trouble::Held(effect.kind()), at);
         let words = words::describe_effect(effect);
@@ -325,8 +325,8 @@ enum News {
     Bad,
 }
 
-/// The runs in these events, while a process works on the cluster: its run is in progress, and lasts at least until
-/// `now`.
+/// Groups events into runs while a process works on the cluster. That process's run is marked as in progress, and lasts at least
+/// until `now`.
 pub fn under_way(events: &[Event], now: Timestamp) -> Vec<Run> {
     let mut runs = group_into_runs(events);
     if let Some(run) = runs.iter_mut().rev().find(|run| !run.is_between).filter(|run| run.outcome.is_none()) {
@@ -343,7 +343,7 @@ pub fn has_earlier_events(events: &[Event]) -> bool {
     events.first().is_some_and(|event| event.seq > 1)
 }
 
-/// The runs in these events, oldest first.
+/// Groups events into runs, oldest first.
 pub fn group_into_runs(events: &[Event]) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for event in events {

@@ -20,10 +20,10 @@ use crate::output::escape_controls;
 use crate::report::names;
 use crate::report::view::View;
 
-/// From this number of control planes on, one can be down while the others answer.
+/// The number of control planes that is needed for the API to stay available while one of them is down.
 const KEEP_ANSWERING: usize = 3;
 
-/// Up to how many machines the disks are listed one by one.
+/// The number of machines up to which every erased disk is listed.
 const DISKS_MAX: usize = 8;
 
 /// The effects that users notice.
@@ -43,7 +43,7 @@ pub struct Impact<'a> {
     laid_out: BTreeMap<&'a MachineName, Vec<&'a Disk>>,
 }
 
-/// The effects of a plan and of the steps that are expected to follow.
+/// Assesses the impact of a plan, including the steps that are expected to follow.
 pub fn assess(view: View<'_>) -> Impact<'_> {
     let mut impact = Impact::default();
     let steps = || view.plan.steps.iter().chain(view.forecast);
@@ -104,7 +104,7 @@ pub fn find_erased_disks<'a>(cluster: &Cluster, effect: &'a Effect) -> Vec<&'a D
         .collect()
 }
 
-/// Lines for people.
+/// Renders the impact of a plan as lines of text.
 pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     let impact = assess(view);
     let listed = |machines: &BTreeSet<&MachineName>| {
@@ -192,7 +192,8 @@ pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<St
     listed.iter().map(describe).chain(summary).collect()
 }
 
-/// The machines that will ask for a disk passphrase. A step that enrols the disks precedes every reboot that needs no person.
+/// Returns a line about the machines that will ask for a disk passphrase at their console. If a reboot can be unattended, the plan
+/// has a step that enrols the disks before it.
 fn describe_consoles(view: View<'_>, impact: &Impact<'_>, detail: Detail) -> Option<String> {
     let steps = view.plan.steps.iter().chain(view.forecast);
     let enrolments = steps.filter(|step| step.effect.kind() == EffectKind::EnrolDisks);

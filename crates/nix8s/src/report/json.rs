@@ -159,7 +159,7 @@ pub struct RequestOutput<'a> {
     pub done: &'a str,
 }
 
-/// A plan with its forecast.
+/// Converts a plan and its forecast into their JSON document.
 pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
     let View { cluster, changed, plan, forecast, systems } = view;
     ClusterPlan {
@@ -174,7 +174,8 @@ pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
     }
 }
 
-/// The line for a message. `None` for the end, which the summary describes in more detail.
+/// Converts a progress event into its JSON line. Returns `None` for events that only show activity, and for the end of the run,
+/// which the summary describes in more detail.
 pub fn convert_progress(progress: &Progress) -> Option<Message<'_>> {
     Some(match progress {
         Progress::CycleBegan { cycle, plan } => Message::RoundBegan {

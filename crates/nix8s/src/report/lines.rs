@@ -27,12 +27,12 @@ use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 use crate::report::words;
 
-/// For which steps the start is printed.
+/// Which steps get a line when they start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Starts {
     /// Long steps, so that users know what is running.
     Long,
-    /// None: time jumps, or live lines show the steps.
+    /// No steps, because simulated time jumps or because live lines show the running steps.
     None,
     /// All steps.
     All,
@@ -43,7 +43,7 @@ pub struct Lines {
     paint: Paint,
     detail: Detail,
     starts: Starts,
-    /// The waits that were printed last: the same ones are not printed again.
+    /// The waits that were printed last, which are not printed again.
     last_waits: Vec<Wait>,
     /// The warnings in the last round and in this one: a warning that persists is printed once.
     warned: [Vec<String>; 2],
@@ -66,7 +66,7 @@ impl Lines {
         }
     }
 
-    /// The line for a message, unless it is left out.
+    /// Formats a progress event as a line; `None` if the event is not printed.
     pub fn line(&mut self, progress: &Progress) -> Option<String> {
         let (paint, detail) = (self.paint, self.detail);
         let subject = |effect: &Effect, paint| describe_step(effect, detail, paint);
@@ -128,7 +128,7 @@ impl Lines {
                 let note =
                     note.as_ref().map(|note| format!(": {}", escape_controls(note))).unwrap_or_default();
                 let took = format_elapsed_suffix(*took_ms);
-                // Live lines show the count themselves.
+                // Live lines already show the progress of the phase.
                 let phase =
                     self.phases.format_phase(step.effect.kind(), *at).filter(|_| self.starts == Starts::Long);
                 let phase = phase.map(|phase| format!("; {phase}")).unwrap_or_default();
@@ -183,7 +183,7 @@ impl Lines {
             Starts::All => true,
             Starts::None => false,
             Starts::Long => match step.effect.lane() {
-                // A budget may block a drain, and a machine takes its time to start.
+                // These steps can be slow: a PodDisruptionBudget may block a drain, and a switch may wait for a reboot.
                 Lane::Free => match &step.effect {
                     Effect::Procedure { action, .. } => !matches!(action, ProcedureAction::Record(_)),
                     effect => matches!(effect, Effect::Drain { .. } | Effect::Switch { .. }),
@@ -193,7 +193,7 @@ impl Lines {
         }
     }
 
-    /// The state of a paused loop, if it has changed.
+    /// Describes why the loop is resting; `None` if that has not changed since the last line.
     fn describe_pause(&mut self, ending: &Ending, until: Timestamp) -> Option<String> {
         let waits: &[Wait] = match ending {
             Ending::NeedsApproval { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
@@ -239,7 +239,7 @@ impl Lines {
         let serious = |wait: &&Wait| {
             wait.cause.ends() != ResolvedBy::Info && !(is_booting && wait.cause == Cause::Unknown)
         };
-        // The text of a platform says how far it is.
+        // The text of a wait for a platform contains its progress, so a changed text counts as a new wait.
         let is_same = |wait: &Wait, earlier: &Wait| match wait.reason {
             Some(Reason::PlatformIsNotReady { .. }) => earlier.text == wait.text,
             _ => earlier.cause == wait.cause && earlier.machine == wait.machine,

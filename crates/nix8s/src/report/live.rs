@@ -39,11 +39,11 @@ const REDRAW: Duration = Duration::from_millis(250);
 /// The rows of the terminal that running steps leave for the totals, and for the latest messages.
 const RESERVED_ROWS: usize = 6;
 
-/// Draws the live lines from a thread of its own, so that they move while nothing is reported.
+/// Draws the live lines from a separate thread, so that they keep updating between progress events.
 pub struct Live {
     bar: ProgressBar,
     state: Arc<Mutex<LiveState>>,
-    /// Whether the terminal showed control characters before.
+    /// Whether the terminal echoed control characters before, so that the setting must be restored.
     restores_echo: bool,
 }
 
@@ -59,7 +59,7 @@ struct LiveState {
 }
 
 impl Live {
-    /// Draws to stderr. `speed` says how many of the run's seconds pass in a real second.
+    /// Starts drawing to stderr. `speed` is the number of the run's seconds that pass in one real second.
     pub fn new(paint: Paint, speed: f64) -> Self {
         let state = Arc::new(Mutex::new(LiveState::default()));
         let shared = Arc::clone(&state);
@@ -144,7 +144,7 @@ impl LiveState {
         }
     }
 
-    /// Each line fits one row, and all lines fit the screen. Otherwise they could not be erased again.
+    /// Formats the live lines. Each line must fit one row, and all lines must fit the screen, or they could not be erased again.
     fn format_lines(&self, now: Timestamp, (columns, rows): (usize, usize), paint: Paint) -> Vec<String> {
         let most = rows.saturating_sub(RESERVED_ROWS).max(1);
         let format_step = |(since, step, phase): &(Timestamp, Arc<Step>, StepPhase)| {

@@ -5,7 +5,7 @@ use std::fmt::Write;
 /// GitHub refuses comments of more than 65,536 characters. The rest is room for the headlines.
 const TEXT_BYTES_MAX: usize = 50_000;
 
-/// The headlines of more clusters are only in the text.
+/// How many headlines are listed. The headlines of further clusters appear only in the text of the plans.
 const HEADLINES_MAX: usize = 20;
 
 /// A list of the headlines, and the plain text of the plans in a folded code block.
@@ -26,7 +26,7 @@ pub fn render_markdown(headlines: &[String], text: &str, is_simulated: bool) -> 
     let shown: String = text.split_inclusive('\n').take_while(fits).collect();
     // Values of objects and messages of machines must not be able to end the block.
     let longest = shown.split(|c| c != '`').map(str::len).max().unwrap_or(0);
-    // The length is even, because the output adds `--simulate` to commands between pairs of backticks.
+    // The fence has an even length, because the output layer pairs up backticks to find the commands that need `--simulate`.
     let fence = "`".repeat((longest / 2 * 2 + 2).max(4));
     let _ = writeln!(
         out,

@@ -14,7 +14,7 @@ use crate::output::Detail;
 /// How many names are written out before a list is folded.
 pub const NAMES_MAX: usize = 4;
 
-/// `prod-w1`, or `12 workers: prod-w1, prod-w2, … prod-w12`.
+/// Describes machines as `prod-w1`, or as `12 workers: prod-w1, prod-w2, … prod-w12`.
 pub fn describe_machines(names: &[&MachineName], cluster: &Cluster, detail: Detail) -> String {
     match names {
         [one] => one.to_string(),
@@ -22,7 +22,7 @@ pub fn describe_machines(names: &[&MachineName], cluster: &Cluster, detail: Deta
     }
 }
 
-/// `12 workers`, `3 control planes`, or `15 machines` if their roles differ.
+/// Counts machines as `12 workers` or `3 control planes`, or as `15 machines` if their roles differ.
 pub fn format_count_by_role(names: &[&MachineName], cluster: &Cluster) -> String {
     let role = |name: &&MachineName| cluster.machines.get(*name).map(|machine| machine.role);
     let first = names.first().and_then(role);
@@ -35,13 +35,13 @@ pub fn format_count_by_role(names: &[&MachineName], cluster: &Cluster) -> String
     pluralise(names.len(), noun)
 }
 
-/// `1 machine`, `2 machines`.
+/// Formats a number with its noun: `1 machine`, `2 machines`.
 pub fn pluralise(number: usize, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", format_thousands(number))
 }
 
-/// `10,000`: groups the digits of long numbers.
+/// Formats a number with thousands separators: `10,000`.
 pub fn format_thousands(number: usize) -> String {
     let digits = number.to_string();
     let mut out = String::with_capacity(digits.len() + digits.len() / 3);
@@ -54,7 +54,7 @@ pub fn format_thousands(number: usize) -> String {
     out
 }
 
-/// `w1, w2, … w12`, in natural order.
+/// Lists names in natural order, and shortens a long list unless the output is verbose: `w1, w2, … w12`.
 pub fn format_list(names: &[&MachineName], detail: Detail) -> String {
     let mut names: Vec<&str> = names.iter().map(|name| name.as_str()).collect();
     names.sort_by(|a, b| compare_naturally(a, b));
@@ -64,7 +64,7 @@ pub fn format_list(names: &[&MachineName], detail: Detail) -> String {
     }
 }
 
-/// `w3, w1, … w2`, in the given order.
+/// Lists names in the given order, and shortens a long list: `w3, w1, … w2`.
 pub fn list_in_order(names: &[&MachineName]) -> String {
     fold_names(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>())
 }
@@ -106,7 +106,7 @@ fn read_number(chars: &mut Peekable<Chars<'_>>) -> (usize, String) {
     (digits.len(), digits)
 }
 
-/// `a`, `a and b`, `a, b and c`.
+/// Joins words as in a sentence: `a`, `a and b`, `a, b and c`.
 pub fn sentence_list(words: &[String]) -> String {
     List::of(words).to_string()
 }

@@ -8,7 +8,7 @@ use nix8s_core::import::Why;
 use crate::output::Paint;
 use crate::output::escape_controls;
 
-/// One entry for each key: what happened to it, and what to do.
+/// Renders one entry for each key: what happened to the setting, and what the user should do.
 pub fn render(notes: &[Note], paint: Paint) -> String {
     let mut out = String::new();
     for why in [Why::Secret, Why::Missing, Why::Left, Why::Changed, Why::Added] {

@@ -34,7 +34,7 @@ pub fn describe_apply(set: &str, changes: &[ObjectChange], method: &ApplyMethod)
     action + &count_changes(changes)
 }
 
-/// `: 2 new, 1 changed`; empty if the changes are not known yet.
+/// Formats the number of changes as a suffix, such as `: 2 new, 1 changed`; empty if the changes are not known yet.
 fn count_changes(changes: &[ObjectChange]) -> String {
     let number = |does: ObjectAction| changes.iter().filter(|change| change.does == does).count();
     let words = [

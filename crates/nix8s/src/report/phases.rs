@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 pub struct ActivityLines {
     /// How long the evaluation had been running at its last line.
     printed_at: Duration,
-    /// The machines of the last line about silent machines. A loop would repeat that line in every round.
+    /// The machines that the last "no answer yet" line named. Without this field, a loop would repeat that line in every round.
     silent: Vec<MachineName>,
     has_mentioned_postponed: bool,
 }
@@ -64,7 +64,7 @@ impl ActivityLines {
     }
 }
 
-/// The builds and copies of the current plan.
+/// The progress of the builds and copies in the current plan.
 #[derive(Default)]
 pub struct PhaseCounts(BTreeMap<EffectKind, PhaseCount>);
 
@@ -76,7 +76,7 @@ struct PhaseCount {
 }
 
 impl PhaseCounts {
-    /// Counts a message.
+    /// Updates the counts for a progress event.
     pub fn hear(&mut self, progress: &Progress) {
         if let Progress::CycleBegan { plan, .. } = progress {
             self.0.clear();
@@ -96,7 +96,7 @@ impl PhaseCounts {
         }
     }
 
-    /// Says how far one phase is, if the phase has begun and has more than one machine.
+    /// Formats the progress of one phase, if the phase has begun and has more than one machine.
     pub fn format_phase(&self, kind: EffectKind, now: Timestamp) -> Option<String> {
         let phase = self.0.get(&kind).filter(|phase| phase.total > 1)?;
         Some(format_count(
@@ -107,7 +107,7 @@ impl PhaseCounts {
         ))
     }
 
-    /// Says how far each unfinished phase is.
+    /// Formats the progress of each unfinished phase.
     pub fn format_unfinished(&self, now: Timestamp) -> Vec<String> {
         let unfinished = self.0.iter().filter(|(_, phase)| phase.done < phase.total);
         unfinished.filter_map(|(kind, _)| self.format_phase(*kind, now)).collect()

@@ -34,7 +34,7 @@ const FORECAST_MAX: usize = 24;
 /// The width of the column for ids: a longer id shifts only its own line.
 const ID_MAX: usize = 40;
 
-/// Adds what follows the headline.
+/// Writes the sections of a plan that follow its headline.
 pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
     if !view.changed.is_empty() {
         let _ = writeln!(out, "\n  {}", paint.bold("changed in the configuration"));
@@ -85,7 +85,7 @@ pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint
     }
 }
 
-/// Mentions the hidden steps, because the headline counts them.
+/// Writes the heading of a section. The heading mentions the hidden steps, because the headline counts them.
 fn write_heading(out: &mut String, title: &str, hidden_steps: usize, paint: Paint) {
     let note = match hidden_steps {
         0 => String::new(),
@@ -94,7 +94,8 @@ fn write_heading(out: &mut String, title: &str, hidden_steps: usize, paint: Pain
     let _ = writeln!(out, "\n  {}{note}", paint.bold(title));
 }
 
-/// Steps of one subject, in the plan's order. `None` is the cluster.
+/// The steps of one subject, in the plan's order. A subject is a machine, or `None` for the cluster; a folded group has several
+/// subjects with the same steps.
 struct Group<'a> {
     subjects: Vec<Option<&'a MachineName>>,
     steps: Vec<&'a Step>,
@@ -153,7 +154,7 @@ fn group_by_subject<'a>(steps: &[&'a Step]) -> Vec<Group<'a>> {
     groups
 }
 
-/// Merges the groups of machines with the same steps, if one for each would take too many lines.
+/// Merges the groups of machines that have the same steps, if separate groups would take too many lines.
 fn fold_groups(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
     let shape = |group: &Group<'_>| -> Option<Vec<(EffectKind, Risk)>> {
         group.subjects[0]?;

@@ -17,7 +17,7 @@ use crate::report::words;
 /// The most clusters that are shown in full. With more clusters, only the headlines are shown.
 const CLUSTERS_MAX: usize = 8;
 
-/// Plans of several clusters.
+/// Renders the plans of several clusters as one text.
 pub fn render(views: &[View<'_>], detail: Detail, paint: Paint) -> String {
     let described = Described::default();
     join_texts(views.iter().map(|view| described.text(*view, detail, paint)).collect(), detail, paint)
@@ -26,7 +26,7 @@ pub fn render(views: &[View<'_>], detail: Detail, paint: Paint) -> String {
 /// The text of one cluster's plan.
 pub struct PlanText {
     cluster: String,
-    /// What is shown if there is something to do.
+    /// The plan's headline and body; `None` if there is nothing to do.
     busy: Option<Busy>,
 }
 
@@ -44,7 +44,8 @@ struct Busy {
     has_steps: bool,
 }
 
-/// Counts the clusters that were described and have something to do. Several threads may share it.
+/// Renders plans one at a time, and counts the non-empty plans so that it can skip bodies that will not be shown. Several threads
+/// may share it.
 #[derive(Default)]
 pub struct Described(AtomicUsize);
 
@@ -64,12 +65,12 @@ impl Described {
     }
 }
 
-/// Whether so many clusters with something to do are shown in full.
+/// Whether plans are shown in full when `busy` clusters have something to do.
 fn is_full(busy: usize, detail: Detail) -> bool {
     detail == Detail::Verbose || (detail == Detail::Normal && busy <= CLUSTERS_MAX)
 }
 
-/// The plans of several clusters as one text.
+/// Joins the rendered plans of several clusters into one text.
 pub fn join_texts(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
     let (busy, idle): (Vec<PlanText>, Vec<PlanText>) =
         texts.into_iter().partition(|text| text.busy.is_some());

@@ -36,7 +36,7 @@ const CONVERGED: &str = "converged";
 /// The longest bar of the histogram.
 const BAR_MAX: usize = 40;
 
-/// The name of an ending in text; that in JSON does not change.
+/// Returns the name of an ending for text output. It can differ from the name in JSON, which never changes.
 fn ending_name(ending: &str) -> &str {
     if ending == "needs-permit" { "needs-approval" } else { ending }
 }
@@ -95,7 +95,8 @@ fn write_headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     let _ = writeln!(out, "{}: {verdict}.", paint.bold(cluster));
 }
 
-/// Three lines: the start, the cost, and the safety rules or the first obstacle.
+/// Writes three lines: where the runs started, how long they and their API outages took, and the first broken safety rule or
+/// obstacle.
 fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     let from = match rehearsal.from {
         From::KeptWorld => "the simulated machines",

@@ -29,7 +29,7 @@ pub fn step(effect: Effect, risk: Risk, purpose: Purpose) -> Step {
     Step { id: effect.id(), effect, purpose, by: "test", risk, after: Vec::new() }
 }
 
-/// Effects on a machine that need no further data.
+/// Builds the steps of a simple rollout on one machine: cordon, drain, restart and uncordon.
 pub fn rollout_steps(machine: &MachineName) -> [Step; 4] {
     let machine = machine.clone();
     let timeout = Duration::from_secs(300);
@@ -45,8 +45,8 @@ pub fn rollout_steps(machine: &MachineName) -> [Step; 4] {
     ]
 }
 
-/// A stored overview of `prod` with `prod-w1` and `prod-w2` in these stages, as JSON: its readers rely on the format of
-/// the file.
+/// Builds an overview of `prod` with `prod-w1` and `prod-w2` in these stages. It is parsed from JSON, because readers rely on the
+/// format of the stored file.
 pub fn overview(stages: [&str; 2]) -> Overview {
     let machine = |stage: &str| {
         serde_json::json!({

@@ -21,7 +21,7 @@ use crate::report::lines::find_time;
 use crate::report::live::Live;
 use crate::report::phases::ActivityLines;
 
-/// Shows a run.
+/// Shows the progress of a run on stdout and stderr.
 pub struct Screen<'a> {
     out: &'a Output,
     inner: Mutex<Inner>,
@@ -39,9 +39,10 @@ struct Inner {
 /// How a run's time passes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Time {
-    /// Continuously, so that users see what is running. The number says how many of the run's seconds pass in a real second.
+    /// Time passes continuously, so that users see what is running. The number is how many of the run's seconds pass in a real
+    /// second.
     Passes(f64),
-    /// It jumps whenever nothing is running.
+    /// Simulated time jumps ahead whenever nothing is running.
     Jumps,
 }
 
@@ -55,7 +56,7 @@ impl Time {
 }
 
 impl<'a> Screen<'a> {
-    /// Prints to this output. Live lines are used if both streams seem to be the same terminal.
+    /// Creates a screen that prints to this output. Live lines are used if stdout and stderr are both terminals.
     pub fn new(out: &'a Output, time: Time) -> Self {
         let terminal = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
         let is_live = terminal && out.format == Format::Text && out.detail != Detail::Quiet;
@@ -84,7 +85,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// How much of the run's own time has passed, in milliseconds.
+    /// Returns how much time has passed on the run's clock, which may be simulated, in milliseconds.
     pub fn took_ms(&self) -> u64 {
         let inner = self.inner();
         match (inner.began, inner.last) {
@@ -128,7 +129,7 @@ impl<'a> Screen<'a> {
     }
 }
 
-/// Whether a message is a problem: `-q` shows only those.
+/// Whether a progress event reports a problem. `-q` shows only such events.
 fn matters(progress: &Progress) -> bool {
     match progress {
         Progress::StepFailed { .. } | Progress::StepHeld { .. } | Progress::Warning { .. } => true,
@@ -144,7 +145,7 @@ fn matters(progress: &Progress) -> bool {
     }
 }
 
-/// Receives the messages of a run.
+/// Passes the progress events of a run to a [`Screen`].
 pub struct ScreenObserver<'a>(pub &'a Screen<'a>);
 
 impl Observer for ScreenObserver<'_> {

@@ -96,7 +96,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
     out
 }
 
-/// How long before their expiry certificates are a warning. They are renewed a month before.
+/// How long before certificates expire the status warns. They are normally renewed a month before they expire.
 const ENDS: SignedDuration = SignedDuration::from_hours(21 * 24);
 
 /// Risks for the whole cluster: the size of its data, the age of its newest backup, and when certificates
@@ -160,7 +160,7 @@ fn warn_about_support(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<
     releases.into_iter().filter_map(warn).flatten().collect()
 }
 
-/// Users' scripts that have run: results, numbers of machines, and the last time.
+/// Formats a line for each user script that has run: its results, their counts, and when the script last ran.
 fn format_scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<String> {
     let line = |script: &ScriptOverview| {
         let many = script.done + script.failed > 1;
@@ -184,7 +184,7 @@ fn format_scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> V
     scripts.iter().map(line).collect()
 }
 
-/// The states of users' reconcilers.
+/// Formats a line with the state of each custom reconciler.
 fn format_reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<String> {
     let line = |outcome: &ReconcilerStatus| {
         let ended =
@@ -259,7 +259,7 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
 /// An observation that is older than this is printed with its age.
 const OLD: SignedDuration = SignedDuration::from_mins(2);
 
-/// The configured version, after the one that machines are upgraded from.
+/// Formats the configured Kubernetes version. During an upgrade, the oldest running version precedes it, as in `1.34 → 1.35`.
 pub fn format_versions(overview: &Overview) -> String {
     let wanted = &overview.version;
     let runs = overview.machines.values().filter_map(|machine| machine.version.as_ref()).min();
@@ -364,7 +364,7 @@ fn stage_paint(stage: Stage) -> fn(Paint, String) -> String {
     }
 }
 
-/// Date and time, UTC.
+/// Formats a date and time in UTC.
 pub fn format_date(at: Timestamp) -> String {
     at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }

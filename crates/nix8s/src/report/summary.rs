@@ -25,11 +25,11 @@ use crate::report::words::sentence_list;
 /// A run that ended.
 pub struct Run<'a> {
     pub cluster: &'a Cluster,
-    /// How it ended.
+    /// How the run ended.
     pub report: &'a Report,
-    /// Its duration in its own time, in milliseconds.
+    /// The duration on the run's clock, which may be simulated, in milliseconds.
     pub took_ms: u64,
-    /// Its real duration.
+    /// The wall-clock duration of the run.
     pub real: Duration,
     pub state: &'a StateDir,
     /// Whether the run followed a saved plan or did one task, so that a plain `apply` would not resume the run.
@@ -178,7 +178,7 @@ fn find_kubeconfig_path(state: &StateDir) -> Option<String> {
     path.is_file().then(|| path.display().to_string())
 }
 
-/// A path as a word for a shell, with `~` for the home directory.
+/// Quotes a path for a shell, and writes the home directory as `~`.
 fn abbreviate_home(path: &str) -> String {
     let home = std::env::home_dir().map(|home| format!("{}/", home.display()));
     let quote = |path: &str| {

@@ -1,4 +1,4 @@
-//! Tables for people.
+//! Renders text tables with aligned columns.
 
 use unicode_width::UnicodeWidthStr;
 

@@ -11,9 +11,9 @@ pub struct View<'a> {
     pub cluster: &'a Cluster,
     /// The changes in the configuration since the cluster last converged.
     pub changed: &'a [String],
-    /// The steps now.
+    /// The steps that can be carried out now, and the waits.
     pub plan: &'a Plan,
-    /// The expected following steps.
+    /// The steps that are expected to follow.
     pub forecast: &'a [Step],
     /// What changes in the systems of the machines.
     pub systems: &'a [SystemChange],

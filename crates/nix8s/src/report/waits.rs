@@ -80,17 +80,17 @@ pub fn write_sections(
     }
 }
 
-/// Each different wait, with a sentence without the full stop.
+/// Returns each distinct wait with its sentence, which has no full stop.
 pub fn describe_groups(waits: &[Wait]) -> Vec<(&Wait, String)> {
     group_waits(waits.iter()).iter().map(|group| (group.first, format_sentence(group))).collect()
 }
 
-/// The number of different waits.
+/// Counts the distinct waits; machines that wait for the same thing count once.
 pub fn count_distinct<'a>(waits: impl Iterator<Item = &'a Wait>) -> usize {
     group_waits(waits).len()
 }
 
-/// The different waits on one line, as short as possible.
+/// Summarises the waits on one line, with one sentence for each cause.
 pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
     let groups = group_waits(waits);
     let mut texts: Vec<String> = Vec::new();
@@ -113,7 +113,7 @@ fn paint_cause(cause: Cause, width: usize, paint: Paint) -> String {
     }
 }
 
-/// The name of a cause in text.
+/// Returns the name of a cause for text output.
 pub fn cause_name(cause: Cause) -> String {
     match cause {
         Cause::ForeignNode => "unmanaged-node".to_owned(),
@@ -163,7 +163,7 @@ fn start_group(wait: &Wait) -> Group<'_> {
     Group { cause: wait.cause, machines: wait.machine.iter().collect(), first: wait, shared }
 }
 
-/// Groups by cause, then by first appearance.
+/// Groups the waits that have the same cause and sentence. The groups are sorted by cause, and then by first appearance.
 fn group_waits<'a>(waits: impl Iterator<Item = &'a Wait>) -> Vec<Group<'a>> {
     let mut at = std::collections::BTreeMap::new();
     let mut groups: Vec<Group<'a>> = Vec::new();

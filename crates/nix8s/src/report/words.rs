@@ -61,7 +61,7 @@ pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
     format!(" {}", paint.dim(format_args!("({})", escape_controls(&step.purpose.to_string()))))
 }
 
-/// A kind of step as a verb that machines can follow: `join`, `check the health of`.
+/// Describes a kind of step as a verb that takes machines as its object: `join`, `check the health of`.
 pub fn format_transitive_verb(kind: EffectKind) -> String {
     match kind {
         EffectKind::CheckGates => "check the health of".to_owned(),
@@ -77,7 +77,7 @@ pub fn format_transitive_verb(kind: EffectKind) -> String {
 /// A kind of step as a verb: `join`, `check health`.
 pub fn describe_effect_kind(kind: EffectKind) -> String {
     match kind {
-        // Its own name is that of the configuration key, `gates`.
+        // The kind's own name comes from the configuration key `gates`.
         EffectKind::CheckGates => "check health".to_owned(),
         _ => kind.as_str().replace('-', " "),
     }
@@ -282,7 +282,7 @@ fn describe_terraform_changes(changes: &[ResourceChange]) -> String {
     }
 }
 
-/// What a scope allows to be erased.
+/// Describes the disks that a scope allows nix8s to erase.
 pub fn describe_erase_scope(scope: EraseScope) -> &'static str {
     match scope {
         EraseScope::System => "its system and etcd disks",
@@ -350,12 +350,12 @@ fn describe_metadata_patch(patch: &MetadataPatch) -> String {
     }
 }
 
-/// The category of a stage.
+/// Whether a machine's stage is good, bad or in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mood {
     /// The desired state.
     Good,
-    /// The user may have to check it.
+    /// The user may have to check the machine.
     Bad,
     /// In progress.
     UnderWay,

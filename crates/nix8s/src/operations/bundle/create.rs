@@ -81,7 +81,8 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
     Ok(manifest)
 }
 
-/// Refuses a directory with other content. Hidden files come from file managers, or from an interrupted run.
+/// Creates the bundle's directory, and refuses a directory that has other content. Hidden files are ignored, because they come
+/// from file managers or from an interrupted run.
 fn prepare_directory(bundle: &Path) -> Result<(), CliError> {
     let explain = |error| explain_file_error(format!("could not write to {}", bundle.display()), error);
     fs::create_dir_all(bundle).map_err(explain)?;
@@ -100,7 +101,7 @@ fn prepare_directory(bundle: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-/// skopeo replaces images in place, so an earlier bundle is incomplete from now on.
+/// Removes the manifest of an earlier bundle. skopeo replaces images in place, so that bundle is incomplete from now on.
 fn mark_as_incomplete(bundle: &Path) -> Result<(), CliError> {
     match fs::remove_file(bundle.join(MANIFEST)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {

@@ -63,7 +63,8 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
     Ok(manifest)
 }
 
-/// Nothing could download these paths again after a garbage collection, so the roots of the previous bundle go last.
+/// Adds garbage collector roots for the bundle's store paths, which could not be downloaded again. The roots of the previous
+/// bundle are removed only after the new roots exist.
 fn protect_store_paths(manifest: &Manifest, roots: &Path) -> Result<(), CliError> {
     let explain = |error| explain_file_error(format!("could not write to {}", roots.display()), error);
     let own = roots.join(digest::of(json!(manifest.store_paths).to_string().as_bytes()));

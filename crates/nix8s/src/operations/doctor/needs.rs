@@ -13,7 +13,8 @@ use tokio::runtime::Runtime;
 use crate::context::Cx;
 use crate::context::scratch_flake::ScratchFlake;
 
-/// The needs of the machines that are to be installed, or why they are unknown. Nix is not run if there are none.
+/// Evaluates the hardware needs of the machines that are to be installed; the error says why the needs are unknown. Nix is not run
+/// if there is no such machine.
 pub fn evaluate_hardware_needs(
     cx: &Cx<'_>,
     runtime: &Runtime,

@@ -22,7 +22,7 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Collects the facts.
+/// Collects the facts about this computer for `nix8s doctor`.
 pub fn inspect_this_computer(
     cx: &Cx<'_>,
     cluster: &Cluster,
@@ -50,7 +50,8 @@ pub fn inspect_this_computer(
     })
 }
 
-/// Lets Nix fetch nixpkgs. Other failures are left to the check of programs and to `validate --full`.
+/// Lets Nix fetch nixpkgs, and returns the failure if the download fails. Other failures are left to the check for required
+/// programs and to `validate --full`.
 fn try_download(cx: &Cx<'_>, cluster: &Cluster) -> Option<DownloadFailure> {
     if cluster.machines.values().all(|machine| machine.skip) {
         return None;

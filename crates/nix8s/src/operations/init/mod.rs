@@ -10,8 +10,8 @@ use crate::computer::user_file;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The placeholder for the recipient in templates. Its lines are commented out, because `nix flake init` writes the
-/// same templates and cannot fill it in.
+/// The placeholder for the age recipient in templates. Lines with the placeholder are commented out, because `nix flake init`
+/// writes the same templates and cannot fill in a recipient.
 const RECIPIENT: &str = "RECIPIENT";
 
 /// A file of a project: its name, and its template.
@@ -57,18 +57,18 @@ pub struct NewProject {
     pub left: Vec<String>,
     /// The user's age identity.
     pub identity: Identity,
-    /// The flake of nix8s, unless the source of this binary is gone.
+    /// The URL of the nix8s flake; `None` if the source of this binary no longer exists.
     pub flake_url: Option<String>,
 }
 
-/// Writes the files that do not exist yet.
+/// Creates a project from templates. Files that already exist are left unchanged.
 pub fn create_project(dir: &Path, files: &[Template<'_>]) -> Result<NewProject, CliError> {
     refuse_another_configuration(dir)?;
     let identity = identity::ensure_identity()?;
     let flake_url = source::find_flake_url();
     let (there, new): (Vec<_>, Vec<_>) =
         files.iter().copied().partition(|(name, _)| dir.join(name).symlink_metadata().is_ok());
-    // The configuration is last: as long as it is missing, `init` can be run again.
+    // The configuration is written last, because `init` can only be run again while the configuration is missing.
     for (name, text) in new.iter().skip(1).chain(new.first()) {
         let path = dir.join(name);
         let directory = path.parent().unwrap_or(dir);
@@ -84,7 +84,7 @@ pub fn create_project(dir: &Path, files: &[Template<'_>]) -> Result<NewProject, 
     Ok(NewProject { written, left, identity, flake_url })
 }
 
-/// The value of a key in the example configuration, which has the releases for new projects.
+/// Returns the value of a key in the YAML template, which defines the default releases for new projects.
 pub fn read_template_value(key: &str) -> &'static str {
     let value = YAML[0].1.lines().find_map(|line| line.trim_start().strip_prefix(key)?.strip_prefix(": "));
     value.expect("the example has this key").trim_matches('"')
@@ -103,7 +103,7 @@ fn format_path(dir: &Path, name: &str) -> String {
     if dir == Path::new(".") { name.to_owned() } else { dir.join(name).display().to_string() }
 }
 
-/// Refuses a directory that contains a configuration, because a second one would contradict it.
+/// Refuses a directory that already contains a configuration, because two configurations would contradict each other.
 pub fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
     let there = CONFIGURATIONS.iter().filter(|name| dir.join(name).symlink_metadata().is_ok());
     let there: Vec<String> = there.map(|name| format_path(dir, name)).collect();

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-/// The URL in the templates, which `nix flake init` cannot fill in.
+/// The placeholder for the flake URL in the templates. `nix flake init` cannot fill in the real URL.
 pub const PLACEHOLDER: &str = "git+file:///path/to/nix8s";
 
 /// The flake URL of this binary's source, unless that source is gone.

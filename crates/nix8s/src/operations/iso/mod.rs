@@ -27,15 +27,15 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::names::pluralise;
 
-/// Whom an image installs.
+/// The machine or cluster that an image installs.
 pub struct ImageTarget {
     cluster: Arc<Cluster>,
-    /// `None`: any machine of the cluster.
+    /// `None` if the image installs any machine of the cluster.
     machine: Option<Arc<Machine>>,
 }
 
 impl ImageTarget {
-    /// The machine with this name, or else the cluster.
+    /// Finds the machine with this name or, if there is none, the cluster with this name.
     pub fn find(fleet: &Fleet, name: &str) -> Result<Self, CliError> {
         let cluster = fleet.clusters.values().find(|cluster| cluster.name.as_str() == name);
         if let Some(cluster) = cluster.filter(|_| project::match_machines(fleet, name).is_empty()) {
@@ -69,7 +69,7 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
     )
 }
 
-/// Builds the image; the result is a link next to the user.
+/// Builds an image with Nix, and returns its path. The link to the result is created in the current directory.
 fn run_build(flake: &str, configuration: &str, name: &str) -> Result<PathBuf, CliError> {
     let doing = format!("could not build {name}.iso");
     let build = iso::build_image(flake, configuration, &format!("{name}.iso"));
@@ -90,7 +90,7 @@ fn run_build(flake: &str, configuration: &str, name: &str) -> Result<PathBuf, Cl
     find_image_in(Path::new(output.stdout.trim()))
 }
 
-/// The image in what Nix has built.
+/// Finds the `.iso` file in the output of a Nix build.
 pub fn find_image_in(built: &Path) -> Result<PathBuf, CliError> {
     let directory = built.join("iso");
     let unread = |error| {
@@ -104,7 +104,7 @@ pub fn find_image_in(built: &Path) -> Result<PathBuf, CliError> {
     })
 }
 
-/// Fails if a file is not the image of this machine or cluster: the wrong one would install another machine.
+/// Fails if a file is not the image of this machine or cluster, because the wrong image would install another machine.
 pub fn ensure_image_is_for(image: &Path, whose: &str) -> Result<(), CliError> {
     let unread =
         |error| CliError::new(ErrorKind::File, format!("could not read {}", image.display())).because(error);
@@ -117,7 +117,7 @@ pub fn ensure_image_is_for(image: &Path, whose: &str) -> Result<(), CliError> {
     })
 }
 
-/// The disk, if an image of this size may be written to it.
+/// Inspects a disk, and fails unless an image of `image` bytes may be written to the disk.
 pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, CliError> {
     let refused = |message: String| {
         CliError::new(ErrorKind::Approval, message).hint("Nothing was written. `lsblk` lists the disks.")

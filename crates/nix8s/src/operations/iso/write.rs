@@ -11,19 +11,19 @@ use std::path::Path;
 
 use nix8s_core::digest;
 
-/// Large enough for a USB stick to be fast.
+/// The size of each write, which is large enough for a USB stick to be fast.
 const PART: usize = 4 << 20;
 
-/// Why an image is not on a disk.
+/// Why an image could not be written to a disk.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// The image cannot be read.
     #[error("could not read the image")]
     Image(#[source] io::Error),
-    /// The disk does not open: something uses it, or the user may not write to it.
+    /// The disk cannot be opened, because it is in use or the user may not write to it.
     #[error("could not open the disk")]
     Open(#[source] io::Error),
-    /// It stopped in between.
+    /// Writing or verifying failed after the disk was opened.
     #[error("it stopped after {} MB", .after / 1_000_000)]
     Stopped {
         /// How many bytes had been written.
@@ -32,12 +32,12 @@ pub enum WriteError {
         #[source]
         error: io::Error,
     },
-    /// It holds something else than was written.
+    /// The data that was read back differs from the image.
     #[error("the disk's content differs from what was written")]
     Differs,
 }
 
-/// Writes the image from the beginning of the disk on.
+/// Writes the image to the start of the disk, and reads it back to compare the digests.
 pub fn write_and_verify(image: &Path, disk: &Path) -> Result<(), WriteError> {
     let mut from = File::open(image).map_err(WriteError::Image)?;
     // With this flag, Linux refuses a disk that is mounted or part of another device (open(2)).
@@ -57,7 +57,7 @@ pub fn write_and_verify(image: &Path, disk: &Path) -> Result<(), WriteError> {
     to.sync_all().map_err(stopped)?;
     from.rewind().map_err(WriteError::Image)?;
     to.rewind().map_err(stopped)?;
-    // Otherwise Linux would answer from memory, and not ask the disk.
+    // Otherwise Linux would read from the page cache instead of the disk.
     #[cfg(target_os = "linux")]
     let _ = rustix::fs::fadvise(&to, 0, None, rustix::fs::Advice::DontNeed);
     let wanted = digest::sha256_of(from).map_err(WriteError::Image)?;

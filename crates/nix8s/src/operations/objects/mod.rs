@@ -26,7 +26,8 @@ pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster, known: &KnownCharts) -> Resul
     Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }, known))
 }
 
-/// The directory with downloaded charts. It is next to the clusters' state directories: no cluster can have this name.
+/// Returns the directory with downloaded charts. It is next to the clusters' state directories, under a name that no cluster can
+/// have.
 pub fn locate_chart_cache(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     Ok(state_dir::find_state_base(cx.global)?.join("charts.d"))
 }
@@ -73,7 +74,7 @@ fn render_each_set(cluster: &Cluster, places: &Places, known: &KnownCharts) -> V
     sets
 }
 
-/// Hides all but the identity of an object.
+/// Redacts all values of an object except `apiVersion`, `kind`, the name and the namespace.
 fn hide_all_but_identity(object: &mut Value) {
     let mut keep_only = |at: &str, keys: &[&str]| {
         let map = object.pointer_mut(at).and_then(Value::as_object_mut).into_iter().flatten();

@@ -139,7 +139,7 @@ fn choose_vip(
     let candidates = given.map_or_else(|| list_vip_candidates(network), |vip| vec![vip]);
     let mut used: BTreeSet<IpAddr> = match first.list_used_addresses(&candidates) {
         Ok(used) => used,
-        // A machine without ping cannot check the address, so the user's word counts.
+        // A machine without ping cannot check the address, so the user's choice is trusted.
         Err(_) if given.is_some() => BTreeSet::new(),
         Err(error) => {
             let message = format!("{} could not search for a free address: {}", first.ip(), error.message);

@@ -36,15 +36,15 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::escape_controls;
 
-/// How many machines are asked at once.
+/// How many machines are contacted at once.
 const PARALLEL: usize = 16;
 
 /// Where the addresses come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// The user has named them, so a problem with any address is an error.
+    /// The user named the addresses, so a problem with any address is an error.
     Named,
-    /// They were announced on the network. Announcements may be outdated or forged.
+    /// Installers announced the addresses on the network. Announcements may be outdated or forged.
     Announced,
 }
 
@@ -236,7 +236,7 @@ fn run_on_servers(commands: &[Command]) -> Result<Vec<Result<String, CliError>>,
     real_time::block_on(stream::iter(commands).map(run).buffered(PARALLEL).collect())
 }
 
-/// The error for a machine that nix8s writes no configuration for.
+/// Builds the error for a machine that nix8s cannot write a configuration for.
 pub fn explain_unfit(ip: IpAddr, unfit: &Unfit) -> CliError {
     CliError::new(ErrorKind::MachineRefused, format!("{ip} {unfit}"))
 }

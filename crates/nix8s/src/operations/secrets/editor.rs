@@ -32,7 +32,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::words::sentence_list;
 
-/// The edited secrets, checked; `None` if the user changed nothing. They must still have those that are `needed`.
+/// Opens the secrets in an editor, and returns the validated result; `None` if the user changed nothing. The result must still
+/// contain the `needed` secrets.
 pub fn edit_secrets(
     cx: &Cx<'_>,
     cluster: &ClusterName,
@@ -43,7 +44,7 @@ pub fn edit_secrets(
     let failed = |error: io::Error| {
         CliError::new(ErrorKind::ProgramFailed, "could not open the secrets in an editor").because(error)
     };
-    // An editor that was killed has left its file.
+    // An earlier edit that was killed may have left its file behind.
     private::remove_abandoned_directories();
     let private = Private::new().map_err(failed)?;
     let path = private.path().join("secrets.yaml");
@@ -78,7 +79,7 @@ pub fn edit_secrets(
     }
 }
 
-/// The edited secrets, unless one is gone that machines need.
+/// Returns the edited secrets, or fails if a secret that machines need was deleted.
 fn ensure_none_is_missing(
     kept: ClusterSecrets,
     needed: &BTreeSet<Secret>,
@@ -106,7 +107,7 @@ fn ask_to_reopen(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
     Ok(read > 0 && !answer.trim().eq_ignore_ascii_case("n"))
 }
 
-/// Runs the editor to its end; `None` if nix8s was asked to end, and the editor has ended.
+/// Runs the editor until it exits. Returns `None` if nix8s received SIGTERM or SIGHUP meanwhile.
 fn run_editor(path: &Path, signals: &mut Signals) -> io::Result<Option<ExitStatus>> {
     let from = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let editor = from("VISUAL").or_else(|| from("EDITOR")).unwrap_or_else(|| "vi".to_owned());
@@ -122,13 +123,13 @@ fn run_editor(path: &Path, signals: &mut Signals) -> io::Result<Option<ExitStatu
         if let Some(status) = child.try_wait()? {
             return Ok((asked == 0).then_some(status));
         }
-        // Ctrl-C reaches the editor too, which handles it itself.
+        // SIGINT is ignored here, because Ctrl-C also reaches the editor, which handles the signal.
         let is_end = |signal: &i32| *signal == SIGTERM || *signal == SIGHUP;
         let before = asked;
         asked += signals.wait().filter(is_end).count();
         match asked {
             0 => {}
-            // The editor may restore the terminal and remove its own copies.
+            // SIGTERM comes first, so that the editor can restore the terminal and remove its own copies of the file.
             1 if before == 0 => terminate_editor(&child)?,
             1 => {}
             _ => child.kill()?,

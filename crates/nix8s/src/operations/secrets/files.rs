@@ -24,7 +24,7 @@ use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// The public key of Lima, which waits until it can log in whenever it starts a machine.
+/// Reads Lima's public SSH key. Whenever Lima starts a machine, it waits until it can log in with this key.
 fn read_lima_key() -> Result<String, (PathBuf, std::io::Error)> {
     let home = || std::env::home_dir().unwrap_or_default().join(".lima");
     let directory =
@@ -33,8 +33,8 @@ fn read_lima_key() -> Result<String, (PathBuf, std::io::Error)> {
     std::fs::read_to_string(&path).map_err(|error| (path, error))
 }
 
-/// The public key of a Machine resource, if the operator runs this. The deploy key ends with its cluster, and the machine must stay
-/// reachable.
+/// Derives the public SSH key of a Machine resource if the operator runs this command, and returns an empty string otherwise. The
+/// machine must stay reachable after its cluster, and with it the deploy key, is gone.
 fn derive_resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
     let Some(file) =
         machine.ssh.key_file.as_ref().filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS)))
@@ -79,8 +79,8 @@ pub fn prepare_machine_files(
     }
     let keys = files.entry(delivery::AUTHORIZED_KEYS.to_owned()).or_insert_with(|| File::public(""));
     keys.text = format!("{}{more}", keys.text.expose()).into();
-    // A line for the new key makes OpenSSH ignore what it knew under the address without a port, and prefer the
-    // new key's type to a known one.
+    // The installer's key needs its own `known_hosts` line. Once the new key has a line, OpenSSH ignores the entries for the
+    // address without a port, and prefers the new key's type to a known type.
     if let Some(key) = installer_key.filter(|_| !cluster.keeps_host_key(machine)) {
         vault.trust_installer_key(machine, key)?;
     }

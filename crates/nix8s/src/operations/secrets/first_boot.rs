@@ -43,7 +43,7 @@ pub fn build_first_boot(
     let mut host_keys = BTreeMap::new();
     for name in names {
         let secret = Secret::HostKey(name.clone());
-        // A machine that has left keeps the data that it was created with, whatever is printed here.
+        // A machine that has left the cluster keeps the user data that it was created with, so the text does not matter.
         let Some(own) = all.values.get(&secret) else {
             texts.insert(name, Redacted::new(""));
             continue;
@@ -52,7 +52,8 @@ pub fn build_first_boot(
             CliError::new(ErrorKind::Secrets, format!("could not generate a host key for {name}: {error}"))
         };
         let is_lima = cluster.machines.get(&name).is_some_and(|m| m.provisioner == Provisioner::Lima);
-        // Lima starts no machine whose host key has changed. Who reads what Lima knows can read the machine's disk, too.
+        // Lima refuses to start a machine whose host key has changed, so a Lima machine gets its final key. That is safe, because
+        // anyone who can read Lima's files can also read the machine's disk.
         let private = match is_lima {
             true => own.text.clone(),
             false => key::derive_private_key(&first_boot::derive_host_key_seed(&own.text), name.as_str())

@@ -73,7 +73,7 @@ pub fn generate_secrets(
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
-    // `apply` has decided that already.
+    // With `Scope::Planned`, `apply` has already made this check.
     if held.form.is_none() && *scope == Scope::Missing && has_members(cx, &cluster.name)? {
         let message = format!("{} is missing, but machines of {} use its secrets", vault.shown, cluster.name);
         let hint = "Restore the file from Git or from a copy. Only if it is lost for good, make new secrets with \

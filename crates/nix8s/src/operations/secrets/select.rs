@@ -8,7 +8,7 @@ use nix8s_core::secret::Secret;
 use crate::context::suggest;
 use crate::error::CliError;
 
-/// The named secrets; all of them if none is named.
+/// Returns the named secrets, or all secrets if none is named. An unknown name is an error.
 pub fn select_secrets(named: &[Secret], held: &ClusterSecrets) -> Result<BTreeSet<Secret>, CliError> {
     if named.is_empty() {
         return Ok(held.values.keys().cloned().collect());

@@ -1,4 +1,4 @@
-//! Files as one compressed tar archive.
+//! Packs the files of a support bundle into a compressed tar archive.
 
 use std::io;
 

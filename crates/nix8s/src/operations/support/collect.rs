@@ -31,7 +31,7 @@ use crate::operations::support::Piece;
 use crate::report::findings;
 use crate::report::json as document;
 
-/// Of a longer file only the end is included, with the latest events.
+/// The size limit for one file. A longer file is cut at the front, because its end has the latest events.
 const FILE_MAX: usize = 4 << 20;
 
 const README: &str = "\
@@ -46,7 +46,7 @@ machines/NAME/       what a machine reported, and the end of its journal
 missing.txt          what could not be collected, and why; absent if nothing is missing
 ";
 
-/// Everything, including secrets: nothing may be shown before they are removed.
+/// Collects all files of a support bundle. They still contain secrets, which the caller must remove before it shows anything.
 pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> {
     let mut missing = Vec::new();
     let mut pieces = vec![make_piece("README.txt", README)];
@@ -113,8 +113,8 @@ fn render_config(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
     Ok(yaml::render(&document))
 }
 
-/// The files of the state directory. Running programs create and delete files there, so one that has disappeared is
-/// ignored.
+/// Reads the files in a directory recursively. Running processes create and delete files in the state directory, so a file that
+/// has disappeared is ignored.
 fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>, missing: &mut Vec<String>) {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
@@ -137,7 +137,8 @@ fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>
     }
 }
 
-/// The end of a file, starting with a whole line, because a part of a secret would not be recognised.
+/// Returns the end of a file, within the size limit. The text starts with a whole line, because the scrubber would not recognise a
+/// truncated secret.
 fn take_tail(bytes: &[u8]) -> String {
     let cut = bytes.len().saturating_sub(FILE_MAX);
     let from = if cut == 0 {
@@ -148,7 +149,7 @@ fn take_tail(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&bytes[from..]).into_owned()
 }
 
-/// The reports of the machines that answer, and their journals.
+/// Collects the probe result of every machine, and the journal of each machine that answers.
 fn collect_machine_pieces(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,

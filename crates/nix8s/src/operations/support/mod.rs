@@ -24,9 +24,9 @@ use crate::report::names::pluralise;
 
 /// A file in a bundle.
 pub struct Piece {
-    /// Its path in the bundle.
+    /// The file's path in the bundle.
     pub path: String,
-    /// Its content, without secrets.
+    /// The file's content. [`write_bundle`] removes the secrets from it.
     pub text: String,
 }
 
@@ -34,9 +34,9 @@ pub struct Piece {
 pub struct Bundle {
     /// The encrypted file.
     pub path: PathBuf,
-    /// The age recipients who can read it.
+    /// The age recipients who can read the bundle.
     pub recipients: Vec<String>,
-    /// The files in it.
+    /// The files in the bundle.
     pub pieces: Vec<Piece>,
 }
 
@@ -68,7 +68,7 @@ pub fn write_bundle(
     Ok(Bundle { path, recipients, pieces })
 }
 
-/// Lists the content of the bundle before it is created, and who can read it.
+/// Prints the bundle's files and recipients, before the bundle is written.
 fn print_contents(cx: &Cx<'_>, pieces: &[Piece], recipients: &[String], path: &Path) {
     cx.out.say(&format!("In the bundle, without secrets ({}):", pluralise(pieces.len(), "file")));
     for piece in pieces {
@@ -78,7 +78,8 @@ fn print_contents(cx: &Cx<'_>, pieces: &[Piece], recipients: &[String], path: &P
     cx.out.say(&format!("To list its content: age -d -i KEYS {} | tar -tz", path.display()));
 }
 
-/// The named recipients, or else those of the secrets; in a simulation, the user.
+/// Returns the named recipients. The default is the recipients of the cluster's secrets or, in a simulation, the user's own
+/// identity.
 fn choose_recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> Result<Vec<String>, CliError> {
     let recipients = if !named.is_empty() {
         named.to_vec()
@@ -99,7 +100,7 @@ fn choose_recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> R
     Ok(recipients)
 }
 
-/// Every secret that is known here, to remove it from the bundle.
+/// Lists every secret that this computer knows, so that the scrubber can remove them from the bundle.
 fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     let settings = &cluster.secrets;
     let mut known: Vec<Redacted> =

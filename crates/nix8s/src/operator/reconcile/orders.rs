@@ -29,7 +29,7 @@ use crate::operator::order::Wanted;
 use crate::operator::reconcile::Operator;
 use crate::operator::secrets::SETTLED_AGE;
 
-/// Orders hold only what a keeper acts on, so that it is not disturbed by anything else.
+/// Orders contain only the fields that a keeper acts on, so that changes to other fields do not make the keeper reload.
 impl Operator {
     pub async fn build_cluster_order(
         &mut self,
@@ -45,7 +45,7 @@ impl Operator {
         spec.git_repo = spec.git_repo.or_else(|| self.git_repo.clone());
         let from = (spec.git_repo.clone(), spec.git_ref.clone());
         let secret = spec.credentials_ref.as_ref().map(|secret| secret.name.as_str());
-        // A cluster can be taken down without its repository.
+        // A cluster can be destroyed without its repository.
         let repository = match cluster.metadata.deletion_timestamp {
             Some(_) => self.resolve_repository(&namespace, from, secret).await.unwrap_or_default(),
             None => self.resolve_repository(&namespace, from, secret).await?,
@@ -80,7 +80,7 @@ impl Operator {
         Ok(Order { wanted: Wanted::System(Box::new(wanted), files), machines, keys, repository, unattended })
     }
 
-    /// With `--unattended`, the machines that belong to nothing and have no Kubernetes data.
+    /// Lists the machines that are unused and have no Kubernetes data; `None` without `--unattended`.
     fn list_erasable_machines(
         &self,
         namespace: &str,
@@ -122,7 +122,8 @@ impl Operator {
         found.map(machine).collect()
     }
 
-    /// Why the repository cannot be read with this Secret. A running loop goes on with what it has.
+    /// Returns a refusal if the Secret with the repository's credentials is missing or unusable. A running keeper continues with
+    /// its last order.
     pub async fn check_credentials(&mut self, namespace: &str, named: Option<&LocalRef>) -> Option<Refusal> {
         let name = &named.filter(|_| !self.global.simulate)?.name;
         let message = match self.read_secret(namespace, name, SETTLED_AGE).await {
@@ -141,7 +142,7 @@ impl Operator {
         (url, reference): (Option<String>, Option<String>),
         secret: Option<&str>,
     ) -> Result<Option<Repository>, KubeError> {
-        // Simulated machines take no real systems.
+        // Simulated machines run no real systems, so they need no repository.
         let Some(url) = url.filter(|_| !self.global.simulate) else { return Ok(None) };
         let credentials = match secret {
             Some(secret) => self.read_secret(namespace, secret, SETTLED_AGE).await?,
@@ -151,7 +152,7 @@ impl Operator {
     }
 }
 
-/// What a keeper needs of an object's metadata.
+/// Copies only the metadata fields that a keeper needs.
 fn strip_metadata(metadata: &Metadata) -> Metadata {
     let requests = metadata
         .annotations

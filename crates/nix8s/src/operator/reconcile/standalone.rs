@@ -1,4 +1,4 @@
-//! Keeps the systems of machines that have a NixosConfiguration of their own, and belong to no cluster.
+//! Reconciles standalone NixosConfigurations, whose machines belong to no cluster.
 
 use std::collections::BTreeMap;
 
@@ -20,20 +20,20 @@ use crate::operator::reconcile::to_json;
 use crate::operator::secrets::SETTLED_AGE;
 use crate::output::log_line;
 
-/// The directory of a configuration's keeper. No cluster has a name like this.
+/// Returns the directory of a NixosConfiguration's keeper. The name cannot collide with the name of a cluster.
 pub fn format_keeper_directory(configuration: &str) -> String {
     format!(".systems/{configuration}")
 }
 
-/// The NixosConfiguration that a keeper's directory is of.
+/// Returns the name of the NixosConfiguration that a keeper's directory belongs to.
 pub fn parse_keeper_directory(place: &str) -> Option<&str> {
     place.strip_prefix(".systems/")
 }
 
 impl Operator {
-    /// Brings every NixosConfiguration of its own up to date.
+    /// Reconciles every standalone NixosConfiguration in a namespace.
     ///
-    /// Returns whether all of that succeeded.
+    /// Returns whether all reconciliations succeeded.
     pub(super) async fn reconcile_standalone(&mut self, namespace: &str) -> bool {
         let Some(known) = self.known.get(namespace) else { return true };
         let mut is_well = true;
@@ -87,7 +87,7 @@ impl Operator {
                 return Ok(());
             }
         }
-        // What is left to do when it is deleted needs no additional files.
+        // The cleanup of a deleted configuration needs no additional files.
         let lacks_files = !missing.is_empty() && !configuration.is_leaving();
         if refusal.is_some() || lacks_files || configuration.is_paused() {
             self.keepers.get(&key).into_iter().for_each(Keeper::stop);
@@ -101,14 +101,15 @@ impl Operator {
         Ok(())
     }
 
-    /// Lets an object go that has no machines any more. What belongs to it goes with it.
+    /// Releases the state of an object that has no machines left, and removes its finalizer. The objects that it owns are deleted
+    /// with it.
     pub(super) async fn release_object(&self, about: About<'_>) -> Result<(), KubeError> {
         state::release_state(&self.resources, about).await?;
         self.resources.tell(about, Tone::Normal, "Released", "Its machines are available.").await;
         self.resources.set_finalizers(about, &about.metadata.finalizers_without(FINALIZER)).await
     }
 
-    /// The additional files of a configuration, and those that have no content.
+    /// Reads the additional files of a configuration. Also returns a refusal for each file whose content is unavailable.
     async fn read_additional_files(
         &mut self,
         configuration: &NixosConfiguration,

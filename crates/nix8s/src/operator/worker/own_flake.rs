@@ -20,7 +20,8 @@ use crate::error::ErrorKind;
 use crate::operator::document;
 use nix8s_core::approval::Approval;
 
-/// Creates the token for `join-token`. A running cluster of the NICO operator has to keep the token in its Secret.
+/// Writes the file `join-token`, with a new token if necessary. A cluster that the NICO operator created must keep the token from
+/// its Secret.
 pub fn ensure_join_token(
     Beginning { workspace, resources, runtime, owner, .. }: &Beginning,
 ) -> Result<(), CliError> {
@@ -52,7 +53,7 @@ pub fn switch_to_minimal(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> R
     systems::prepare_flake(&cx, &cluster, &History::default())?;
     let approval =
         Approval { max_affected: Some(u32::MAX), denied: [Risk::Erases].into(), ..Approval::default() };
-    // An empty machine must not be installed now.
+    // Only this phase runs, because a blank machine must not be installed now.
     let approval = Approval { phase: Some(phase_name::KUBERNETES.to_owned()), ..approval };
     worker.finish(&Work { cx: &cx, cluster: &cluster, ..*work }, "apply", approval, Risk::Removes, stop)
 }

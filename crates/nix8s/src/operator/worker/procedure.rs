@@ -198,7 +198,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// An obstacle is returned as an error, so that the worker retries with backoff, unless the user has changed the request.
+    /// Resumes a running procedure. An obstacle is returned as an error, so that the worker retries with backoff, unless the user
+    /// has changed the request.
     fn resume_procedure(&self, ticket: &mut Ticket, stop: &mut Stop) -> Result<(), CliError> {
         match self.try_resuming(ticket, stop) {
             Err(error) if error.kind != ErrorKind::State => {
@@ -226,7 +227,7 @@ impl Runner<'_> {
             ticket.decide_resumption(self.request, self.find_latest(&survey).as_ref(), Timestamp::now());
         match (resumption, survey.unavailable.first_key_value()) {
             (Resumption::Finished, _) => self.rejoin_machines(ticket, stop)?,
-            // The silent machine may hold the latest record.
+            // The unreachable machine may hold the latest record.
             (_, Some((name, cause))) => {
                 return Err(CliError::new(
                     ErrorKind::MachineFailed,

@@ -1,4 +1,4 @@
-//! Graphs in the language of Graphviz.
+//! Renders graphs in Graphviz's DOT language.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! The positions of boxes and arrows: layers from top to bottom, few crossings, long arrows around boxes.
+//! Lays out a graph in layers from top to bottom, with few crossings, and routes long arrows around boxes.
 //!
 //! This is Sugiyama's method in its simplest form. The same graph always gets the same layout.
 
@@ -13,7 +13,7 @@ const ROUNDS: usize = 8;
 const PASSAGE: f64 = 8.0;
 const GAP_PASSAGE: f64 = 10.0;
 
-/// The positions of everything.
+/// The positions of all boxes and arrows.
 pub struct Layout {
     /// The upper left corners of the boxes.
     pub corners: Vec<(f64, f64)>,
@@ -28,7 +28,7 @@ struct Position {
     layer: usize,
     width: f64,
     height: f64,
-    /// Its horizontal centre.
+    /// The horizontal centre.
     x: f64,
 }
 
@@ -40,7 +40,7 @@ pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
         .zip(&layers)
         .map(|((width, height), layer)| Position { layer: *layer, width: *width, height: *height, x: 0.0 })
         .collect();
-    // Arrows over several layers have a place of their own in each layer between.
+    // An arrow that spans several layers gets a dummy position in each layer that it crosses.
     let mut links = Vec::new();
     let mut passes: Vec<Vec<usize>> = Vec::new();
     for (from, to) in edges {
@@ -66,8 +66,8 @@ pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     finish(&rows, &places, sizes.len(), &passes)
 }
 
-/// The layer of each box: one below the lowest box with an arrow to it. There are no cycles; if there were one, it
-/// would be cut.
+/// Assigns each box to the layer below the lowest box with an arrow to it. The graphs have no cycles, but a cycle would be cut off
+/// and not loop for ever.
 fn assign_layers(number: usize, edges: &[(usize, usize)]) -> Vec<usize> {
     let mut layers = vec![0_usize; number];
     for _ in 0..number {
@@ -108,7 +108,7 @@ fn order_layers(rows: &mut [Vec<usize>], links: &[(usize, usize)], number: usize
     }
 }
 
-/// The mean position of the neighbours above (or below); its own position if it has none.
+/// Returns the mean position of a box's neighbours above or below it, or the box's own position if it has no such neighbours.
 fn average_neighbours(place: usize, links: &[(usize, usize)], at: &[f64], above: bool) -> f64 {
     let neighbours = links.iter().filter_map(|(from, to)| match above {
         true if *to == place => Some(at[*from]),

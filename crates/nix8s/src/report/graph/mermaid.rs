@@ -1,4 +1,4 @@
-//! Graphs in the language of Mermaid, which code hosts render in documents.
+//! Renders graphs in the Mermaid language, which code hosts draw in Markdown documents.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use super::NodeStyle;
 use super::Stroke;
 use crate::output::escape_controls;
 
-/// A graph for a `mermaid` block.
+/// Renders a graph as the content of a `mermaid` code block.
 pub fn render_mermaid(graph: &Graph) -> String {
     let mut out = format!("---\ntitle: \"{}\"\n---\nflowchart TB\n", text(&graph.title));
     for (at, item) in graph.items.iter().enumerate() {
@@ -45,7 +45,7 @@ fn label(title: &str, note: &str) -> String {
     if note.is_empty() { text(title) } else { format!("{}<br/>{}", text(title), text(note)) }
 }
 
-/// Mermaid's only form of escaping is entities with `#`.
+/// Escapes special characters as entities such as `#34;`, which is Mermaid's only form of escaping.
 fn text(text: &str) -> String {
     let mut out = String::new();
     for c in escape_controls(text).chars() {

@@ -68,11 +68,11 @@ pub enum NodeStyle {
 }
 
 impl NodeStyle {
-    /// Every appearance.
+    /// All styles.
     pub const ALL: [Self; 6] =
         [Self::Plain, Self::Control, Self::Address, Self::Faint, Self::Warns, Self::Erases];
 
-    /// The name of its class in drawings.
+    /// The name of the style's class in SVG and Mermaid.
     pub fn class(self) -> &'static str {
         match self {
             Self::Plain => "plain",
@@ -84,7 +84,7 @@ impl NodeStyle {
         }
     }
 
-    /// Its fill and border colours, for tools that do not support dark and light themes.
+    /// The style's fill and border colours, for tools that do not support dark and light themes.
     fn colours(self) -> (&'static str, &'static str) {
         match self {
             Self::Plain => ("#f6f8fa", "#57606a"),

@@ -1,4 +1,4 @@
-//! A plan: its steps in order, and the expected following steps in a fainter colour.
+//! Builds the graph of a plan: its steps in order, and the forecast steps in a fainter colour.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -25,11 +25,11 @@ enum When {
     Later,
 }
 
-/// Steps of one kind with the same predecessors: they are drawn together, because a plan for a hundred machines would
-/// be unreadable otherwise.
+/// The key of a group of steps with the same kind, risk and predecessors. A group is drawn as one box, because a plan for a
+/// hundred machines would be unreadable otherwise.
 type Alike = (When, EffectKind, Risk, BTreeSet<usize>);
 
-/// The steps of a plan and of its forecast.
+/// Builds a graph of the steps of a plan and of its forecast.
 pub fn build_plan_graph(view: View<'_>) -> Graph {
     let View { cluster, plan, forecast, .. } = view;
     let mut groups: Vec<(Alike, Vec<&Step>)> = Vec::new();

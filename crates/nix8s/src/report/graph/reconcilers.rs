@@ -1,4 +1,5 @@
-//! The reconcilers, from their own table: an arrow leads from the one that writes a value to those that read it next.
+//! Builds the graph of the reconcilers from their table. An arrow leads from the reconciler that writes a value to the reconcilers
+//! that read it next.
 
 use nix8s_core::reconcile::RECONCILERS;
 
@@ -8,7 +9,7 @@ use super::Item;
 use super::NodeStyle;
 use super::Stroke;
 
-/// Every reconciler, what it writes, and which ones read that.
+/// Builds a graph with a box for each reconciler, and an arrow for each value that flows between two reconcilers.
 pub fn build_reconciler_graph() -> Graph {
     let name = |kind| {
         let value = serde_json::to_value(kind).expect("a unit variant serialises to its name");

@@ -11,7 +11,7 @@ use super::Stroke;
 use super::layout::lay_out_boxes;
 use crate::report::markup::escape;
 
-/// Widths of a character, with some reserve because every system has other fonts.
+/// The width of a character, with a margin because fonts differ between systems.
 const TITLE_CHAR: f64 = 8.2;
 const NOTE_CHAR: f64 = 6.4;
 /// Heights of a line, and space inside boxes.
@@ -23,9 +23,9 @@ const GAP: f64 = 10.0;
 const MARGIN: f64 = 20.0;
 /// Room for the title.
 const HEAD: f64 = 40.0;
-/// The length of a note's lines.
+/// The width, in characters, at which a note is wrapped.
 const NOTE_MAX: usize = 40;
-/// The most boxes in one row of a box.
+/// The maximum number of inner boxes in one row.
 const COLUMNS_MAX: usize = 16;
 
 /// The colours for light and for dark themes.
@@ -46,7 +46,7 @@ text { fill: #e6edf3; } .note, .label { fill: #9da7b3; } .label { stroke: #0d111
 .warns { fill: #3b2a04; stroke: #d29922; } .erases { fill: #490b0b; stroke: #f85149; }
 }";
 
-/// A graph as a drawing.
+/// Renders a graph as an SVG document.
 pub fn render_svg(graph: &Graph) -> String {
     let sizes: Vec<(f64, f64)> = graph.items.iter().map(measure_item).collect();
     let edges: Vec<(usize, usize)> = graph.edges.iter().map(|edge| (edge.from, edge.to)).collect();
@@ -73,7 +73,7 @@ pub fn render_svg(graph: &Graph) -> String {
         let path = path(&points);
         let _ = writeln!(out, "<path class=\"edge{dashed}\" marker-end=\"url(#tip)\" d=\"{path}\"/>");
         if let (false, [first, second, ..]) = (edge.label.is_empty(), points.as_slice()) {
-            // Closer to its start, where arrows are still apart.
+            // The label is placed closer to the arrow's start, where arrows are still apart.
             let at = (first.0 + (second.0 - first.0) * 0.4, first.1 + (second.1 - first.1) * 0.4 + 4.0);
             // Arrows that leave a box next to each other share their label.
             let near = |(x, y, label): &(f64, f64, &str)| {
@@ -93,7 +93,7 @@ pub fn render_svg(graph: &Graph) -> String {
     out
 }
 
-/// A curve that leaves each point downwards.
+/// Returns the SVG path data of a curve that leaves each point downwards.
 fn path(points: &[(f64, f64)]) -> String {
     let mut out = String::new();
     for (at, (x, y)) in points.iter().enumerate() {
@@ -176,7 +176,8 @@ fn box_of(title: &str, note: &str) -> (f64, f64) {
     (width, PAD + TITLE_LINE + lines.len() as f64 * NOTE_LINE)
 }
 
-/// About as wide as high, since boxes are twice as wide as high; but always a few in a row.
+/// Chooses the number of columns that makes a grid roughly square, given that boxes are twice as wide as high. Up to four boxes
+/// always share a row.
 fn count_columns(number: usize) -> usize {
     let mut columns = number.clamp(1, 4);
     while columns < COLUMNS_MAX && columns * columns * 2 < number {

@@ -1,4 +1,4 @@
-//! The fleet: for each cluster its workers, the address that they use for the API, and its control planes.
+//! Builds the graph of a fleet: each cluster's workers, the API endpoint that they use, and its control planes.
 
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
@@ -14,7 +14,7 @@ use super::Stroke;
 use crate::report::names::compare_naturally;
 use crate::report::names::pluralise;
 
-/// The clusters of a fleet, or one of them.
+/// Builds a graph of all clusters of a fleet, or of the cluster named in `only`.
 pub fn build_topology_graph(fleet: &Fleet, only: Option<&str>) -> Graph {
     let mut graph = Graph { title: String::new(), items: Vec::new(), edges: Vec::new() };
     let clusters = fleet.clusters.values().filter(|c| only.is_none_or(|name| c.name.as_str() == name));
@@ -101,7 +101,7 @@ fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
     Some(push(graph, Item { title, note, nodes, style }))
 }
 
-/// One item for each provisioner, however many clusters it serves.
+/// Returns the index of a provisioner's item, and adds the item if necessary. All clusters share one item per provisioner.
 fn provisioner(graph: &mut Graph, name: &str) -> usize {
     let known = graph.items.iter().position(|item| item.style == NodeStyle::Faint && item.title == name);
     known.unwrap_or_else(|| {

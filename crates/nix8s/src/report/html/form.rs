@@ -58,18 +58,18 @@ pub fn render_login(login: &Login<'_>) -> String {
     render_document("nix8s: log in", &html! {}, &body)
 }
 
-/// The values in the form for a new machine, and the possible ones.
+/// The values in the form for a new machine, and the options to choose from.
 #[derive(Debug, Default)]
 pub struct Choices {
-    /// Its name.
+    /// The machine's name.
     pub name: String,
-    /// Its address.
+    /// The machine's IP address.
     pub ip: String,
-    /// Its cluster.
+    /// The selected cluster.
     pub cluster: String,
     /// All clusters.
     pub clusters: Vec<String>,
-    /// Its template; empty if none is selected.
+    /// The selected template; empty if none is selected.
     pub template: String,
     /// All templates.
     pub templates: Vec<String>,
@@ -79,16 +79,16 @@ pub struct Choices {
 pub enum Change {
     /// A file would be created.
     Written {
-        /// Its path.
+        /// The file's path.
         path: String,
-        /// Its content.
+        /// The file's content.
         text: String,
         /// The digest of the content, so that only this text can be approved.
         digest: String,
         /// What the user has to do afterwards.
         next: Vec<String>,
     },
-    /// A value is missing or wrong; with messages.
+    /// A value is missing or invalid. The variant holds the error messages.
     Wrong(Vec<String>),
 }
 
@@ -98,7 +98,7 @@ pub struct Approval<'a> {
     pub found: &'a AcceptedReport,
     /// The values in the form.
     pub choices: Choices,
-    /// The effect of approving it with these values.
+    /// The effect of approving the machine with these values.
     pub change: Change,
     /// The CSRF token.
     pub form: &'a str,
@@ -162,7 +162,7 @@ pub fn render_problem(title: &str, lines: &[String], reader: Reader<'_>) -> Stri
     render_document(&format!("nix8s: {title}"), &html! {}, &body)
 }
 
-/// The vendor and the product name of a machine, or else its network card.
+/// Returns the vendor and the product name of a machine, or its MAC address if both are empty.
 pub fn describe_hardware(found: &AcceptedReport) -> String {
     let hardware = &found.report.hardware;
     let name = format!("{} {}", escape_controls(&hardware.vendor), escape_controls(&hardware.product));
@@ -208,7 +208,7 @@ fn hardware(found: &AcceptedReport) -> Markup {
     }
 }
 
-/// A string as added lines of a diff.
+/// Renders text as the added lines of a diff.
 fn added(text: &str) -> Markup {
     html! { pre.diff { @for line in text.lines() { ins { "+ " (escape_controls(line)) } } } }
 }

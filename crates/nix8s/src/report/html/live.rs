@@ -1,5 +1,5 @@
-//! The page of a running server: all clusters, machines that boot over the network, and new ones that wait for
-//! approval. It updates itself.
+//! The self-updating pages of a running server: all clusters, the machines that boot over the network, and new machines that wait
+//! for approval.
 
 use jiff::Timestamp;
 use maud::Markup;
@@ -29,13 +29,13 @@ pub const UNKNOWN_MAX: usize = 100;
 
 /// The data for the start page.
 pub struct Home<'a> {
-    /// The user who looks at it.
+    /// The user who views the page.
     pub reader: Reader<'a>,
     /// A message about the last action.
     pub notice: Option<String>,
     /// Clusters that have been observed.
     pub clusters: Vec<Page<'a>>,
-    /// The names of the other clusters.
+    /// The names of the clusters that have not been observed yet.
     pub unseen: Vec<String>,
     /// Unconfigured machines that have reported, with the templates that rules assign.
     pub found: Vec<(&'a AcceptedReport, Option<String>)>,
@@ -47,17 +47,17 @@ pub struct Home<'a> {
 
 /// A machine that boots over the network.
 pub struct Boots {
-    /// Its name, if it is configured.
+    /// The machine's name, if the machine is configured.
     pub name: Option<String>,
-    /// Its network card.
+    /// The machine's MAC address.
     pub mac: MacAddr,
-    /// What it will boot next.
+    /// What the machine will boot next.
     pub boots: String,
-    /// Whether it boots from its own disk.
+    /// Whether the machine boots from its own disk.
     pub is_own_disk: bool,
-    /// The reason for that.
+    /// Why the machine gets this boot target.
     pub why: String,
-    /// The time of its last request, and the answer.
+    /// The time of the machine's last boot request, and the server's response.
     pub asked: Option<(Timestamp, String)>,
 }
 
@@ -125,7 +125,7 @@ fn render_cluster_details(page: &Page<'_>, boots: &[Boots]) -> Markup {
     }
 }
 
-/// A cluster on a page with several: its state and its last run.
+/// Renders a cluster's state and its last run, for a page with several clusters.
 fn render_cluster_summary(page: &Page<'_>) -> Markup {
     let last = page.runs.iter().rposition(|run| !run.is_between).unwrap_or(0);
     html! {
@@ -139,7 +139,7 @@ fn render_cluster_summary(page: &Page<'_>) -> Markup {
     }
 }
 
-/// Machines that wait for approval.
+/// Renders the list of new machines that wait for approval.
 fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Markup {
     html! {
         @if !found.is_empty() {

@@ -1,7 +1,7 @@
 //! A page about a cluster: its state, its waits, its plan, and the history of its runs.
 //!
-//! The page is self-contained and runs no scripts. The macro that writes it escapes text from machines, and its own
-//! policy forbids scripts and external resources.
+//! The page is self-contained and runs no scripts. The `html!` macro escapes text that comes from machines, and the page's Content
+//! Security Policy forbids scripts and external resources.
 
 mod activity;
 pub mod form;
@@ -44,7 +44,7 @@ const STEPS_MAX: usize = 1000;
 pub struct Page<'a> {
     /// The last observation of the cluster.
     pub overview: &'a Overview,
-    /// Its runs, oldest first.
+    /// The cluster's runs, oldest first.
     pub runs: &'a [Run],
     /// Whether the event log has earlier runs than these.
     pub has_earlier_runs: bool,
@@ -59,7 +59,7 @@ pub struct Page<'a> {
 pub struct Planned<'a> {
     /// The steps that can be carried out now.
     pub steps: &'a [Step],
-    /// The expected following steps.
+    /// The steps that are expected to follow.
     pub forecast: &'a [Step],
 }
 
@@ -252,7 +252,7 @@ fn prose(text: &str) -> Markup {
     }
 }
 
-/// A duration, without fractions of a second if it is longer than one.
+/// Formats a duration. From one second on, fractions of a second are dropped.
 fn took(ms: u64) -> String {
     let rounded = if ms >= 1000 { ms / 1000 * 1000 } else { ms };
     format_duration(Duration::from_millis(rounded))

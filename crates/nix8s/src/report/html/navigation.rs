@@ -6,7 +6,7 @@ use maud::html;
 /// The user who looks at a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reader<'a> {
-    /// Not logged in: may only read.
+    /// A user who is not logged in, and may only read.
     Anyone,
     /// Logged in, with the CSRF token for forms.
     LoggedIn(&'a str),

@@ -45,7 +45,7 @@ const LIST_MAX: usize = 200;
 /// How many machines are shown at once; the others are folded.
 const MACHINES_MAX: usize = 40;
 
-/// The waits, and what ends each of them.
+/// Renders the reasons why steps are blocked, and says for each reason whether the user must act.
 pub fn render_waits(overview: &Overview) -> Markup {
     let advise = |wait: &Wait| match wait.cause.ends() {
         ResolvedBy::Approval => ("warn-edge", "This needs your approval."),
@@ -70,7 +70,7 @@ pub fn render_waits(overview: &Overview) -> Markup {
     }
 }
 
-/// All machines, those with problems first.
+/// Renders the table of machines, with the machines that have problems first.
 pub fn render_machines(overview: &Overview) -> Markup {
     let mut machines: Vec<_> = overview.machines.iter().collect();
     let well = |m: &MachineOverview| m.stage == Stage::Ready && m.errors.is_empty();
@@ -135,7 +135,7 @@ fn stage_class(stage: Stage) -> &'static str {
     }
 }
 
-/// The steps that can be carried out now, and the following ones.
+/// Renders the steps that can be carried out now, and the steps that are expected to follow.
 pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
     let is_blocked = overview.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
     html! {
@@ -161,7 +161,7 @@ pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup 
     }
 }
 
-/// Steps that differ only in their machine, merged into one entry.
+/// Renders a list of steps. Steps that differ only in their machine share one entry.
 fn steps_alike(steps: &[Step]) -> Markup {
     let mut groups: Vec<(Vec<&MachineName>, &Step, String)> = Vec::new();
     let mut known = BTreeMap::new();
@@ -224,7 +224,8 @@ fn key(part: &str, run: &Run) -> String {
     format!("{part} {}", run.from)
 }
 
-/// The waits of a run, by cause, the longest first. There may be thousands of machines, so they are only counted.
+/// Renders the waits of a run, one row per cause and the longest first. The machines are only counted, because there may be
+/// thousands.
 pub fn render_run_waits(run: &Run) -> Markup {
     let mut causes: BTreeMap<Cause, Vec<&Waited>> = BTreeMap::new();
     for wait in &run.waits {

@@ -1,6 +1,6 @@
 //! The style sheet of all pages, for phones, screens and paper, in light and dark.
 
-/// Colours are variables, which have other values in the dark theme.
+/// The CSS of all pages. Colours are variables, which have other values in the dark theme.
 pub const STYLE: &str = "\
 :root{color-scheme:light dark;--bg:#fff;--fg:#1f2328;--soft:#57606a;--line:#d0d7de;--card:#f6f8fa;--track:#eef1f4;
 --good:#1a7f37;--bad:#cf222e;--warn:#9a6700;--info:#0969da;

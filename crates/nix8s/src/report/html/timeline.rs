@@ -168,7 +168,7 @@ struct Extras<'a> {
     waits: Vec<&'a Waited>,
 }
 
-/// The marks and waits of each row; `None` is the cluster.
+/// Groups the marks and waits of a run by machine; the key `None` stands for the cluster.
 fn group_extras_by_row(run: &Run) -> BTreeMap<Option<&MachineName>, Extras<'_>> {
     let mut of: BTreeMap<Option<&MachineName>, Extras<'_>> = BTreeMap::new();
     for mark in &run.marks {

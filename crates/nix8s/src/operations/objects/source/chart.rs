@@ -1,4 +1,4 @@
-//! Objects of charts: downloaded once for each version, and rendered by Helm.
+//! Renders Helm charts into objects. Each version of a chart is downloaded once.
 
 use std::fs;
 use std::io;
@@ -58,7 +58,7 @@ pub fn prepare_input(chart: &Chart, places: &Places) -> Result<ChartInput, SetEr
     let (values, values_file) =
         (merged.values.unwrap_or_else(|| json!({})), merged.values_file.map(|file| places.at(&file)));
     let in_file = values_file.as_deref().map(read_and_decrypt).transpose()?;
-    // A changed comment is no reason for an upgrade.
+    // The digest covers the parsed values, so that a changed comment does not cause an upgrade.
     let in_file = in_file
         .map(|(text, _)| read::parse_objects(text.expose()).unwrap_or_else(|_| vec![text.expose().into()]));
     let files = digest_files(&path).map_err(|why| explain_read_error(&path, &why))?;
@@ -116,7 +116,7 @@ pub fn render_chart(
             let first = crds.split_off(crds.len().saturating_sub(second.len()));
             (crds, Ok(first.into_iter().zip(second)))
         }
-        // Unlike a rendering, this also lists the CRDs of disabled subcharts.
+        // Unlike `helm template`, `helm show crds` also lists the CRDs of disabled subcharts.
         Err(error) => (run_helm(&helm::show_part("crds", input), input).unwrap_or_default(), Err(error)),
     };
     crds.retain(|_| set.crds != CrdPolicy::Skip);
@@ -141,8 +141,9 @@ fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetErro
     Ok(read::parse_objects(&output).map_err(|why| format!("the output of Helm {why}"))?)
 }
 
-/// Helm gets one document of nix8s's default values, the user's file and the user's values, if there are defaults or the file is
-/// encrypted. Later values take precedence. Also returns whether it was encrypted.
+/// Merges nix8s's default values, the user's values file and the user's inline values into one document for Helm; later values
+/// take precedence. The values file stays separate if there are no defaults and the file is not encrypted and refers to no secret.
+/// Also returns whether the values contain a secret.
 fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetError> {
     let mut is_secret = false;
     let mut values = chart.usual.clone().unwrap_or_else(|| json!({}));

@@ -16,7 +16,7 @@ use super::SetError;
 use super::build_download;
 use super::run_download;
 
-/// The archive of a chart, downloaded if it does not exist yet. The content of a version never changes.
+/// Returns the path of a chart's archive, and downloads the archive unless it is cached. The content of a version never changes.
 pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Result<PathBuf, SetError> {
     let Some(version) = &chart.version else {
         return Err("the chart has no version, and the newest version can change at any time: set `version`"
@@ -50,7 +50,8 @@ pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Resul
     })
 }
 
-/// No command has a login in its arguments, which every user of this computer can read.
+/// Builds the commands that download a chart. Credentials are never passed as arguments, which every user of this computer can
+/// read.
 fn build_commands(
     remote: &Remote<'_>,
     version: &str,

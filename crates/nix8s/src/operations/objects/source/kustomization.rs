@@ -1,4 +1,5 @@
-//! Checks the local files of a kustomization, because kustomize takes an emptied file for a file without objects.
+//! Checks that the local files of a kustomization are not empty, because kustomize accepts a truncated file as a file without
+//! objects.
 
 use std::collections::BTreeSet;
 use std::path::Path;

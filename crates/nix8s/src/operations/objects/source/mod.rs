@@ -46,7 +46,7 @@ const FETCH: Duration = Duration::from_secs(60);
 
 /// The directories and secrets that objects are made from.
 pub struct Places {
-    /// The directory of the configuration, which paths are relative to.
+    /// The project directory, to which paths are relative.
     pub project: PathBuf,
     /// The directory for downloaded charts.
     pub charts: PathBuf,
@@ -54,12 +54,12 @@ pub struct Places {
     pub secrets: Resolver,
 }
 
-/// An object, as its source has it.
+/// A Kubernetes object that was read or rendered from its source.
 #[derive(Debug)]
 pub struct Made {
     /// The object.
     pub object: Value,
-    /// The paths of values that differ every time it is rendered.
+    /// The paths of the values that change each time the object is rendered.
     pub generated: Vec<String>,
     /// Whether the object was made from an encrypted file or from a secret.
     pub was_encrypted: bool,
@@ -71,19 +71,19 @@ impl From<Value> for Made {
     }
 }
 
-/// Why a set has no objects.
+/// Why an object set could not be rendered.
 #[derive(Debug)]
 pub struct SetError {
-    /// What has to change.
+    /// The kind of failure.
     pub cause: SetErrorCause,
     /// A sentence with the source that could not be read, and the reason.
     pub message: String,
 }
 
-/// What has to change before a set can be rendered.
+/// The kind of failure that prevents an object set from being rendered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetErrorCause {
-    /// The configuration, or a file that it names.
+    /// The configuration, or a file that it names, is invalid.
     Invalid,
     /// A chart or a manifest could not be downloaded.
     Download,
@@ -110,13 +110,13 @@ impl From<CliError> for SetError {
     }
 }
 
-/// The objects of a set.
+/// Renders the objects of a set from its source.
 pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
     render_with_input(set, cluster, places, &KnownCharts::new(), &mut None)
 }
 
-/// Like [`render_set`], but also fills in a chart's `input`, even if the chart only renders with a cluster. A known chart has
-/// no objects.
+/// Like [`render_set`], but also fills in a chart's `input`, even if the chart can only be rendered against a cluster. A chart in
+/// `known` is not rendered, and returns no objects.
 pub fn render_with_input(
     set: &ObjectSet,
     cluster: &Cluster,
@@ -179,18 +179,19 @@ pub fn render_with_input(
             ObjectSource::Kustomization(_) | ObjectSource::Url { .. } | ObjectSource::Chart(_) => {}
         }
     }
-    // A chart may have objects only in a cluster, or none with `enabled: false`, and Helm installs such a chart.
+    // A chart may render objects only against a cluster, or none with `enabled: false`. Helm installs such a chart anyway.
     if all.is_empty() && set.as_chart().is_none() {
         return Err("it contains no objects".to_owned().into());
     }
     let checked = all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object));
-    // A cluster would not change this mistake, so Helm must not get the chart.
+    // Rendering against a cluster would produce the same cipher text, so the input is cleared and Helm does not get the chart.
     input.take_if(|_| checked.is_err());
     checked?;
     Ok(all)
 }
 
-/// The secrets that the configuration, its manifest files and its values files refer to. Rendering reports unreadable files.
+/// Lists the secrets that the configuration, its manifest files and its values files refer to. Unreadable files are skipped,
+/// because rendering reports them.
 pub fn list_referenced_secrets(cluster: &Cluster, project: &Path) -> BTreeSet<String> {
     let locate = |path: &str| user_file::resolve_in_project(project, path);
     let mut names = cluster.secrets.references.clone();
@@ -222,7 +223,7 @@ impl Places {
         Ok(has_secret)
     }
 
-    /// The absolute form of a path in a configuration.
+    /// Resolves a path from the configuration against the project directory.
     pub fn at(&self, path: &str) -> PathBuf {
         user_file::resolve_in_project(&self.project, path)
     }
@@ -247,7 +248,8 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// A failed export or a crash leaves an empty file, which would delete objects or reset a chart to its defaults.
+/// Returns the error message for an empty file. A failed export or a crash can leave such a file, and applying it would delete
+/// objects or reset a chart to its defaults.
 fn explain_emptied_file(path: &Path) -> String {
     format!(
         "{} is empty: restore the file, or write a comment into it if it is meant to be empty",
@@ -255,7 +257,7 @@ fn explain_emptied_file(path: &Path) -> String {
     )
 }
 
-/// The text of a file, and whether it was encrypted with age or sops.
+/// Reads a file and decrypts it if necessary. Also returns whether the file was encrypted with age or sops.
 pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
     let bytes = read_bounded(path)?;
     if bytes.starts_with(b"age-encryption.org/") {
@@ -299,7 +301,8 @@ fn unwrap_sops_data(plain: Redacted) -> Redacted {
     }
 }
 
-/// The error message for a file that is not YAML. The parser's reason may quote it, so that of an encrypted file is left out.
+/// Returns the error message for a file that cannot be parsed. A syntax error may quote the content, so its details are left out
+/// for an encrypted file.
 pub fn explain_parse_error(path: &Path, why: &ParseError, was_encrypted: bool) -> String {
     match was_encrypted && matches!(why, ParseError::Syntax(_)) {
         true => format!("{} is not YAML once it is decrypted", path.display()),
@@ -307,7 +310,7 @@ pub fn explain_parse_error(path: &Path, why: &ParseError, was_encrypted: bool) -
     }
 }
 
-/// Checks that something is what the configuration pins.
+/// Checks that the content has the SHA-256 digest that the configuration pins.
 pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), String> {
     let is = digest::sha256(content);
     if is == wanted {
@@ -319,7 +322,7 @@ pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), Str
     ))
 }
 
-/// The objects in the files of a directory, as in kubectl: by name, without subdirectories.
+/// Reads the manifests in a directory as kubectl does: sorted by name, and without subdirectories.
 fn read_directory(path: &Path) -> Result<Vec<Made>, SetError> {
     let list = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<PathBuf>>>();
     let mut files = list().map_err(|why| explain_read_error(path, &why))?;
@@ -352,7 +355,7 @@ fn parse_text(name: &str, content: &str) -> Result<Vec<Value>, String> {
 }
 
 fn build_download(url: &str, options: &[&str]) -> Command {
-    // The URL may have a password, so it is no argument.
+    // The URL may contain a password, so it is passed on stdin instead of as an argument.
     let settings = format!(
         "url = {}\nfail\nsilent\nshow-error\nlocation\nproto = \"=http,https\"\nmax-time = {}\n",
         nix8s_core::tool::curl::quote_value(url),
