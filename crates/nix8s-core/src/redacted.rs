@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Redacted(Zeroizing<String>);
 
-/// The placeholder that is shown instead.
+/// The placeholder that is shown instead of a secret.
 pub const MARK: &str = "(redacted)";
 
 impl Redacted {

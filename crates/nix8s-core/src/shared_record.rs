@@ -38,7 +38,7 @@ impl SharedRecord {
         Self { version: VERSION, cluster, created, follows_destroy: false, facts: BTreeMap::new() }
     }
 
-    /// The record that replaces this record when the cluster has been destroyed.
+    /// Creates the empty record that replaces this record when the cluster has been destroyed.
     pub fn start_again(&self, now: Timestamp) -> Self {
         let created = now.max(self.created.checked_add(jiff::SignedDuration::from_secs(1)).unwrap_or(now));
         Self { follows_destroy: true, ..Self::new(self.cluster.clone(), created) }

@@ -32,7 +32,7 @@ pub struct PendingSwitch {
     /// Whether the default for booting stays the same, even after a confirmation.
     #[serde(default)]
     pub test: bool,
-    /// Whether the new system is started for one boot only: every other boot starts the previous one.
+    /// Whether the new system is started for one boot only: any later boot starts the previous system.
     #[serde(default)]
     pub once: bool,
     /// Whether a confirmation has started to make the new system the default: profile and boot loader are
@@ -43,7 +43,7 @@ pub struct PendingSwitch {
     #[serde(default)]
     #[serde(rename = "came_up")]
     pub has_booted: bool,
-    /// Whether it was activated without a reboot, successfully.
+    /// Whether the new system was successfully activated without a reboot.
     #[serde(default)]
     pub activated: bool,
     /// How long the switch waits for its confirmation, in seconds.
@@ -96,8 +96,8 @@ pub struct Boot {
     pub links: Vec<Option<String>>,
 }
 
-/// How to activate a system, given what the machine has booted, what the system would boot, and whether NixOS
-/// would refuse to activate it without a reboot.
+/// Chooses how to activate a system. `booted` and `wanted` are the boot files of the booted and the new system, and `is_inhibited`
+/// says whether NixOS refuses to activate the new system without a reboot.
 pub fn choose_activation(reboot: Reboot, booted: &Boot, wanted: &Boot, is_inhibited: bool) -> Way {
     match reboot {
         Reboot::Always => Way::Boot,
@@ -107,12 +107,12 @@ pub fn choose_activation(reboot: Reboot, booted: &Boot, wanted: &Boot, is_inhibi
     }
 }
 
-/// What must not change while a system is running, by name (`system.switch.inhibitors` of NixOS, in
-/// `switch-inhibitors` of a system).
+/// The named values that must not change while a system is running (NixOS's `system.switch.inhibitors`, stored in a system's file
+/// `switch-inhibitors`).
 pub type Inhibitors = BTreeMap<String, String>;
 
-/// Whether NixOS refuses to activate a system without a reboot because one of these differs. Names that only
-/// one of the systems has do not count.
+/// Whether NixOS refuses to activate a system without a reboot because an inhibitor differs. Inhibitors that only one of the
+/// systems has do not count.
 pub fn is_inhibited(running: &Inhibitors, wanted: &Inhibitors) -> bool {
     running.iter().any(|(name, value)| wanted.get(name).is_some_and(|other| other != value))
 }
@@ -124,7 +124,7 @@ pub enum Activated {
     Yes,
     /// The system is running with failed units: the health checks decide whether that matters.
     WithFailedUnits,
-    /// Only a reboot can activate it.
+    /// Only a reboot can activate the system.
     NeedsBoot,
     /// The system is not running, or not correctly.
     No(String),
@@ -147,7 +147,7 @@ pub fn parse_activation_status(status: i32, log: &str) -> Activated {
 pub enum Confirmed {
     /// The system is kept.
     Now,
-    /// It was confirmed before.
+    /// The switch was confirmed earlier.
     Already,
     /// The machine has rolled back.
     TooLate(String),
@@ -178,9 +178,8 @@ pub fn decide_confirmation(
     }
 }
 
-/// Whether the machine runs the new system and only the confirmation is missing, which may then come from
-/// another run of nix8s than the one that started the switch. If the system is unchanged and only a reboot
-/// was wanted, nothing shows whether that has happened.
+/// Whether the machine runs the new system and only the confirmation is missing, so that a later run of nix8s may confirm the
+/// switch. If the system is unchanged and only a reboot was wanted, nothing shows whether the reboot has happened.
 pub fn only_lacks_confirmation(unconfirmed: &PendingSwitch, running: &StorePath) -> bool {
     let is_done = match unconfirmed.way {
         Way::Live => unconfirmed.activated,
@@ -190,11 +189,11 @@ pub fn only_lacks_confirmation(unconfirmed: &PendingSwitch, running: &StorePath)
     is_done && unconfirmed.to == *running
 }
 
-/// What a machine does that has booted while a switch was unconfirmed.
+/// The state of an unconfirmed switch after a boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterBoot {
-    /// It has not rebooted since. This is also called during activations, including that of a rollback,
-    /// because they start the same units as a boot.
+    /// The machine has not rebooted since the switch began. The check also runs during activations, including a rollback, because
+    /// they start the same units as a boot.
     Nothing,
     /// The new system is running, and waits for its confirmation again.
     Waits,
@@ -211,8 +210,8 @@ pub fn decide_after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot:
     }
 }
 
-/// Whether a system that ended with a reboot was lost and did not fail: power failures happen. One that does
-/// not come up is not tried again, and one that is lost twice in a row is assumed to crash the machine.
+/// Whether a switch that ended with a reboot was only interrupted, for example by a power failure, and may be retried. A system
+/// that does not boot is not retried, and a system that is lost twice in a row is assumed to crash the machine.
 pub fn is_lost(unconfirmed: &PendingSwitch, before: Option<&SwitchResult>) -> bool {
     let may_be_good = unconfirmed.way != Way::Boot || unconfirmed.has_booted;
     may_be_good && !before.is_some_and(|before| before.lost && before.to == unconfirmed.to)
@@ -221,7 +220,7 @@ pub fn is_lost(unconfirmed: &PendingSwitch, before: Option<&SwitchResult>) -> bo
 /// How the machine rolls back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Back {
-    /// It activates the previous system.
+    /// The machine activates the previous system.
     Activate,
     /// Nothing was activated: the previous system only becomes the default again.
     Nothing,

@@ -22,19 +22,18 @@ use crate::model::WatchedSettings;
 pub struct System {
     /// The system's store path: `config.system.build.toplevel`.
     pub path: StorePath,
-    /// Digests of its parts.
+    /// Digests of the system's parts.
     pub parts: Arc<Parts>,
-    /// The Kubernetes version in it, if it has one.
+    /// The system's Kubernetes version, if it includes Kubernetes.
     pub version: Option<Version>,
     /// The cluster settings that the system was built for, if it reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub foundation: Option<Foundation>,
-    /// The disk layout of the machine on which the system is installed, by configuration key; only an
-    /// installation changes it. `None` if it does not report one, or if nix8s does not partition the disks.
+    /// The disk layout that the system was built for, by configuration key. Only an installation changes the layout. `None` if the
+    /// system does not report a layout, or if nix8s does not partition the disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout: Option<Arc<BTreeMap<String, String>>>,
-    /// For an evaluated system: what it needs from the hardware. Flakes that are locked to an earlier nix8s do not
-    /// report that.
+    /// The hardware requirements of an evaluated system. Flakes that are locked to an earlier nix8s do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<Arc<Needs>>,
 }
@@ -75,7 +74,7 @@ pub struct Foundation {
     /// The domain of services; `None` if the system does not report it.
     #[serde(default)]
     pub cluster_domain: Option<String>,
-    /// What connects pods; `None` if the system does not report it.
+    /// The pod network (CNI); `None` if the system does not report it.
     #[serde(default)]
     pub cni: Option<String>,
     /// The enabled settings that only a new kubeadm cluster can get, by key.

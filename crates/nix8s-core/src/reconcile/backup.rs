@@ -1,5 +1,5 @@
-//! backup: made if the newest one is too old, and before changes that only a backup could undo; checked if
-//! the last successful check is too old.
+//! backup: makes a backup when the newest backup is too old, and before changes that only a backup could undo. Checks the backup
+//! when the last successful check is too old.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -42,7 +42,7 @@ fn plan_scheduled_backup(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// A backup that is being made now is checked once it exists.
+/// Plans a check of the backup when one is due. If this plan makes a backup, the check waits until that backup exists.
 fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(every) = cx.cluster.backup.check else { return };
     if cx.seen.backup.made.is_none() || out.has(EffectKind::BackUp) || cx.via(None).is_none() {
@@ -57,8 +57,8 @@ fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::CheckBackup, reason);
 }
 
-/// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. One place
-/// is enough here: the control plane may have failed.
+/// Plans a backup before a control plane leaves, unless the newest backup is recent. Returns whether the removal has to wait. A
+/// backup that reached only one destination is enough here, because the control plane may have failed.
 pub(super) fn plan_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
     cx.cluster.backup.is_on
         && find_recent_backup(cx).is_none()
@@ -75,8 +75,9 @@ pub(super) fn plan_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'
         && plan_backup(cx, Purpose::BackupBeforeShutdown, out)
 }
 
-/// Plans a backup before the first control plane gets a version, unless there is a recent one of the cluster as it is. Returns whether the
-/// upgrade has to wait for it. A backup in the middle of a rollout would be the newest, and not lead back.
+/// Plans a backup before the first control plane is upgraded, unless a recent backup has the cluster's current state. Returns
+/// whether the upgrade has to wait. No backup is made in the middle of a rollout: it would become the newest backup, but could not
+/// restore the old version.
 pub(super) fn plan_before_upgrade(cx: &PlanContext<'_>, to: &Version, out: &mut PlanBuilder<'_, '_>) -> bool {
     // kubeadm upgrades its components before the system.
     let has_begun = cx.control_planes().filter_map(|view| view.probe).any(|probe| {
@@ -95,8 +96,8 @@ fn find_recent_backup(cx: &PlanContext<'_>) -> Option<Timestamp> {
     cx.seen.backup.made.filter(|last| cx.now.duration_since(*last) < FRESH)
 }
 
-/// Plans a backup, if there is a control plane to take it from. If it failed recently, the steps after it
-/// wait, too.
+/// Plans a backup, and returns whether there is a control plane to take it from. If a backup failed recently, the steps that need
+/// the backup also wait for the retry.
 fn plan_backup(cx: &PlanContext<'_>, reason: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
     let Some(via) = cx.via(None) else { return false };
     out.step(Risk::None, Effect::BackUp { via: via.name.clone() }, reason);

@@ -1,5 +1,4 @@
-//! Collects the steps and waits of reconcilers; earlier failures and missing approvals are applied here, once
-//! for all of them.
+//! Collects the steps and waits of all reconcilers, and holds back steps that failed earlier or lack an approval.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -31,7 +30,7 @@ use crate::plan::Wait;
 pub struct PlanBuilder<'c, 'a> {
     cx: &'c PlanContext<'a>,
     by: &'static str,
-    /// The phase of that reconciler.
+    /// The phase of the current reconciler.
     phase: Option<&'static str>,
     steps: Vec<Step>,
     waits: Vec<Wait>,
@@ -57,7 +56,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         }
     }
 
-    /// Sets the reconciler whose steps follow.
+    /// Sets the reconciler that plans the following steps.
     pub fn by(&mut self, reconciler: &'static str, phase: Option<&'static str>) {
         (self.by, self.phase) = (reconciler, phase);
     }
@@ -132,8 +131,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         true
     }
 
-    /// Plans scripts one after another, separately for each machine; scripts that are planned already are not
-    /// repeated. Each also runs after the steps that are given with it.
+    /// Plans scripts in sequence, separately for each machine, and skips scripts that are already planned. Each script also runs
+    /// after the steps that are paired with it.
     pub fn scripts(&mut self, scripts: Vec<(PlannedEffect, Vec<StepId>)>) {
         let mut last: BTreeMap<Option<MachineName>, StepId> = BTreeMap::new();
         for (link, mut after) in scripts {
@@ -194,7 +193,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         true
     }
 
-    /// Reports, once, that something belongs to another phase than the selected one.
+    /// Reports, once per plan, that some work belongs to a phase other than the selected phase.
     pub fn other_phase(&mut self, phase: &str, only: &str) {
         if self.waiting.insert((None, Cause::NotNamed)) {
             let reason = Reason::OtherPhase { phase: phase.to_owned(), only: only.to_owned() };
@@ -202,8 +201,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         }
     }
 
-    /// Whether a run has to wait for this: work of another phase than the selected one blocks nothing, and of a forecast only the steps are
-    /// used.
+    /// Whether a wait with this cause belongs in the plan. Work outside the selected phase blocks nothing, and a forecast uses
+    /// only the steps.
     fn is_awaited(&mut self, cause: Cause) -> bool {
         let cx = self.cx;
         if cx.foresee {
@@ -224,8 +223,8 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.phases.range(orders).next().is_some()
     }
 
-    /// A machine's secrets must exist before it gets them, and its membership data must be written before it
-    /// joins.
+    /// Finds the planned step that this effect must follow. Secrets must be generated before a machine gets them, and membership
+    /// data must be written before the machine joins.
     fn must_follow(&self, effect: &Effect) -> Option<StepId> {
         let (kind, machine) = match effect {
             Effect::PlanMachines { .. }
@@ -263,7 +262,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.refuse(machine, Refusal { reason, until: Some(until) });
     }
 
-    /// Reports something about the cluster that may apply to several things with the same cause.
+    /// Reports a wait of the whole cluster, even if another wait has the same cause.
     pub fn wait_each(&mut self, reason: Reason) {
         if self.is_awaited(reason.cause()) {
             self.waits.push(Wait::new(None, reason, None));
@@ -275,14 +274,14 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.report(machine, refusal.cause(), refusal);
     }
 
-    /// Reports why a machine may not be interrupted now, if it may not.
+    /// Reports the refusal to interrupt a machine, if there is one.
     pub fn refuse_change(&mut self, machine: &MachineName) {
         if let Some(refusal) = self.cx.disruptions.refused.get(machine) {
             self.refuse(Some(machine), refusal.clone());
         }
     }
 
-    /// Reports something about a machine that the run does not wait for, because `--node` leaves it out.
+    /// Reports a fact about a machine that `--node` leaves out. The run does not wait for that machine.
     pub fn mention(&mut self, machine: &MachineName, reason: Reason) {
         self.report(Some(machine), Cause::NotNamed, reason.into());
     }

@@ -56,12 +56,12 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 enum Exists<'a> {
     Yes,
     No,
-    /// It probably does not exist, and `--node` leaves out the machine that would initialise it.
+    /// The cluster probably does not exist, and `--node` leaves out the machine that would initialise it.
     LeftOut(&'a MachineName),
     Waiting(Reason),
 }
 
-/// Looks for a cluster in all facts. It does not exist only if every control plane reported that.
+/// Decides whether the cluster exists. The answer is `No` only if every control plane has reported that it has no cluster data.
 fn detect_cluster<'a>(cx: &Machines<'a>) -> Exists<'a> {
     if cx.api.is_some() {
         return Exists::Yes;
@@ -119,10 +119,10 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> Exists<'a> {
     if cx.is_named(first) { Exists::No } else { Exists::LeftOut(first) }
 }
 
-/// Machines of this cluster that run Kubernetes although its initialisation is not in the history: the control
-/// planes may be running under names that are no longer configured. The first server is not counted, because it
-/// may have leftovers of a failed initialisation. If it was installed before this history began, it is one of those
-/// control planes, and its data is gone.
+/// Lists the machines that run Kubernetes although the history records no initialisation: the cluster's control planes may be
+/// running under names that are no longer configured. The first server is not listed, because it may have leftovers of a failed
+/// initialisation. If the first server was installed before this history began, it is one of those control planes and has lost its
+/// data, so the list is empty.
 fn list_members_of_unknown_origin<'a>(cx: &Machines<'a>, first: &MachineName) -> Vec<&'a MachineName> {
     let history = &cx.seen.history;
     let is_member = |view: &&MachineView<'_>| {
@@ -136,8 +136,8 @@ fn list_members_of_unknown_origin<'a>(cx: &Machines<'a>, first: &MachineName) ->
     cx.views.values().filter(is_member).map(|view| view.name).collect()
 }
 
-/// `nix8s destroy` was interrupted and the API server no longer answers: the user wanted the cluster gone, so
-/// it is neither initialised again nor repaired.
+/// Returns a reason to wait if `nix8s destroy` was interrupted and the API server no longer answers. The user wanted to remove the
+/// cluster, so nix8s neither initialises it again nor repairs it.
 fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
     let is_left = |view: &&MachineView<'_>| view.history.joined.is_some() && !view.history.lost;
     let left: Vec<&MachineName> = cx.views.values().filter(is_left).map(|view| view.name).collect();
@@ -148,7 +148,8 @@ fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
     Some(Reason::IsHalfDestroyed { cluster: cx.cluster.name.to_string(), left: List::of(left) })
 }
 
-/// What to do if the user has declared most members of etcd lost: the others do not recover automatically.
+/// Returns a reason to wait if the user has declared so many etcd members lost that the quorum is gone. The remaining members do
+/// not recover automatically.
 fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
     let (lost, left): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.history.lost);
@@ -167,7 +168,8 @@ fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
     })
 }
 
-/// What to do if most members of etcd answer, but have lost their data. One that was cleaned to join again has no state at all.
+/// Returns a reason to wait if at least half of the etcd members answer but have lost their data. A member that was cleaned to
+/// join again has no state at all, and does not count.
 fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
     let has_none = |probe: &Probe| probe.data_lost || (!probe.datastore && probe.distribution_state);
     let members = cx.views.values().filter(|view| view.joined_as_control_plane());
@@ -182,7 +184,7 @@ fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
     })
 }
 
-/// A control plane that has the data and does not serve the API is restarted, never initialised again.
+/// Plans restarts of control planes that have the cluster's data but do not serve the API. They are never initialised again.
 fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);

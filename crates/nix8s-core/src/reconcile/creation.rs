@@ -1,4 +1,4 @@
-//! creation: virtual machines exist as configured. None is destroyed that was not named.
+//! creation: creates virtual machines as configured. A VM is destroyed only if the user has named it.
 
 mod lima;
 mod terraform;
@@ -7,7 +7,7 @@ use super::assessment::context::PlanContext;
 use super::builder::PlanBuilder;
 use crate::model::MachineName;
 
-/// Plans what Terraform and Lima do.
+/// Plans the steps for Terraform and Lima machines.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     terraform::plan(cx, out);
     lima::plan(cx, out);

@@ -1,5 +1,5 @@
-//! datastore: the file of etcd only grows. A member is defragmented if that frees enough space, or if it is
-//! full: then earlier revisions are removed first.
+//! datastore: defragments etcd, whose database file never shrinks by itself. A member is defragmented if that frees enough space,
+//! or if the database is full. A full database is compacted first.
 
 use super::assessment::context::PlanContext;
 use super::assessment::restarts;
@@ -14,7 +14,7 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::tool::etcd;
 
-/// Less unused space than this is not worth a member that does not answer while it is defragmented.
+/// The least unused space that justifies a defragmentation, during which the member does not answer.
 const WORTH_IT_BYTES: u64 = 200 << 20;
 
 /// Plans defragmenting one member at a time.
@@ -28,7 +28,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for (view, EtcdData { size, used, is_full }) in all {
         let unused = size.saturating_sub(used);
         let (size_mb, used_mb) = (size >> 20, used >> 20);
-        // Defragmenting writes a copy of what is used.
+        // Defragmenting writes a copy of the data in use.
         let mut disks =
             view.probe.iter().flat_map(|probe| &probe.space).filter(|space| space.is_for_kubernetes());
         let has_room = disks.next_back().is_none_or(|space| space.free > used);

@@ -19,7 +19,7 @@ use crate::plan::Reason;
 use crate::plan::Step;
 use crate::plan::Wait;
 
-/// Plans what is left to remove.
+/// Plans the cleanup of every machine that still has cluster state.
 pub(super) fn plan(cx: &Machines<'_>) -> Plan {
     let (mut steps, mut waits) = (Vec::new(), Vec::new());
     let (control_planes, workers): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
@@ -65,7 +65,7 @@ fn plan_machine_cleanup(
     });
 }
 
-/// Why it cannot be ruled out that a machine still has parts of the cluster.
+/// Returns a reason to wait if it is unknown whether a machine still has cluster state.
 fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
     if view.history.lost {
@@ -74,8 +74,7 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
         return Some(Reason::IsSkippedInDestroy { name });
     }
-    // If the cluster was not initialised from this state directory, it does not show which machines were ever
-    // installed.
+    // If the cluster was not initialised from this state directory, the history does not show which machines were ever installed.
     let may_be_member =
         !view.history.removed && (view.was_provisioned() || cx.seen.history.first_server.is_none());
     match view.reach {
@@ -92,7 +91,7 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
             return Some(Reason::IsSilentInDestroy { name, cluster });
         }
     }
-    // Its mark identifies the machine that answers; it may have been a member of this cluster before.
+    // An installer hides the installed system. The mark on the disk shows that the machine may have been a member of this cluster.
     let is_hidden = view.probe.is_some_and(|p| p.os == Os::Installer) && view.has_our_mark(cx.cluster);
     (is_hidden && view.history.joined.is_some()).then_some(Reason::InstallerInDestroy { name, cluster })
 }

@@ -53,7 +53,7 @@ const ROUNDS_MAX: usize = 64;
 /// a rollout over many machines costs as much as one over a single machine.
 pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &Approval) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    // Where the steps of the last round begin.
+    // The index of the first step of the last round.
     let mut last = 0;
     let mut now = plan.at;
     let mut seen_steps: BTreeSet<StepKey> = BTreeSet::new();
@@ -85,8 +85,8 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
     steps
 }
 
-/// Once all machines have a minor release, systems of the next one are wanted. They have not been evaluated
-/// yet: their paths are invented, and never leave the forecast. Returns whether the version has changed.
+/// Moves the wanted systems to the next minor release once all machines run the current release. Returns whether the version has
+/// changed. The new systems have not been evaluated, so their store paths are invented and never leave the forecast.
 fn assume_next_version(cluster: &Cluster, seen: &mut Observed) -> bool {
     let next = super::choose_next_version(cluster, &seen.api);
     if next == seen.wanted_version {
@@ -269,7 +269,7 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
     }
 }
 
-/// A new virtual machine answers, with the system of its image.
+/// Assumes that a new virtual machine answers and runs the system of its image.
 fn assume_vm_started(seen: &mut Observed, machine: &MachineName) {
     let ip = Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     seen.created
@@ -315,7 +315,7 @@ fn find_wanted_system(seen: &Observed, machine: &MachineName) -> Option<System> 
     seen.wanted.known()?.get(machine).cloned()
 }
 
-/// A machine that was installed before the plan, and has not answered since, answers.
+/// Assumes that a machine that was installed before the plan has finished its first boot.
 fn has_booted(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
     let history = seen.history.machines.get(machine).and_then(|history| history.provisioned.clone());
     let Some(Provisioned { installation, uuid, at: _ }) = history else { return };
@@ -331,7 +331,7 @@ fn assume_installed(cluster: &Cluster, seen: &mut Observed, machine: &MachineNam
     }
 }
 
-/// A machine runs the system that it was installed with.
+/// Assumes that a machine runs the system that it was installed with.
 fn assume_running(
     cluster: &Cluster,
     seen: &mut Observed,

@@ -1,5 +1,5 @@
-//! Keeps machines working whose system is the wanted one: restarts those that are not Ready, a few times and one
-//! control plane at a time, renews certificates, and finishes interrupted upgrades.
+//! Heals machines that already run their wanted system: restarts nodes that are not Ready (a few times, and one control plane at a
+//! time), renews certificates, and finishes interrupted upgrades.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -19,20 +19,20 @@ use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
-/// A new node is not Ready until its pod network runs, which is no sign of trouble at first.
+/// How long a new node may be not Ready without that being a problem: its pod network has to start first.
 const FIRST_READY: SignedDuration = SignedDuration::from_mins(1);
 
 /// What to do about a node that is not Ready.
 enum Heal {
-    /// Restart it now.
+    /// Restart the node now.
     Restart,
     /// Check again at this time.
     Until(Timestamp),
-    /// It was restarted often enough.
+    /// The node has reached the limit on restarts.
     Exhausted,
 }
 
-/// Whether another control plane is being changed or restarted by this plan.
+/// Finds another control plane that this plan changes or restarts, or that is still recovering from a restart.
 pub fn find_busy_control_plane<'c>(
     cx: &'c PlanContext<'_>,
     view: &MachineView<'_>,
@@ -44,9 +44,8 @@ pub fn find_busy_control_plane<'c>(
     if !has_datastore(view.name) {
         return None;
     }
-    // A healthy one waits for one that was restarted and has not recovered, however long that takes:
-    // otherwise nix8s would have taken both down. One that is not healthy has nothing to lose, and waits only
-    // as long as a restart takes.
+    // A healthy member waits until a restarted member has recovered, however long that takes: otherwise nix8s would have taken
+    // both down. An unhealthy member has no vote to lose, and waits only as long as a restart takes.
     let members =
         restarts::find_reported_members(view).filter(|members| is_healthy_voter(members, view.name));
     let recovers = |name: &MachineName| {
@@ -68,7 +67,7 @@ pub fn find_busy_control_plane<'c>(
     cx.views.keys().copied().filter(|name| *name != view.name && has_datastore(name)).find(busy)
 }
 
-/// Less free space than this is used up by the next writes of etcd or the kubelet.
+/// A disk with less free space counts as full: the next writes of etcd or the kubelet would fill it.
 const FULL_BYTES: u64 = 8 << 20;
 
 /// Why Kubernetes cannot work on a machine, if the disk with its data is full.
@@ -104,7 +103,7 @@ pub fn plan(
             }
         }
         Heal::Until(until) => {
-            // It may recover before that.
+            // The node may recover earlier.
             let until = until.min(cx.next_observation());
             let has_just_joined =
                 view.history.joined.as_ref().is_some_and(|joined| cx.now < joined.at + FIRST_READY);

@@ -9,7 +9,7 @@ use crate::observed::KubeconfigSeen;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
-/// Plans fetching it if there is none, or if it is for another cluster.
+/// Plans fetching the kubeconfig if it is missing, is stale, or points to a control plane that does not answer.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let reason = match &cx.seen.kubeconfig {
         Known::Known(KubeconfigSeen::Missing) => Purpose::KubeconfigMissing,
@@ -24,10 +24,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
     };
     let via = match &cx.seen.kubeconfig {
-        // A new kubeconfig from the same control plane would name it again.
+        // A new kubeconfig from the same control plane would point to that control plane again.
         Known::Known(KubeconfigSeen::Away(names)) => cx.via(Some(names)),
-        // Without a working kubeconfig the API server cannot be asked which nodes are Ready, even if only the
-        // kubeconfig is the problem: any machine with the cluster's data has one.
+        // Without a working kubeconfig, nix8s cannot ask the API server which nodes are Ready. Any machine with the cluster's data
+        // can supply a kubeconfig.
         _ => cx.via(None).or_else(|| cx.holder()),
     };
     if let Some(via) = via {

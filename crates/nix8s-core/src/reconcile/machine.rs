@@ -121,7 +121,7 @@ fn plan_installation(
         system: wanted.path.clone(),
         version: cx.seen.wanted_version.clone(),
         scope,
-        // The same id again: if this attempt is interrupted as well, the mark is still recognised.
+        // Reuse the ID, so that the mark is still recognised if this attempt is also interrupted.
         installation: match &probe.mark {
             Some(mark) if again => mark.installation.clone(),
             _ => derive_installation_id(cx, view),

@@ -18,7 +18,7 @@ use crate::procedure::ProcedureStage;
 use crate::procedure::find_unfinished;
 use crate::tool::k3s;
 
-/// Plans writing membership data to machines on which it differs.
+/// Plans writing membership data to the machines on which the data is out of date.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     // The configuration is not for the running cluster.
     if cx.other_cluster.is_some() {
@@ -66,9 +66,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// The control plane that the role file of another one should name, and does not. k3s uses the file if it has
-/// no data: that of the first server says that it initialises a cluster, and the others name the server
-/// through which they joined, which may have left since.
+/// Finds the control plane that this control plane's role file should name, if the file needs to change. k3s uses the role file
+/// when it has no data. The first server's file says to initialise a cluster, and the other files name the server that was used
+/// for joining, which may have left since.
 fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machine> {
     let votes = |view: &MachineView<'_>| cx.member(view.name).is_some_and(|member| !member.learner);
     let probe = view.probe.filter(|_| cx.cluster.distribution == Distribution::K3s && votes(view))?;

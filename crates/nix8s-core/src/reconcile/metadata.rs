@@ -63,7 +63,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// What is noted on a Node about these settings.
+/// The value of the annotation that lists the labels, annotations and taints that nix8s manages on a Node.
 fn format_managed_annotation(wanted: &NodeMeta) -> String {
     let managed = Managed {
         labels: wanted.labels.keys().cloned().collect(),

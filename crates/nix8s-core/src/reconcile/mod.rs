@@ -1,9 +1,9 @@
 //! Reconcilers: each compares one aspect of the configuration with the observed state, and plans steps for
 //! it.
 //!
-//! Each is one row: what it reads, what it writes, and a pure function. Each kind of thing has one writer,
-//! and reconcilers run after the writers of what they read. A new reconciler is one file, one entry in the list,
-//! a [`Kind`], and a name in `input/check/script.rs`.
+//! Each reconciler is one row of a table: the kinds that it reads, the kind that it writes, and a pure function. Each kind has one
+//! writer, and a reconciler runs after the writers of the kinds that it reads. A new reconciler needs one file, one row, a
+//! [`Kind`], and a name in `input/check/script.rs`.
 
 pub(crate) mod assessment;
 mod backup;
@@ -79,20 +79,20 @@ pub enum Kind {
 
 /// A reconciler.
 pub struct Reconciler {
-    /// Its name in steps and reports.
+    /// The reconciler's name in steps and reports.
     pub name: &'static str,
-    /// What it does, for display.
+    /// A description of the reconciler, for display.
     pub does: &'static str,
-    /// What it reads, except the fleet.
+    /// The kinds that the reconciler reads, apart from the fleet.
     pub reads: &'static [Kind],
-    /// What only this reconciler writes.
+    /// The kind that only this reconciler writes.
     pub writes: Kind,
-    /// The phase that it works in; `None`: all of them.
+    /// The phase that the reconciler works in; `None` for every phase.
     pub phase: Option<&'static str>,
     plan: fn(&PlanContext<'_>, &mut PlanBuilder<'_, '_>),
 }
 
-/// Every reconciler, ordered so that each comes after the writers of what it reads.
+/// Every reconciler, ordered so that each comes after the writers of the kinds that it reads.
 pub const RECONCILERS: &[Reconciler] = &[
     Reconciler {
         name: "secrets",
@@ -251,7 +251,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
 ];
 
-/// The plan for now.
+/// Plans the steps that can start now.
 pub fn plan(cluster: &Cluster, seen: &Observed, now: Timestamp, approval: &Approval) -> Plan {
     plan_in(&build_context(cluster, seen, now, approval))
 }
@@ -267,7 +267,7 @@ pub fn count_affected_over_limit(
     build_context(cluster, seen, now, approval).disruptions.over_limit
 }
 
-/// The context from which a plan for now is made.
+/// Builds the context for planning the steps that can start now.
 pub(crate) fn build_context<'a>(
     cluster: &'a Cluster,
     seen: &'a Observed,

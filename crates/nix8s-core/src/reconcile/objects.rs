@@ -1,4 +1,4 @@
-//! objects: manifests and other objects of the cluster: applied if they differ, deleted when they are no
+//! objects: applies manifests and other Kubernetes objects that differ from the configuration, and deletes objects that are no
 //! longer configured.
 
 mod order;
@@ -91,7 +91,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 type Planned = (Risk, Effect, Purpose);
 
-/// Reports what blocks a configured set, and returns the set unless it is as configured.
+/// Reports what blocks a configured set. Returns `None` if the set is up to date or has not been observed.
 fn assess_set<'s>(
     cx: &PlanContext<'_>,
     api: &'s ApiSeen,

@@ -1,4 +1,5 @@
-//! Chooses the machine from which each copy gets its shared files, so that this computer sends those files only once.
+//! Chooses the peer from which each machine fetches the shared files of its new system, so that this computer sends those files
+//! only once.
 //!
 //! The copies of a plan form a binary tree in which similar machines are neighbours. A poor choice costs only time, because
 //! this computer sends every file that the peer does not have.
@@ -63,7 +64,7 @@ fn find_roots<'a>(cx: &PlanContext<'a>) -> BTreeMap<Group<'a>, Vec<&'a MachineNa
     holders.sort_by_key(|(is_interrupted, is_current, _)| (*is_interrupted, *is_current));
     let mut trees = BTreeMap::new();
     for (_, is_current, machine) in holders {
-        // The change may not concern a machine that is up to date, unless that machine has the same settings.
+        // An up-to-date machine may simply be unaffected by the change, so it only serves machines with the same settings.
         for group in list_groups(machine).into_iter().take(if is_current { 1 } else { usize::MAX }) {
             trees.entry(group).or_insert_with(|| vec![&machine.name]);
         }

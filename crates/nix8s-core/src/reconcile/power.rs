@@ -20,7 +20,7 @@ use crate::plan::Reason;
 /// How long the first nodes stay cordoned after a start while other nodes are missing. Most servers boot within this time.
 const START_TOGETHER: SignedDuration = SignedDuration::from_mins(10);
 
-/// Plans for a cluster that is not shut down.
+/// Plans the power steps for a cluster that is not shut down.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     super::power_control::plan(cx, out);
     if cx.approval.task.is_none() {
@@ -36,7 +36,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             }
         }
     }
-    // The reconciler that usually reports these machines has no part in a task.
+    // The `machine` reconciler, which usually reports these machines, does not run during a task.
     for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
         if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !out.brings_up(view.name)) {
             out.wait(Some(view.name), reason);
@@ -63,8 +63,8 @@ pub(super) fn plan_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>)
     }
 }
 
-/// Reports, and returns, whether a node stays cordoned because other nodes are still starting. The shutdown has ended all pods, and
-/// their replacements would all be scheduled on the first node.
+/// Returns whether a node stays cordoned because other nodes are still starting, and reports that wait. The shutdown has ended all
+/// pods, and their replacements would otherwise all be scheduled on the first node.
 pub(super) fn await_other_nodes(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
@@ -140,7 +140,8 @@ fn list_installed<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c M
     })
 }
 
-/// Another machine at the same address is never switched off.
+/// Lists the installed machines that answer. A different machine at the same address is left out, so that it is never switched
+/// off.
 fn list_running<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c MachineView<'a>> {
     list_installed(cx).filter(|view| view.is_provisioned(cx.cluster) && !view.is_other_hardware())
 }

@@ -21,7 +21,7 @@ use crate::plan::rule::Rule;
 /// After this time, silence is no longer blamed on a trial boot that no run has followed up.
 const TRIAL_EXPIRES: SignedDuration = SignedDuration::from_hours(24);
 
-/// Plans the steps.
+/// Plans unlocking, powering on and power-cycling the machines that do not answer.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let is_expected = |view: &&MachineView<'_>| {
         matches!(view.situation, Situation::Silent | Situation::NotThereYet)
@@ -53,11 +53,11 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// A machine that someone else has switched off stays off until the user runs `nix8s start`.
+/// Plans powering a machine on. A machine that someone else has switched off stays off until the user runs `nix8s start`.
 fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let machine = view.machine.filter(|machine| machine.power.is_some())?;
     let is_start = cx.approval.task == Some(Task::Start);
-    // A power cycle leaves a machine alone that is switched off.
+    // A power cycle does nothing to a machine that is switched off.
     let was_tried = view.history.power_attempt.is_some_and(|kind| kind == EffectKind::PowerOn || !is_start);
     let purpose = match view.situation {
         _ if was_tried || !is_unreachable(view) => return None,
@@ -72,13 +72,15 @@ fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffe
     Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
 }
 
-/// Whether `nix8s start` runs on a computer that knows no control plane. The machines can tell about themselves only when they are on.
+/// Whether `nix8s start` runs on a computer whose history has no control plane. The machines can report their state only once they
+/// are on.
 pub(super) fn is_started_without_state(cx: &PlanContext<'_>) -> bool {
     cx.approval.task == Some(Task::Start)
         && !cx.views.values().any(|view| view.is_configured_as_control_plane() && view.was_provisioned())
 }
 
-/// `silent` is the number of machines that do not answer. If there are several, the network is the more likely cause.
+/// Plans a power cycle of a hung machine. `silent` is the number of machines that do not answer: if there are several, the network
+/// is the more likely cause.
 fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> Option<PlannedEffect> {
     let machine = view.machine?;
     let limit = SignedDuration::try_from(machine.bmc()?.boot_timeout).ok()?;
@@ -111,12 +113,13 @@ fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> O
     ))
 }
 
-/// A machine that refuses the login is running.
+/// Whether no SSH connection could be made. A machine that only denies the login is running.
 fn is_unreachable(view: &MachineView<'_>) -> bool {
     matches!(view.reach, Reach::Refused | Reach::TimedOut)
 }
 
-/// Some boards all have the same UUID, which then identifies no BMC.
+/// The machine's hardware UUID, unless another machine shares it. Some boards all have the same UUID, which then cannot identify a
+/// BMC.
 fn find_unique_uuid(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<String> {
     let uuid = view.history.provisioned.as_ref()?.uuid.as_ref()?;
     let known =

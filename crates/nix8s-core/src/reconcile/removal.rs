@@ -73,7 +73,7 @@ fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
 fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
     let answers = matches!(view.reach, Reach::Answered);
-    // Nothing is changed on a lost machine, even if another one answers at its address now.
+    // Nothing is changed on a lost machine, even if a different machine now answers at its address.
     if let Reach::WrongKey { .. } | Reach::UnknownKey { .. } = view.reach
         && !view.history.lost
     {
@@ -109,7 +109,7 @@ fn plan_temporary_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mu
     }
 }
 
-/// The steps that remove a member. `None` if it has to wait, which has been reported.
+/// Lists the steps that remove a member. If the removal has to wait, reports why and returns `None`.
 fn list_removal_steps(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
@@ -120,7 +120,7 @@ fn list_removal_steps(
     let machine = || name.clone();
     let mut links: Vec<PlannedEffect> = Vec::new();
     let gone = view.history.lost;
-    // Its system disk was replaced, for example: there is no Kubernetes to restart.
+    // A machine in an installer, for example after its system disk was replaced, has no Kubernetes to restart.
     let runs_installer = view.probe.is_some_and(|probe| probe.os == Os::Installer);
     // A restore brings back the Node of a machine that was cleaned after the backup. No pod runs there.
     let is_cleaned =
@@ -132,7 +132,7 @@ fn list_removal_steps(
         if node.ready {
             links.extend(super::rollout::plan_drain(cx, view, why.clone()));
         } else if !runs_installer && !cx.seen.has_lost_data(name) && !restarts::is_exhausted(view) {
-            // Without a working kubelet its pods cannot be moved within their disruption budgets.
+            // Without a working kubelet, the node's pods cannot be evicted within their disruption budgets.
             let since = view.history.not_ready_since.unwrap_or(cx.now);
             super::heal::plan(cx, view, since, Purpose::NotReadyAndLeaves, out);
             return None;

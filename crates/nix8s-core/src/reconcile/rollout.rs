@@ -48,7 +48,7 @@ pub(super) fn build_switch_effect(cx: &PlanContext<'_>, view: &MachineView<'_>, 
     }
 }
 
-/// The health checks after a switch. Changes that need a reboot are checked after it.
+/// Plans the health checks after a switch. With the action `boot`, the checks run only after the next reboot.
 pub(super) fn plan_health_checks(view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
     let effect = Effect::CheckGates { machine: view.name.clone(), system: wanted.path.clone() };
     (view.action != Action::Boot).then_some((effect, Purpose::HealthChecks))
@@ -111,7 +111,8 @@ fn uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
     Some((Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
 }
 
-/// Whether another node can take pods: it is Ready, schedulable, and has no taint that keeps them away.
+/// Whether another node can take pods: the node is Ready, is not cordoned by the user, and has no `NoSchedule` or `NoExecute`
+/// taint.
 fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
     let nodes = cx.api.into_iter().flat_map(|api| &api.nodes);
     let keeps_away = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
@@ -120,7 +121,7 @@ fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
         .any(|(_, node)| node.ready && node.cordon != Cordon::Foreign && !node.taints.iter().any(keeps_away))
 }
 
-/// Drains a node. If the user cordoned it, that cordon is not changed.
+/// Plans the cordon and drain of a node. An existing cordon, such as the user's, is not changed.
 pub(super) fn plan_drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
     let machine = view.name.clone();
     let mut links = Vec::new();

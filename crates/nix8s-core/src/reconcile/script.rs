@@ -91,8 +91,8 @@ fn is_its_phase(cx: &PlanContext<'_>, when: &Moment) -> bool {
     cx.approval.phase.as_ref().is_none_or(|only| only == phase)
 }
 
-/// The hooks whose failure matters to a machine now: those for interruptions count only while it is about to
-/// be interrupted.
+/// The moments whose failed hooks block a machine now. Hooks around an interruption count only while the machine is about to be
+/// interrupted.
 fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
     use Moment::After;
     use Moment::Before;
@@ -109,7 +109,8 @@ fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'stat
     if wanted { ALL } else { &ALL[..3] }
 }
 
-/// The call that makes an external provisioner start a new machine. An installed machine that is silent never gets this call.
+/// Finds the due hook that makes an external provisioner start a new machine. The hook never runs for an installed machine that is
+/// silent.
 fn find_creation<'a>(
     cx: &PlanContext<'a>,
     view: &MachineView<'a>,
@@ -141,7 +142,7 @@ fn find_creation<'a>(
     Some(Due { script, machine: Some(view.name), key })
 }
 
-/// Hooks of a machine that run because a step failed on it; reports those that failed themselves.
+/// Lists the error hooks that are due because a step failed on a machine, and reports the error hooks that have failed themselves.
 fn list_error_hooks<'a>(
     cx: &PlanContext<'a>,
     view: &MachineView<'a>,
@@ -161,7 +162,7 @@ fn list_error_hooks<'a>(
     due.into_iter().map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
 }
 
-/// Whether more transitions of this kind are planned or waiting: the cluster's hook runs after the last one.
+/// Whether more transitions of this kind are planned or waiting. A cluster hook runs only after the last transition.
 fn is_going_on(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'_, '_>) -> bool {
     let planned = match transition {
         Transition::Provision => &[EffectKind::Install, EffectKind::Adopt][..],
@@ -260,8 +261,7 @@ fn has_pending_work(cx: &PlanContext<'_>, at: u32) -> bool {
     })
 }
 
-/// Whether a member is about to become Ready on a system that passed its health checks: a new member has done
-/// neither.
+/// Whether a member is about to become Ready, or to pass the health checks of its running system. A new member has done neither.
 fn is_settling(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let (Some(node), Some(running)) = (view.node_seen(), view.running()) else { return false };
     if view.machine.is_none_or(|machine| machine.skip) || !cx.is_named(view.name) {

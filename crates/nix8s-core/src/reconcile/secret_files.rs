@@ -1,4 +1,5 @@
-//! secret-files: the user's own secrets as files on the machines. Units of Kubernetes nodes are restarted as upkeep, in `system`.
+//! secret-files: writes the user's own secrets to files on the machines. On Kubernetes nodes, the `system` reconciler restarts the
+//! affected units as upkeep.
 
 use super::assessment::context::PlanContext;
 use super::assessment::situation::Situation;
@@ -11,7 +12,7 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::secret::user_files::digest_machine;
 
-/// Plans writing the files to machines on which they differ.
+/// Plans writing the secret files to the machines on which they are out of date.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values().filter(|view| cx.other_cluster.is_none() && cx.is_named(view.name)) {
         let stays = matches!(

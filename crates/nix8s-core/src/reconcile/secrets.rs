@@ -13,7 +13,7 @@ use crate::plan::Reason;
 use crate::secret::Secret;
 use crate::secret::iter_wanted;
 
-/// Plans generating the missing ones.
+/// Plans generating the missing secrets.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if cx.is_left_alone() {
         return;
@@ -34,8 +34,8 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::GenerateSecrets { missing }, reason);
 }
 
-/// Whether machines work with secrets of which none is here any more. New ones would fit neither the machines nor snapshots
-/// of the cluster.
+/// Whether the machines have received secrets, but none of those secrets exists on this computer any more. New secrets would match
+/// neither the machines nor the cluster's snapshots.
 fn are_secrets_lost(cx: &PlanContext<'_>) -> bool {
     cx.seen.history.has_given_secrets()
         && cx

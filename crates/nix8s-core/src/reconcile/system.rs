@@ -31,10 +31,10 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
-/// How often copies of volumes are checked while they catch up, which takes seconds or hours.
+/// How often volume replicas are checked while they resynchronise, which takes from seconds to hours.
 const SYNC_CHECK: SignedDuration = SignedDuration::from_secs(15);
 
-/// Plans updates within a version.
+/// Plans the system updates that keep the Kubernetes version.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let runs = |view: &MachineView<'_>| {
         matches!(view.situation, Situation::Join | Situation::Update | Situation::Same | Situation::NotReady)
@@ -92,7 +92,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// Why a machine keeps its system: the wanted one needs another disk layout, or another disk.
+/// Explains that a machine keeps its system because the wanted system needs a different disk layout or disk.
 fn laid_out_otherwise(view: &MachineView<'_>) -> Option<Reason> {
     let other = view.other_layout()?;
     Some(Reason::IsLaidOutOtherwise {
@@ -103,7 +103,7 @@ fn laid_out_otherwise(view: &MachineView<'_>) -> Option<Reason> {
     })
 }
 
-/// Why a control plane keeps its address: etcd knows it by that.
+/// Explains that a control plane keeps its address, because etcd identifies the member by that address.
 fn moves(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (is, wanted) = view.moves().filter(|_| view.is_control_plane_node())?;
     let name = view.name.clone();
@@ -113,7 +113,7 @@ fn moves(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     })
 }
 
-/// Reports what a reboot will activate or undo because the user asked for that.
+/// Reports what the next reboot will change: a pending kernel, or a system that the user activated with `boot` or `test`.
 fn as_asked(view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (Some(wanted), Some(running)) = (view.wanted, view.running()) else { return };
     let name = view.name.clone();
@@ -143,8 +143,8 @@ fn as_asked(view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.wait(Some(view.name), reason);
 }
 
-/// The wanted system that a machine has booted, and that it would roll back only because the confirmation is
-/// missing. By now another system may be wanted: the next one during an upgrade over several releases.
+/// Finds the system that a machine has booted as intended, and would roll back only because the confirmation is missing. By now a
+/// different system may be wanted, such as the next step of an upgrade over several releases.
 fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a System> {
     let runs = view.running().filter(|_| view.probe.is_some_and(|probe| probe.unconfirmed))?;
     let is_wanted = view.wanted.is_some_and(|wanted| wanted.path == runs.path);
@@ -164,17 +164,17 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
     (may && (is_wanted || view.history.updating.as_ref() == Some(&runs.path))).then_some(runs)
 }
 
-/// A run that ended between a switch and its confirmation left the switch unconfirmed. The machine rolls back
-/// automatically, and until then the system that it runs proves nothing.
+/// Reports that a machine is rolling back, because an earlier run ended between a switch and its confirmation. The rollback is
+/// automatic, and until then the running system proves nothing.
 pub(super) fn await_rollback(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.wait_until(Some(view.name), Reason::IsRollingBack { name: view.name.clone() }, cx.next_observation());
 }
 
-/// A machine that has not joined the cluster yet is switched at once, because it runs no pods.
+/// Plans the update of a machine that has not joined yet. The machine is switched at once, because it runs no pods.
 fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(wanted) = view.wanted else { return };
-    // A machine with a running kubelet may be a member, or become one at any moment: it is updated as a
-    // member. One whose version is too old or too new to join has to get another one first.
+    // A machine with a running kubelet may be a member, or become a member at any moment, so it is updated as a member. A machine
+    // whose version is too old or too new to join needs a different version first.
     let too_old = view.is_configured_as_control_plane() && joining::check_version_too_old(cx, view).is_some();
     let cannot_join = too_old || joining::is_newer_than_cluster(cx, view);
     let may_run = (joining::may_register(view) && !(cannot_join && cx.member(view.name).is_none()))
@@ -198,8 +198,8 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
     }
 }
 
-/// Why a worker does not get its new system yet: joining it was started and never confirmed, so it may become
-/// a Node at any moment, and would be newer than a control plane.
+/// Returns why a worker may not get its new system yet: its join was started and never confirmed, so the worker may become a Node
+/// at any moment, and would be newer than a control plane.
 fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) -> Option<Reason> {
     let is_worker = view.machine.is_some_and(|m| m.role == Role::Worker);
     let lowest = cx.lowest_control_plane().filter(|_| is_worker && view.history.joining)?;
@@ -211,7 +211,7 @@ fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) ->
     })
 }
 
-/// A machine outside Kubernetes.
+/// Plans the update or reboot of a machine that is not a Kubernetes node.
 fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     if !cx.is_named(view.name) {
         return out.refuse_change(view.name);
@@ -278,7 +278,8 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
     }
 }
 
-/// Whether the wanted system is on the machine; if not, plans to build and copy it.
+/// Plans building and copying the wanted system if the machine lacks it. Returns whether the system is on the machine; a forecast
+/// assumes that the copy succeeds.
 pub(super) fn plan_copy_if_missing(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
@@ -347,8 +348,8 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     super::heal::plan(cx, view, since, Purpose::NotReady, out);
 }
 
-/// Finishes what an earlier run started or what failed, on a machine that is not being updated, so that it
-/// ends up Ready and schedulable on a system that passed its health checks.
+/// Plans the health checks, rollback or uncordon that an interrupted or failed run has left undone, on a machine that is not being
+/// updated. The machine ends up Ready and schedulable, on a system that has passed its health checks.
 fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(running) = view.running() else { return };
     let name = view.name;
@@ -373,7 +374,7 @@ fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
     }
 }
 
-/// Rolls back to the previous system, if there is one and it is allowed.
+/// Plans a rollback to the last good system, if that system is still on the machine and rollbacks are enabled.
 fn roll_back(cx: &PlanContext<'_>, view: &MachineView<'_>, running: &System, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     let why = view.history.bad.get(&running.path).cloned().unwrap_or_default();

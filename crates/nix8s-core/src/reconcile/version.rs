@@ -50,7 +50,7 @@ fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
     }
 }
 
-/// The data of etcd cannot be downgraded to an earlier minor release.
+/// Refuses a downgrade to an earlier minor release, because etcd's data cannot be downgraded.
 fn check_downgrade(cx: &Machines<'_>) -> Option<Reason> {
     let members =
         cx.cluster.machines.keys().filter_map(|name| cx.of(name)).filter(|view| view.node_seen().is_some());

@@ -28,8 +28,8 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// Deletes the Node of a machine that has lost its Kubernetes state or its place in etcd. It joins as a new
-/// one, which k3s refuses while the old Node exists.
+/// Plans deleting the Node of a machine that has lost its Kubernetes state or its etcd membership. The machine then joins as a new
+/// node, which k3s refuses while the old Node exists.
 fn plan_node_deletion(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (name, Some(node)) = (view.name, view.node_seen()) else { return };
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
@@ -52,15 +52,15 @@ fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     let name = view.name;
     let Some(probe) = view.probe else { return };
     if cx.member(name).is_some() {
-        // It is unknown how long it has been without a node, so there is no reason to wait.
+        // It is unknown how long the member has been without a Node, so there is no grace period.
         super::heal::plan(cx, view, jiff::Timestamp::MIN, Purpose::EtcdMemberWithoutNode, out);
         return;
     }
     if probe.datastore && cx.etcd.is_none() {
         return out.wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
     }
-    // nix8s never joined it, and it works: it belongs to a cluster that the user created.
-    // A member that missed a recovery also works and has no Node, but its etcd has no quorum.
+    // A working machine that nix8s never joined belongs to a cluster that the user created. A member that missed a recovery also
+    // works and has no Node, but its etcd has no quorum.
     let mut records =
         cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref()?.procedure.as_ref());
     let was_member = view.history.transitions.contains_key(&Transition::Join)

@@ -21,13 +21,13 @@ static BARE_LOGIN: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a test compiles the pattern")
 });
 
-/// A reference to a secret or a variable is no credential.
+/// Whether a value is a literal that could be a credential. References to secrets or variables, booleans and placeholders are not.
 fn is_literal(value: &str) -> bool {
     !["", "true", "false", "yes", "no", "|", MARK].contains(&value)
         && !["${", "$(", "{{"].iter().any(|start| value.contains(start))
 }
 
-/// The passwords of all URLs in a string. An HTTP URL with only a user name has a token there.
+/// Finds the passwords of all URLs in a string. In an HTTP URL without a password, the user name counts as a token.
 pub fn find_url_passwords(text: &str) -> Vec<Range<usize>> {
     let find_password = |(scheme_end, separator): (usize, &str)| {
         let start = scheme_end + separator.len();

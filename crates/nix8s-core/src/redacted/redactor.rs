@@ -9,7 +9,7 @@ use super::Redacted;
 use super::credential::find_url_passwords;
 use super::credential::replace_ranges;
 
-/// A shorter value would match everywhere.
+/// The minimum length of a secret that is replaced. A shorter value would match everywhere.
 pub const VALUE_MIN: usize = 6;
 
 /// A line of a secret that is shorter than this is not replaced on its own.
@@ -68,7 +68,8 @@ pub fn percent_encode(text: &str) -> String {
     percent_encoding::utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// The secret as it is, line by line, in JSON, in a URL, and in base64 with or without padding.
+/// Lists the forms in which a secret may be printed: verbatim, line by line, JSON-escaped, percent-encoded, and in base64 with or
+/// without padding.
 fn list_notations(secret: &str) -> Vec<String> {
     let trimmed = secret.trim();
     if trimmed.len() < VALUE_MIN {

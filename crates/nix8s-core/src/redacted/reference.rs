@@ -36,7 +36,8 @@ pub fn parse_name(name: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Also finds escaped references and misspelled names, but not bash's `${secret:-default}` or Kafka's `${secret:path:key}`.
+/// Finds the references in a string, including escaped references and invalid names, but not bash's `${secret:-default}` or
+/// Kafka's `${secret:path:key}`.
 fn find_references(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
     text.match_indices(START).filter_map(|(start, _)| {
         let rest = &text[start + START.len()..];

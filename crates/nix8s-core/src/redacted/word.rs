@@ -1,9 +1,9 @@
 //! Recognises names whose values are secrets: of variables, of chart values, of keys in settings.
 
-/// Parts of such names, in lower case without punctuation.
+/// Substrings that mark a name as secret, in lower case without punctuation.
 const PARTS: &[&str] = &["password", "passwd", "passphrase", "apikey", "privatekey", "credential"];
 
-/// Suffixes of such names.
+/// Suffixes that mark a name as secret.
 const ENDS: &[&str] = &["token", "secret"];
 
 /// Suffixes of names whose value is the credential itself, in lower case without punctuation.

@@ -1,4 +1,4 @@
-//! Finds what has changed since a plan was saved, and matters for that plan.
+//! Finds the changes that make a saved plan outdated.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -91,7 +91,7 @@ pub fn find_differences(
         found.insert(Difference::SecretFiles);
     }
     found.extend(saved.machines.keys().filter_map(|name| compare_machine(saved, seen, name)));
-    // Steps that follow from these differences would only repeat them.
+    // Steps are compared only if nothing else differs, because they would only repeat the differences above.
     if found.is_empty() {
         found.extend(steps.iter().filter_map(|step| compare_content(saved, seen, sources, &step.effect)));
         // While the API server does not answer, the forecast has a step for every set.
@@ -160,7 +160,7 @@ fn compare_target(saved: &SavedCluster, seen: &Observed, effect: &Effect) -> Opt
         {
             Some(Difference::Hardware(name.clone()))
         }
-        // The file must not erase a machine for a second time.
+        // A saved plan must not erase a machine a second time.
         Effect::Install { again: false, .. } => find_installation(seen, name)
             .filter(|installation| before.installation.as_ref() != Some(installation))
             .map(|_| Difference::Reinstalled(name.clone())),
@@ -189,7 +189,8 @@ fn compare_step(saved: &SavedCluster, step: &Step) -> Option<Difference> {
     }
 }
 
-/// Whether a step that no plan can foresee may run: upkeep that touches nothing that runs, or the repair of a saved step that has failed.
+/// Whether a step may run although the saved plan could not foresee it: upkeep that interrupts nothing, or the repair of a saved
+/// step that has failed.
 fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
     use EffectKind as Kind;
     let machine = step.effect.machine();

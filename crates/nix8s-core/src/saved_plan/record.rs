@@ -185,8 +185,8 @@ pub fn digest_settings(configuration: &Value, groups: &[(&str, &str)]) -> BTreeM
     digests
 }
 
-/// A path in a flake begins with the hash of all the flake's files, which even the plan file changes. The content of such files is
-/// compared separately.
+/// Removes the hashes from the store paths of flake sources. The hash covers all files of the flake, so even the plan file changes
+/// it. The content of the files is compared separately.
 fn strip_source_hashes(text: &str) -> String {
     const STORE: &str = "/nix/store/";
     let strip = |part| str::get(part, 32..).filter(|rest| rest.starts_with("-source/")).unwrap_or(part);

@@ -1,7 +1,7 @@
 //! The files with secrets that each machine gets, and their content.
 //!
-//! The NixOS side reads them at these paths: `tokenFile` of k3s, the host key of sshd, and a file of
-//! authorized keys in addition to those in the configuration.
+//! The NixOS modules read the files at these paths: k3s's `tokenFile`, sshd's host key, and a file of authorized keys that adds to
+//! the keys in the configuration.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ pub const INSTALLER_KEYS: &str = "root/.ssh/authorized_keys2";
 /// A file that a program needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct File {
-    /// Its content. It may be a secret, so it cannot be printed.
+    /// The file's content, which is redacted because it may be a secret.
     pub text: Redacted,
     /// The file's permissions on this computer, which copying programs preserve. Other users cannot access the file in any
     /// case. On a machine, only the owner can read the file.
@@ -111,7 +111,7 @@ pub fn has_secret(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool
     }
 }
 
-/// Keys to log in with: the deploy key, and the previous one as long as some machines may only accept that.
+/// The keys to log in with: the deploy key, and the previous deploy key while some machines may accept only that key.
 pub fn list_login_keys(kept: &ClusterSecrets) -> Vec<Redacted> {
     let value = kept.values.get(&Secret::DeployKey);
     value.into_iter().flat_map(|value| [Some(value.text.clone()), value.before.clone()]).flatten().collect()

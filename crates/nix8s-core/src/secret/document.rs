@@ -30,7 +30,7 @@ const VERSION: i64 = 1;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {what}")]
 pub struct Wrong {
-    /// Counts from 1; 0 means the whole document.
+    /// The line number, from 1; 0 means the whole document.
     pub line: u32,
     /// What is wrong.
     pub what: String,
@@ -123,7 +123,7 @@ fn write_text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
 /// Reads the document.
 ///
 /// # Errors
-/// If it is invalid: every problem in it.
+/// Returns every problem of an invalid document.
 pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSecrets, Vec<Wrong>> {
     let mut report = Report::on(vec![Some("secrets".to_owned())]);
     let tree = parse::parse_source(0, text.expose().as_bytes(), &mut report);
@@ -286,8 +286,8 @@ fn is_private_key(text: &str) -> bool {
         && text.trim_end().ends_with("-----END OPENSSH PRIVATE KEY-----")
 }
 
-/// Why k3s would interpret this text as something else than a password. The full form of a token pins a
-/// certificate authority, and is not for servers.
+/// Returns why k3s would not treat a token as a plain password. The full form of a token pins a certificate authority, and is not
+/// for servers.
 pub fn check_token(text: &str) -> Option<&'static str> {
     if text.is_empty() {
         Some("is empty")

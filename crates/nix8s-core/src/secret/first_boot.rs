@@ -1,5 +1,5 @@
-//! What cloud-init configures at the first boot of a new virtual machine: who may log in, and which SSH host key it
-//! shows until NixOS is installed on it.
+//! The cloud-init configuration for the first boot of a new virtual machine: who may log in, and which SSH host key the machine
+//! uses until NixOS is installed.
 
 use serde_json::json;
 use sha2::Digest;
@@ -7,8 +7,8 @@ use sha2::Sha256;
 
 use crate::redacted::Redacted;
 
-/// The seed of the host key that a machine shows before it has its own. It says nothing about that one, because
-/// every user who can read the settings of a virtual machine can read this key.
+/// Derives the seed of the temporary host key that a machine uses before it is installed. The seed reveals nothing about the real
+/// host key, because anyone who can read the VM's settings can read the temporary key.
 pub fn derive_host_key_seed(host_key: &Redacted) -> [u8; 32] {
     let mut digest = Sha256::new();
     digest.update(b"nix8s first boot\0");

@@ -16,7 +16,7 @@ const MARK: &str = "nix8s:";
 /// Marks the line with the host key of a machine's installer, which the installer reported itself.
 const INSTALLER: &str = "nix8s-installer:";
 
-/// The file with the host key of a machine's installer, which replaces that of an earlier one.
+/// Returns the file with the host key of a machine's installer added, in place of an earlier installer's key.
 pub fn add_installer_key(existing: &str, machine: &Machine, key: &str) -> String {
     format!(
         "{}{} {key} {INSTALLER}{}\n",
@@ -26,14 +26,14 @@ pub fn add_installer_key(existing: &str, machine: &Machine, key: &str) -> String
     )
 }
 
-/// The file without the host key of a machine's installer.
+/// Returns the file without the host key of a machine's installer.
 pub fn remove_installer_key(existing: &str, machine: &Machine) -> String {
     let managed = format!("{INSTALLER}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
     kept.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// The file with the host key of a virtual machine that was just created, in place of the key of the one before.
+/// Returns the file with the host key of a newly created virtual machine, in place of the previous VM's key.
 pub fn replace_vm_key(existing: &str, machine: &Machine, key: &str) -> String {
     let managed = format!("{MARK}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
@@ -57,7 +57,7 @@ pub fn remove_provisional_keys(existing: &str, machine: &Machine) -> String {
     kept.map(|line| format!("{line}\n")).collect()
 }
 
-/// The file with the generated key of a machine that has left the configuration.
+/// Returns the file with a line for the generated key of a machine that has left the configuration.
 pub fn add_former(existing: &str, name: &MachineName, ssh: &Ssh, key: &str) -> String {
     let line = format!("{} {key} {MARK}{name}", list_host_patterns(name, ssh).join(","));
     existing
@@ -84,8 +84,7 @@ fn list_host_patterns(name: &MachineName, ssh: &Ssh) -> Vec<String> {
     names
 }
 
-/// The file with the current names of machines in the lines of nix8s: a machine with a changed address is
-/// still the same one.
+/// Returns the file with the current host names in the lines that nix8s wrote: a machine keeps its key when its address changes.
 pub fn update_host_names(existing: &str, cluster: &Cluster) -> String {
     let line = |line: &str| {
         let name = line.split_whitespace().next_back()?.strip_prefix(MARK)?;
@@ -95,13 +94,14 @@ pub fn update_host_names(existing: &str, cluster: &Cluster) -> String {
     existing.lines().map(|old| line(old).unwrap_or_else(|| old.to_owned()) + "\n").collect()
 }
 
-/// The file with lines for the machines that have a generated key: `given`, which gets its key now, and those
-/// that had lines already. Until a machine has that key, it uses its own, and a line would make it look like
-/// an impostor. Lines of other origin stay: the user accepted those keys. So do those of machines that are not configured
-/// any more, which leave the cluster only now, unless a configured machine has one of their addresses.
+/// Returns the file with a line for each machine that has received its generated host key: `given`, which receives the key now,
+/// and the machines that already had a line. Before that, a machine uses its own key, and a line would make it look like an
+/// impostor. Lines that nix8s did not write are kept, because the user accepted those keys. Lines of machines that are no longer
+/// configured are kept too, because these machines still have to leave the cluster, unless a configured machine has taken one of
+/// their addresses.
 ///
-/// Each machine is listed by address and by name. After a rotation both keys are listed, because the machine
-/// uses the new one as soon as it has it.
+/// Each machine is listed by address and by name. After a rotation both keys are listed, because the machine uses the new key as
+/// soon as it arrives.
 pub fn merge_generated_keys(
     existing: &str,
     cluster: &Cluster,

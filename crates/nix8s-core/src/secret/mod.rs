@@ -46,8 +46,8 @@ pub(crate) fn iter_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
     tokens.chain([Secret::DeployKey]).chain(keys).chain(unlocking)
 }
 
-/// A private key in the format of ssh-keygen. OpenSSH does not accept other line ends, or a missing one at
-/// the end, and an SSH server with such a host key refuses every connection.
+/// Formats a private key as ssh-keygen does. OpenSSH rejects other line endings and a missing final newline, and an SSH server
+/// with such a host key refuses every connection.
 pub fn normalize_private_key(written: &str) -> String {
     let lines = written.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
     lines.filter(|line| !line.is_empty()).map(|line| format!("{line}\n")).collect()

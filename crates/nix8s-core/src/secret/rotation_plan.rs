@@ -24,7 +24,7 @@ pub struct Follow {
     pub does: String,
 }
 
-/// Everything that follows if these secrets get new values, in order. Skipped machines get nothing.
+/// Lists, in order, the consequences of giving these secrets new values. Skipped machines receive nothing.
 pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<Follow> {
     let those = |is_one: &dyn Fn(&Machine) -> bool| -> Vec<MachineName> {
         let all = cluster.machines.values().filter(|machine| !machine.skip && is_one(machine));

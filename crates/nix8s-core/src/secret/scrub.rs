@@ -1,6 +1,6 @@
-//! Removes secrets from text that others will read: known ones, and whatever looks like one.
+//! Removes secrets from text that others will read: known secrets, and anything that looks like a secret.
 //!
-//! In doubt it removes too much: the result is read by people who look for a bug, not by programs.
+//! The scrubber errs on the side of removing too much: the result is read by people who look for a bug, not by programs.
 
 use regex_lite::Captures;
 use regex_lite::Regex;
@@ -12,8 +12,8 @@ use crate::redacted::redactor::VALUE_MIN;
 /// The replacement for a secret.
 pub const REMOVED: &str = "(removed)";
 
-/// Words in names whose values are secret. `key` alone is not one of them: most keys are public, or belong to
-/// a map. The first word also matches misspellings of `password`, because an error about a key shows its line.
+/// Words in names whose values are secret. `key` alone is not listed: most keys are public, or belong to a map. The first word
+/// also matches misspellings of `password`, because an error about a misspelt key shows the key's line.
 const NAMES: &str = "pas+[wor]{2,3}d|passwd|passphrase|passwort|secret|token|credential|client-key-data|client-certificate-data|\
     private[-_]?key|secret[-_]?key|access[-_]?key|api[-_]?key|encryption[-_]?key|preshared[-_]?key|authorization|cookie|htpasswd|pass\\b|pwd\\b";
 
@@ -62,7 +62,7 @@ pub struct Scrubber {
 }
 
 impl Scrubber {
-    /// Removes these secrets, in any notation, and whatever looks like one.
+    /// Creates a scrubber that removes these secrets in any notation, and anything that looks like a secret.
     pub fn new<'a>(known: impl IntoIterator<Item = &'a Redacted>) -> Self {
         let regex = |text: &str| Regex::new(text).expect("a test compiles it");
         let mut redactor = Redactor::default();
@@ -105,8 +105,8 @@ impl Scrubber {
         out
     }
 
-    /// Removes private keys in PEM from the first line to the last, whatever is in front of the lines; if the
-    /// end is missing, to the end of the text.
+    /// Removes PEM private keys from the BEGIN line to the END line, whatever prefix the lines have. If the END line is missing,
+    /// removes the rest of the text.
     fn without_private_keys(&self, text: &str) -> String {
         let (mut out, mut rest) = (String::with_capacity(text.len()), text);
         while let Some(begin) = self.private_key.find(rest) {

@@ -1,5 +1,4 @@
-//! The stored secrets of a cluster: each value, when it was created, and the old value until all machines
-//! have the new one.
+//! The stored secrets of a cluster: each value, its creation time, and the previous value until all machines have the new value.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -13,7 +12,7 @@ use crate::secret::Secret;
 /// The secrets of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterSecrets {
-    /// The recipients for which they were last encrypted.
+    /// The recipients for which the secrets were last encrypted.
     pub recipients: Vec<String>,
     /// Every secret that exists.
     pub values: BTreeMap<Secret, Value>,
@@ -29,18 +28,18 @@ pub struct ClusterSecrets {
 pub struct FormerToken {
     /// The value of the token.
     pub text: Redacted,
-    /// When it was replaced.
+    /// When the token was replaced.
     pub until: Timestamp,
 }
 
 impl FormerToken {
-    /// Its name in messages.
+    /// The token's name in messages.
     pub fn name(&self) -> String {
         format!("{FORMER_TOKEN}{:.0}", self.until)
     }
 }
 
-/// The prefix of its name, before the time at which it was replaced.
+/// The prefix of a former token's name. The time of its replacement follows.
 pub const FORMER_TOKEN: &str = "former-token/";
 
 /// A stored secret with its previous value.
@@ -48,13 +47,13 @@ pub const FORMER_TOKEN: &str = "former-token/";
 pub struct Value {
     /// The current value.
     pub text: Redacted,
-    /// When it was generated; `None` if the user entered it.
+    /// When the value was generated; `None` if the user entered it.
     pub made: Option<Timestamp>,
     /// The previous value, as long as some machines may still have it.
     pub before: Option<Redacted>,
 }
 
-/// The public keys of a key pair: the current one, and the previous one.
+/// The current and the previous public key of a key pair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Public {
     /// The current public key.
@@ -64,7 +63,7 @@ pub struct Public {
 }
 
 impl Public {
-    /// Both, the current one first.
+    /// The current key, followed by the previous key if there is one.
     pub fn all(&self) -> impl Iterator<Item = &str> {
         [Some(self.now.as_str()), self.before.as_deref()].into_iter().flatten()
     }
@@ -76,13 +75,13 @@ pub type Publics = BTreeMap<Secret, Public>;
 /// Why a secret was not changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
-    /// It does not exist.
+    /// The secret does not exist.
     #[error("does not exist")]
     Missing,
-    /// The previous value is still needed: some machines may have only that.
+    /// The previous value is still needed, because some machines may not have the current value yet.
     #[error("has an undelivered change, so the machines may still have the previous value")]
     NotDelivered,
-    /// It has no previous value.
+    /// The secret has no previous value.
     #[error("has no previous value")]
     NothingBefore,
 }
@@ -107,7 +106,7 @@ impl ClusterSecrets {
         Ok(())
     }
 
-    /// Forgets the previous value of a secret: every machine has the new one.
+    /// Forgets the previous value of a secret, once every machine has the new value.
     ///
     /// # Errors
     /// If the secret does not exist, or has no previous value.
@@ -136,15 +135,15 @@ impl ClusterSecrets {
         self.keep_tokens_of(earlier, at);
     }
 
-    /// Keeps the server token that was replaced in the datastore.
+    /// Records the previous server token as a former token, after it was replaced in the datastore.
     pub fn replaced_token(&mut self, at: Timestamp) {
         if let Some(before) = self.values.get(&Secret::Token).and_then(|token| token.before.clone()) {
             self.keep_token(before, at);
         }
     }
 
-    /// Keeps server tokens of an earlier state that this one does not contain: until now they may have been
-    /// valid. A token that is valid again is removed from the former ones.
+    /// Records the server tokens that only `earlier` contains as former tokens, because they may have been valid until now. A
+    /// token that is valid again is removed from the former tokens.
     pub fn keep_tokens_of(&mut self, earlier: &Self, at: Timestamp) {
         let (here, there) = (self.tokens(), earlier.tokens());
         let has_come_back = |text: &Redacted| here.contains(text) && !there.contains(text);
@@ -169,7 +168,7 @@ impl ClusterSecrets {
     /// The public keys of all key pairs; `of` derives the public key from a private one.
     ///
     /// # Errors
-    /// If `of` fails for a key: its error and the name of that key.
+    /// Returns the secret and the error if `of` fails for a key.
     pub fn publics<E>(&self, of: impl Fn(&Redacted) -> Result<String, E>) -> Result<Publics, (Secret, E)> {
         let keys = self.values.iter().filter(|(secret, _)| super::is_key(secret));
         let public = |value: &Value| {

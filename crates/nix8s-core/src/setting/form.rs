@@ -23,7 +23,7 @@ pub use url::is_plain_url;
 /// A form of string.
 #[derive(Debug)]
 pub struct Form {
-    /// Its description, with an example.
+    /// A description of the form, with an example.
     pub what: &'static str,
     /// Checks a string. The error suggests a correction where there is an obvious one.
     pub check: fn(&str) -> Result<(), Option<String>>,
@@ -40,15 +40,15 @@ forms! {
     TEXT = "a string of one line", |t| only(!t.chars().any(char::is_control) && t.len() <= 4096);
     /// Any number of lines.
     PROSE = "a string", |t| only(!t.contains('\0'));
-    /// A string that is no secret itself.
+    /// A string that refers to a secret instead of containing the secret.
     WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", access::check_secret_reference;
     /// Permissions in octal digits.
     MODE = "a file mode such as \"0440\"", |t| only(matches!(t.as_bytes(), [b'0', digits @ ..] | digits if digits.len() == 3 && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))));
     /// A path that survives a reboot, and that neither Nix nor nix8s manages.
     SECRET_PATH = "the path of a file below /etc, /var/lib, /srv, /opt or /root, outside of /var/lib/nix8s and /etc/ssh", secret_path;
-    /// RFC 1123.
+    /// A DNS label (RFC 1123).
     LABEL = "a DNS label: 1 to 63 of a-z, 0-9 and -, beginning and ending with a letter or digit", label;
-    /// RFC 1123, several labels.
+    /// DNS labels separated by dots (RFC 1123).
     DOMAIN = "a domain name such as k8s.example.com", |t| only(t.len() <= 253 && t.split('.').all(|l| label(l).is_ok()));
     /// IPv4 or IPv6.
     IP = "an IP address such as 192.168.1.10", ip;
@@ -80,15 +80,15 @@ forms! {
         |t| only(matches!(t.len(), 27 | 43) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
     /// The address of a network card.
     MAC = "a MAC address such as aa:bb:cc:dd:ee:01", |t| only(t.parse::<MacAddr>().is_ok());
-    /// Greater than zero, at most a year.
+    /// A duration greater than zero, and at most a year.
     DURATION = "a duration such as 90s, 5m or 1h30m", |t| duration(t, Duration::from_millis(1), "s");
-    /// A duration of most likely some minutes.
+    /// A duration. If the unit is missing, the error suggests minutes.
     MINUTES = "a duration such as 5m or 1h30m", |t| duration(t, Duration::from_millis(1), "m");
-    /// A duration of most likely some hours.
+    /// A duration. If the unit is missing, the error suggests hours.
     HOURS = "a duration such as 6h or 24h", |t| duration(t, Duration::from_millis(1), "h");
     /// The time between two backups.
     SCHEDULE = "a duration of at least 10m such as 24h", schedule;
-    /// May be zero, at most a year.
+    /// A duration from zero to a year.
     PAUSE = "a duration such as 0s, 90s or 5m", |t| duration(t, Duration::ZERO, "s");
     /// A percentage of machines.
     PERCENTAGE = "a percentage such as 25%", |t| only(parse_percentage(t).is_some());
@@ -246,7 +246,7 @@ pub fn parse_address_range(text: &str) -> Option<(IpAddr, IpAddr)> {
     (from.is_ipv4() == to.is_ipv4() && from <= to).then_some((from, to))
 }
 
-/// A number alone is refused, with the unit that such a setting most likely has.
+/// Checks a duration. For a number without a unit, the error suggests `unit`.
 fn duration(text: &str, least: Duration, unit: &str) -> Result<(), Option<String>> {
     match parse_duration(text) {
         Err(NotAnAmount::TooLong(_)) => Err(Some("the maximum is 365d".to_owned())),
@@ -258,7 +258,7 @@ fn duration(text: &str, least: Duration, unit: &str) -> Result<(), Option<String
     }
 }
 
-/// A duration such as `5 minutes` or `6 hrs` in our notation.
+/// Converts a duration such as `5 minutes` or `6 hrs` to the notation of nix8s.
 fn in_words(text: &str) -> Option<String> {
     let text = text.trim().to_ascii_lowercase();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -304,7 +304,7 @@ fn nixpkgs_branch(text: &str) -> Result<(), Option<String>> {
     Ok(())
 }
 
-/// udev escapes everything else in the names below /dev/disk.
+/// Checks a device path. Only plain characters are allowed, because udev escapes all others in the names below /dev/disk.
 fn device(text: &str) -> Result<(), Option<String>> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"/-_.:+@=,#".contains(&b);
     let Some(rest) = text.strip_prefix("/dev/") else {

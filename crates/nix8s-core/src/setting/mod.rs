@@ -1,4 +1,4 @@
-//! What a setting is: its name, the kind of its value, its default and its description. The tables of settings are in
+//! The definition of a setting: its name, the kind of its value, its default and its description. The tables of settings are in
 //! `input/schema/`, `provision/` and `distribution/`.
 
 pub mod form;
@@ -35,24 +35,24 @@ pub enum Kind {
 /// A key of a table.
 #[derive(Debug, Clone, Copy)]
 pub struct Key {
-    /// Its name.
+    /// The key's name.
     pub name: &'static str,
-    /// The kind of its value.
+    /// The kind of the key's value.
     pub kind: Kind,
     /// The default, as the user would write it. `None` if there is none, or the description explains it.
     pub default: Option<&'static str>,
     /// A description in one sentence.
     pub about: &'static str,
-    /// Whether it is supported, deprecated or secret.
+    /// Whether the key is supported, deprecated or secret.
     pub note: Note,
 }
 
 /// The status of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Note {
-    /// This release carries it out.
+    /// A supported key.
     Now,
-    /// A deprecated spelling of this key.
+    /// A deprecated spelling of the named key.
     Older(&'static str),
     /// A secret, which is never shown.
     Secret,
@@ -87,7 +87,7 @@ pub const WORDS: Kind = Kind::List(&Kind::Text(&form::WORD));
 pub const ROLE: Kind = Kind::Words(&["control-plane", "worker", "none"], &["server", "agent"]);
 
 impl Key {
-    /// Its default as JSON: a string for string settings, otherwise the parsed value.
+    /// The key's default as JSON: a string for string settings, otherwise the parsed value.
     pub fn default_value(&self) -> Option<serde_json::Value> {
         let text = self.default?;
         let is_text = matches!(self.kind, Kind::Text(_) | Kind::Words(..));

@@ -14,8 +14,8 @@ pub fn is_control(c: char) -> bool {
         || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Escapes such characters in JSON, which does not change its value: JSON writers escape the first 32 only. Line breaks
-/// between values are kept.
+/// Escapes the characters of [`is_control`] in JSON, without changing its value. JSON writers escape only the first 32 control
+/// characters. Line breaks between values are kept.
 pub fn escape_control_characters(json: &str) -> Cow<'_, str> {
     let is_raw = |c: char| c != '\n' && is_control(c);
     if !json.contains(is_raw) {
@@ -38,7 +38,7 @@ pub fn write_canonical(tree: &Tree, out: &mut String) {
         Value::Null => out.push_str("null"),
         Value::Bool(truth) => out.push_str(if *truth { "true" } else { "false" }),
         Value::Integer(number) => write!(out, "{number}").expect("writing to a String"),
-        // By value: 1.50 is 1.5. Where a key takes a string, the number has been converted to one before.
+        // Numbers are written by value: 1.50 becomes 1.5. If a key takes a string, its number was converted to a string earlier.
         Value::Float(number, text) if !number.is_finite() => out.push_str(text),
         Value::Float(number, _) => write!(out, "{number:?}").expect("writing to a String"),
         Value::Text(text) => write!(out, "{text:?}").expect("writing to a String"),
@@ -69,7 +69,7 @@ pub fn convert_without_nulls(tree: &Tree) -> serde_json::Value {
     json(tree, |entry| entry.tree.value != Value::Null)
 }
 
-/// The tree for a program in which `null` has a meaning: Helm removes a default with it.
+/// The tree as a JSON value that keeps `null`, for programs such as Helm, in which `null` removes a default.
 pub fn convert_with_nulls(tree: &Tree) -> serde_json::Value {
     json(tree, |_| true)
 }

@@ -1,5 +1,4 @@
-//! Documents as text: YAML and JSON are read into a tree that knows the place of each value, and problems are reported
-//! by these places.
+//! Parses YAML and JSON into a tree that records the source position of each value, and reports problems at those positions.
 
 pub mod code;
 pub mod diagnostic;

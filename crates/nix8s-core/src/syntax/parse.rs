@@ -27,19 +27,20 @@ use super::tree::Span;
 use super::tree::Tree;
 use super::tree::Value;
 
-/// Bytes of one source. A document of 100,000 machines is several times smaller.
+/// The maximum size of one source, in bytes. A document of 100,000 machines is several times smaller.
 pub const SOURCE_MAX: usize = 64 << 20;
-/// Levels of nesting: the deepest key of nix8s is at level ten; the rest is for raw Helm values and NixOS options.
-/// Limited so that code which walks a tree may recurse.
+/// The maximum nesting depth, so that code which walks a tree may recurse. The deepest key of nix8s is at level ten; the other
+/// levels are for raw Helm values and NixOS options.
 const DEPTH_MAX: usize = 100;
-/// Values in one source, so that 64 MiB of `[0,0,…` do not take gigabytes of memory.
+/// The maximum number of values in one source, so that 64 MiB of `[0,0,…` do not take gigabytes of memory.
 const VALUES_MAX: usize = 8_000_000;
-/// Values that aliases may copy: real documents use aliases for a few settings of each machine; a "billion laughs"
-/// attack copies billions.
+/// How many values aliases may copy. Real documents use aliases for a few settings of each machine; a "billion laughs" attack
+/// copies billions.
 const COPIED_MAX: usize = 1_000_000;
-/// Bytes of strings that aliases may copy. They are shared in the tree, but not in documents that are made from it.
+/// How many bytes of strings aliases may copy. The tree shares these strings, but documents that are generated from the tree do
+/// not.
 const COPIED_BYTES_MAX: usize = 32 << 20;
-/// Different strings that are shared.
+/// The maximum number of interned strings.
 const INTERNED_MAX: usize = 4096;
 
 /// Reads one source. `None` when it cannot be read at all; the reason is in the report.
@@ -153,14 +154,14 @@ struct Frame {
     open: Open,
     span: Span,
     anchor: usize,
-    /// The number of values built before it was opened.
+    /// The number of values built before the collection was opened.
     before: usize,
 }
 
 struct Anchored {
     tree: Tree,
     size: usize,
-    /// Bytes of its strings.
+    /// The total length of the tree's strings, in bytes.
     bytes: usize,
 }
 

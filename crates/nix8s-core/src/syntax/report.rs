@@ -11,7 +11,8 @@ use super::tree::Span;
 use crate::redacted::MARK;
 use crate::redacted::word::is_secret;
 
-/// Problems kept: more than a user reads at once, and a limit on memory when each of 100,000 members is wrong.
+/// The maximum number of problems kept. It is more than a user reads at once, and limits memory if each of 100,000 members is
+/// wrong.
 const KEPT_MAX: usize = 1_000;
 
 /// Collects problems.
@@ -24,7 +25,7 @@ pub struct Report {
     dropped: usize,
     /// The paths of the refused values, which are missing from the resolved settings.
     invalid_values: Vec<String>,
-    /// Tables with an unknown key. If such a table also lacks a key, the unknown one may be a misspelling of it.
+    /// Tables with an unknown key. If such a table also lacks a key, the unknown key may be a misspelling of the missing key.
     misspelt: BTreeSet<String>,
     /// The unquoted keys and values that Helm and kubectl may read differently from YAML 1.2, by place.
     pub ambiguous_scalars: BTreeMap<Span, String>,
@@ -40,15 +41,15 @@ pub struct Report {
 /// A problem to report.
 #[derive(Debug)]
 pub struct Problem<'a> {
-    /// Its code, from [`super::code`].
+    /// The problem's code, from [`super::code`].
     pub code: &'static str,
-    /// Where it is in its source.
+    /// The problem's position in the source.
     pub span: Span,
     /// The key.
     pub path: &'a Path<'a>,
     /// What is wrong.
     pub message: String,
-    /// How to correct it.
+    /// How to correct the problem.
     pub help: Option<String>,
 }
 
@@ -77,7 +78,7 @@ impl<'a> Path<'a> {
     }
 }
 
-/// Whether the value of this key is a secret, so that neither it nor its line may be shown.
+/// Whether the value of this key is a secret, so that neither the value nor its line may be shown.
 pub fn is_secret_path(path: &str) -> bool {
     let mut keys = path.split('.').peekable();
     let below_secrets = |key: &str| {
@@ -143,7 +144,7 @@ impl Report {
         Self { files, ..Self::default() }
     }
 
-    /// Records characters that look like others.
+    /// Records lookalike characters, each with its correction.
     pub fn odd(&mut self, odd: Vec<(Span, String)>) {
         self.odd.extend(odd);
     }
@@ -225,7 +226,7 @@ impl Report {
         self.errors == 0
     }
 
-    /// A place for messages: `at nodes/a.yaml:3:5`.
+    /// Formats a position for messages: `at nodes/a.yaml:3:5`.
     pub fn show(&self, span: Span) -> String {
         match self.place(span) {
             Some(place) => format!("at {}:{}:{}", place.file, place.line, place.column),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 pub struct Tree {
     /// The value.
     pub value: Value,
-    /// Where it begins.
+    /// Where the value begins.
     pub span: Span,
 }
 
@@ -155,7 +155,7 @@ impl Tree {
         }
     }
 
-    /// The name of its type in messages.
+    /// The name of the value's type in messages.
     pub fn kind(&self) -> &'static str {
         match self.value {
             Value::Null => "nothing",

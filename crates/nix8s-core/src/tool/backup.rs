@@ -31,7 +31,7 @@ pub fn create_backup(cluster: &ClusterName, via: &MachineName) -> Command {
 /// Reads what [`create_backup`] printed.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_created_backup(stdout: &str) -> Result<LastBackup, NotUnderstood> {
     json("nix8s backup now", stdout)
 }
@@ -44,7 +44,7 @@ pub fn check_newest(cluster: &ClusterName) -> Command {
 /// Reads what [`check_newest`] printed.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_backup_check(stdout: &str) -> Result<BackupCheck, NotUnderstood> {
     json("nix8s backup check", stdout)
 }
@@ -56,16 +56,16 @@ pub struct BackupRequest {
     pub cluster: ClusterName,
     /// The name of the control plane.
     pub machine: MachineName,
-    /// Its Kubernetes distribution.
+    /// The cluster's Kubernetes distribution.
     pub distribution: Distribution,
-    /// The age recipients that it is encrypted for.
+    /// The age recipients that the backup is encrypted for.
     pub recipients: Vec<String>,
     /// The configuration of the cluster, without secrets.
     pub configuration: serde_json::Value,
 }
 
-/// Writes an encrypted backup into a file on this computer. Its SHA-256 and the cluster's UID are lines of stderr:
-/// [`parse_digest`] and [`parse_uid`] read them.
+/// Writes an encrypted backup into a file on this computer. The backup's SHA-256 and the cluster's UID are printed to stderr,
+/// where [`parse_digest`] and [`parse_uid`] read them.
 pub fn download_backup(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
     let wanted = serde_json::to_string(wanted).expect("plain data");
     let command = Command::on(machine, ["nix8s", "on-node", "back-up"], LONG).reading(wanted);
@@ -88,7 +88,7 @@ pub fn parse_uid(stderr: &str) -> Option<&str> {
     stderr.lines().rev().find_map(|line| line.strip_prefix(UID)).map(str::trim)
 }
 
-/// Prints the cluster's UID, on a control plane. There is no cluster ID in Kubernetes; that of this namespace serves as one.
+/// Prints the cluster's UID, on a control plane. Kubernetes has no cluster ID, so the UID of the namespace `kube-system` is used.
 pub fn print_uid(distribution: Distribution) -> Vec<String> {
     let words =
         ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}", "--request-timeout=10s"];
@@ -120,7 +120,8 @@ pub fn restore_cluster(machine: &Machine, distribution: Distribution) -> Command
     )
 }
 
-/// Deletes the Nodes of machines that joined another time since a backup, through the control plane that was restored from it.
+/// Deletes the Nodes of machines that have rejoined since a backup was made. Runs on the control plane that was restored from the
+/// backup.
 pub fn delete_nodes(via: &Machine, distribution: Distribution, nodes: &[&MachineName]) -> Command {
     let words = ["delete", "node", "--ignore-not-found", "--wait=false"];
     let words: Vec<&str> = words.into_iter().chain(nodes.iter().map(|name| name.as_str())).collect();
@@ -142,18 +143,18 @@ pub fn check_archive(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "check-backup"], LONG)
 }
 
-/// Fails if a control plane has one of these files, a JSON map by path, without all its keys of encrypted objects, and prints a
-/// digest of its keys otherwise.
+/// Checks a control plane's files with encryption keys against `files`, a JSON map by path. Fails if an existing file lacks one of
+/// the keys, and otherwise prints a digest of the control plane's keys.
 pub fn check_keys(machine: &Machine, files: Redacted) -> Command {
     Command::on(machine, ["nix8s", "on-node", "encryption-keys", "--check"], SHORT).reading(files)
 }
 
-/// Gives a control plane those of these files that it does not have.
+/// Writes the files with encryption keys that a control plane does not have yet.
 pub fn put_keys(machine: &Machine, files: Redacted) -> Command {
     Command::on(machine, ["nix8s", "on-node", "encryption-keys"], SHORT).reading(files)
 }
 
-/// The end of the log of this machine's etcd; `null` if it has none, or is a learner.
+/// Prints the last position of the Raft log of this machine's etcd, or `null` if the machine has no etcd or is a learner.
 pub fn read_etcd_log_end(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "etcd-end"], SHORT)
 }
@@ -186,5 +187,5 @@ pub fn build_kubectl_argv(distribution: Distribution, words: &[&str]) -> Vec<Str
     ["sh", "-c", SCRIPT, "kubectl", kubeconfig].iter().chain(words).map(|word| (*word).to_owned()).collect()
 }
 
-/// The directory for etcd data that a restored cluster has replaced, with a subdirectory for each time.
+/// The directory for etcd data that a restore has replaced, with one subdirectory for each restore.
 pub const REPLACED: &str = "/var/lib/nix8s/replaced-etcd";

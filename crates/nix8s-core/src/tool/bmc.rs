@@ -36,13 +36,14 @@ pub fn split_ipmi_address(address: &str) -> Option<(&str, u16)> {
     (is_host && !host.is_empty() && !host.starts_with('-')).then_some((host, port))
 }
 
-/// The words of ipmitool that print `Chassis Power is on` or `off`.
+/// The ipmitool arguments that print `Chassis Power is on` or `off`.
 pub const IPMI_POWER: &[&str] = &["chassis", "power", "status"];
 
 /// Get System GUID (IPMI 2.0, 22.14). `mc guid` would guess the byte order.
 pub const IPMI_GUID: &[&str] = &["raw", "0x06", "0x37"];
 
-/// The words of ipmitool for an action. The machines of nix8s usually boot with UEFI, and a BIOS ignores that option.
+/// The ipmitool arguments for an action. Network boot requests UEFI, which most machines of nix8s use, and a BIOS ignores that
+/// option.
 pub fn describe_ipmi_action(action: BmcAction) -> &'static [&'static str] {
     match action {
         BmcAction::NetbootOnce => &["chassis", "bootdev", "pxe", "options=efiboot"],

@@ -6,7 +6,7 @@
 
 use crate::model::StorePath;
 
-/// The directories in which NixOS keeps boot loaders; layouts on two disks have one on each.
+/// The directories in which NixOS keeps boot loaders. A layout with two disks has a boot loader on each disk.
 pub const PLACES: [&str; 4] = ["/boot", "/boot-second", "/efi", "/boot/efi"];
 
 /// The subdirectory with the entries of systemd-boot ([Boot Loader
@@ -30,13 +30,13 @@ pub fn decode_firmware_variable(bytes: &[u8]) -> String {
         .collect()
 }
 
-/// The path of GRUB's menu in such a directory.
+/// The path of GRUB's menu, relative to a boot loader directory.
 pub const MENU: &str = "grub/grub.cfg";
 
 /// The file in which GRUB keeps variables between boots, next to its menu.
 pub const ENVIRONMENT: &str = "grub/grubenv";
 
-/// The variable for the next boot.
+/// The GRUB variable that selects the entry for the next boot.
 pub const NEXT: &str = "next_entry";
 
 /// Whether this command line boots a system: it contains the system's `init`.
@@ -69,7 +69,7 @@ pub fn find_grub_entry(menu: &str, system: &StorePath) -> Option<String> {
             if line == "}" {
                 is_in_entry = false;
             } else if line.starts_with("linux") && starts(line, system) {
-                // The entry was counted at its beginning.
+                // The counts already include the current entry.
                 let numbers: Vec<String> = counts.iter().map(|count| (count - 1).to_string()).collect();
                 return Some(numbers.join(">"));
             }
@@ -86,9 +86,8 @@ pub fn find_grub_entry(menu: &str, system: &StorePath) -> Option<String> {
     None
 }
 
-/// Whether GRUB can write to a file system, given its type and source from findmnt(8): GRUB must delete the
-/// choice for the next boot. It cannot write to devices that consist of others, or to file systems with
-/// copy-on-write or compression.
+/// Whether GRUB can write to a file system, given the type and source that findmnt(8) prints. GRUB has to delete the choice for
+/// the next boot, but cannot write to device-mapper or RAID devices, or to file systems with copy-on-write or compression.
 pub fn is_written_by_grub(found: &str) -> bool {
     let mut words = found.split_whitespace();
     let (kind, source) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());

@@ -12,11 +12,11 @@ pub fn print_version() -> Command {
     Command::here(["colmena", "--version"], SHORT)
 }
 
-/// Builds or deploys the hive of a flake: `apply` with `args` of the user. `version` is the answer to [`print_version`].
+/// Runs a colmena verb on the hive of a flake, with the user's `args`. `version` is the output of [`print_version`].
 pub fn run_on_hive(version: &str, flake: &str, verb: &str, machines: &[String], args: &[String]) -> Command {
     // colmena reads a flake by a path outside of it, which Nix since 2.21 only allows with this flag (colmena#202).
     let mut argv = vec!["colmena".to_owned(), "--impure".to_owned()];
-    // From 0.5 on, it looks for another output, which needs colmena itself as an input.
+    // From 0.5 on, colmena looks for a different flake output, which needs colmena itself as an input.
     if !version.split_whitespace().any(|word| word.starts_with("0.4.")) {
         argv.push("--legacy-flake-eval".to_owned());
     }
@@ -29,7 +29,7 @@ pub fn run_on_hive(version: &str, flake: &str, verb: &str, machines: &[String], 
     Command::here(argv, Duration::from_secs(24 * 3600))
 }
 
-/// What `--on` selects in the arguments of the user: names, patterns or tags.
+/// The names, patterns or tags that `--on` selects in the user's arguments.
 pub fn parse_selection(args: &[String]) -> Option<Vec<&str>> {
     let at = args.iter().position(|arg| arg == "--on" || arg.starts_with("--on="))?;
     let list = args[at].strip_prefix("--on=").or(args.get(at + 1).map(String::as_str));
@@ -42,15 +42,16 @@ pub const SSH_CONFIG: &str = "SSH_CONFIG_FILE";
 /// How colmena's ssh reaches a machine.
 #[derive(Debug)]
 pub struct Login<'a> {
-    /// Its settings.
+    /// The machine's SSH settings.
     pub ssh: &'a Ssh,
-    /// The directory with the file of its accepted host keys.
+    /// The directory with the machine's `known_hosts` file.
     pub files: String,
-    /// The socket of the agent with the deploy key, if the machine accepts that.
+    /// The socket of the agent with the deploy key, if the machine accepts that key.
     pub agent: Option<String>,
 }
 
-/// A configuration of OpenSSH with which colmena logs in as nix8s does. The user's own applies to everything else.
+/// Renders an OpenSSH configuration with which colmena logs in as nix8s does. The user's own configuration applies to everything
+/// else.
 pub fn render_ssh_config(logins: &[Login<'_>], project: &str) -> String {
     let whole =
         |key: &String| if key.starts_with(['/', '~']) { key.clone() } else { format!("{project}/{key}") };

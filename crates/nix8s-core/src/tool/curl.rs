@@ -1,4 +1,5 @@
-//! curl(1): its configuration on standard input (`--config -`), which keeps URLs and passwords out of the process list.
+//! curl(1): nix8s passes curl's configuration on standard input (`--config -`), which keeps URLs and passwords out of the process
+//! list.
 
 /// Quotes a value for the configuration.
 pub fn quote_value(text: &str) -> String {

@@ -14,8 +14,8 @@ pub fn parse_space(path: &str, stdout: &str) -> Option<Space> {
     parse_line(&format!("{path} {}", stdout.lines().nth(1)?))
 }
 
-/// Reads a path that is followed by its line of the table. The name of a file system may contain spaces; the
-/// numbers are before the percentage.
+/// Parses a path followed by its line of df's table. The name of a file system may contain spaces, so the numbers are located
+/// relative to the percentage.
 pub fn parse_line(line: &str) -> Option<Space> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let percent = words.iter().skip(5).position(|word| word.ends_with('%'))? + 5;

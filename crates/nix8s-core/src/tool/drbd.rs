@@ -36,7 +36,7 @@ struct Connection {
 #[serde(rename_all = "kebab-case")]
 struct Peer {
     peer_disk_state: String,
-    /// Whether it only uses the volume, and has no copy by intention.
+    /// Whether the peer is an intentionally diskless client, which uses the volume without holding a replica.
     peer_client: bool,
 }
 
@@ -59,8 +59,8 @@ pub fn parse_volumes(stdout: &str) -> Result<Vec<Volume>, NotUnderstood> {
 }
 
 impl Connection {
-    /// The state of the other machine's copy; `None` if it has none by intention. A resource with several devices is as
-    /// far as the last of them.
+    /// The state of the peer's replica; `None` if the peer is intentionally diskless. A resource with several devices has the
+    /// state of its least advanced device.
     fn copy(&self) -> Option<CopyState> {
         let copies = self.peers.iter().filter(|peer| !peer.peer_client);
         let state = |peer: &Peer| match peer.peer_disk_state.as_str() {

@@ -1,4 +1,4 @@
-//! What is known about an error message of a program. Each program's list is in its own file.
+//! The description of a known error message of an external program. Each program's list is in that program's file.
 
 use crate::effect::FailureClass;
 

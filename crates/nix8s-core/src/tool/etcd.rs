@@ -1,8 +1,8 @@
-//! The members of etcd: removing one (kubeadm and k0s), and making room in a full database.
+//! etcdctl commands that remove a member (kubeadm and k0s), and that free space in a full database.
 //!
-//! A full database is read-only (alarm NOSPACE). Deleting objects frees nothing until their earlier revisions are
-//! compacted, and the API server cannot do that while etcd takes no writes. So nix8s compacts it, then defragments one member
-//! after the other, and clears the alarm at the end: before that, the other members would raise it again.
+//! A full database is read-only (alarm NOSPACE). Deleting objects frees nothing until their earlier revisions are compacted, and
+//! the API server cannot compact while etcd accepts no writes. So nix8s compacts the database, defragments one member at a time,
+//! and clears the alarm last, because members that are still full would raise the alarm again.
 
 use serde::Deserialize;
 
@@ -21,13 +21,13 @@ pub fn remove_member(via: &Machine, member_id: &str) -> Command {
     etcdctl(via, ["member", "remove", member_id])
 }
 
-/// Reports the state of this member's database. `--cluster` would fail if one member is away, and ask the local one each time with k0s,
-/// whose members all advertise 127.0.0.1.
+/// Prints the state of this member's database. `--cluster` is not used: it fails if one member is down, and with k0s, whose
+/// members all advertise 127.0.0.1, it only ever asks the local member.
 pub fn print_status(machine: &Machine) -> Command {
     etcdctl(machine, ["endpoint", "status", "--write-out=json"])
 }
 
-/// Removes all revisions up to this one, and waits until their space is free. It fails if they were removed before.
+/// Compacts all revisions up to `revision`, and waits until their space is free. Fails if they were already compacted.
 pub fn compact_revisions(via: &Machine, revision: u64) -> Command {
     let revision = revision.to_string();
     Command { timeout: LONG, ..etcdctl(via, ["--command-timeout=5m", "compact", "--physical", &revision]) }
@@ -54,7 +54,7 @@ pub struct Databases {
     pub is_fragmented: bool,
 }
 
-/// Whether a database has enough unused space that defragmenting helps a full one.
+/// Whether a full database has enough unused space for defragmentation to help.
 pub fn is_worth_defragmenting(size: u64, used: u64) -> bool {
     size.saturating_sub(used) >= size / 8
 }
@@ -62,7 +62,7 @@ pub fn is_worth_defragmenting(size: u64, used: u64) -> bool {
 /// Reads the output of [`print_status`].
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_status(stdout: &str) -> Result<Databases, NotUnderstood> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]

@@ -1,5 +1,5 @@
-//! Finds the end of the write-ahead log of an etcd member. It shows which member has the newest data, whether
-//! or not it is running: the one with the higher term, then with the higher index, as Raft compares them.
+//! Finds the end of an etcd member's write-ahead log, which shows which member has the newest data, even if etcd is not running.
+//! As in Raft, the higher term wins, and then the higher index.
 //!
 //! A file is a sequence of frames: eight bytes with the length of a record (little-endian; the highest byte
 //! contains the padding's length), the record, the padding (etcd, server/storage/wal/decoder.go). A record is
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::Serialize;
 
-/// The end of a log. The greater one is newer.
+/// The last position of a log. A greater value is newer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogEnd {
     /// The term of the last entry.
@@ -29,21 +29,22 @@ const SNAPSHOT: u64 = 5;
 pub fn find_log_end(file: &[u8]) -> Option<LogEnd> {
     let mut last = None;
     for (kind, data) in records(file) {
-        // Both contain two numbers, in different fields: an entry its term and index, a snapshot its index and term.
+        // An entry has its index in field 3, and a snapshot in field 1. Both have the term in field 2.
         let index = match kind {
             ENTRY => number(data, 3),
             SNAPSHOT => number(data, 1),
             _ => continue,
         };
         let end = Some(LogEnd { term: number(data, 2), index }).filter(|end| *end != LogEnd::default());
-        // An entry replaces later ones of an earlier term. A snapshot is of what was applied, which may end before the log.
+        // An entry overwrites the later entries of an earlier term. A snapshot covers only the applied entries, so it may end
+        // before the log does.
         last = if kind == ENTRY { end.or(last) } else { last.max(end) };
     }
     last
 }
 
-/// Whether the member whose log is in these files, oldest first, has no vote yet. Such a member cannot continue alone: etcd would
-/// remove all voters, and never start again. Its own API does not say so without a quorum.
+/// Whether the member with these log files, oldest first, is a learner. A learner cannot continue alone: etcd would remove all
+/// voters, and never start again. Without a quorum, the member's API does not report whether it is a learner.
 pub fn is_learner(files: impl IntoIterator<Item = Vec<u8>>) -> bool {
     /// The type of an entry that changes the members, and the types of such changes (etcd-io/raft, raftpb/raft.proto).
     const CONF_CHANGE: u64 = 1;
@@ -66,17 +67,18 @@ pub fn is_learner(files: impl IntoIterator<Item = Vec<u8>>) -> bool {
                         is_learner_from.insert(number(data, 3), change == ADD_LEARNER);
                     }
                 }
-                // A log from the very beginning has no vote for it until it has reached its own entry.
+                // A member whose log starts at index 1 has no vote until the log reaches the entry that adds the member as a
+                // voter.
                 ENTRY if number(data, 3) == 1 => drop(is_learner_from.insert(0, true)),
                 _ => {}
             }
         }
     }
-    // A member that continues alone drops what was not committed.
+    // A member that continues alone drops the uncommitted entries.
     is_learner_from.range(..=committed).next_back().is_some_and(|(_, is_learner)| *is_learner)
 }
 
-/// The type and the data of each record in a file. An incomplete one at the end was never acknowledged.
+/// The type and the data of each record in a file. An incomplete record at the end was never acknowledged, and is skipped.
 fn records(mut file: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     std::iter::from_fn(move || {
         let (length, rest) = file.split_first_chunk::<8>()?;

@@ -1,9 +1,8 @@
-//! Writes the hardware configuration of a machine as a file of the project: the output of
-//! `nixos-generate-config`, and what that leaves out.
+//! Renders a machine's hardware configuration as a file of the project: the output of `nixos-generate-config`, plus the settings
+//! that this program omits.
 //!
-//! For machines whose disks nix8s partitions, that means drivers. Other machines already have file systems
-//! and a boot loader, which are described best by the running system: its own mounts are in its fstab(5), and
-//! other mounts do not belong to it.
+//! If nix8s partitions a machine's disks, the file contains only drivers. Other machines already have file systems and a boot
+//! loader, which the running system describes best: its fstab(5) lists the mounts that belong to the system, and no others.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,7 +16,7 @@ use super::nix;
 use crate::model::Cluster;
 use crate::model::Machine;
 
-/// The directory of the project with these files, unless `hardwareConfig` sets another one.
+/// The project's directory for hardware files, unless `hardwareConfig` sets a different directory.
 pub const DIRECTORY: &str = "hardware";
 
 /// The directory according to `hardwareConfig`; `None` if hardware files are disabled.
@@ -45,8 +44,8 @@ pub fn scan_drivers(machine: &Machine) -> Command {
     Command::on(machine, ["nixos-generate-config", "--show-hardware-config", "--no-filesystems"], TIMEOUT)
 }
 
-/// Each line begins with the name of its source. lsblk shows which device is on which only if NAME is among
-/// the columns. GRUB records its installation in a state file in each of its directories.
+/// The script that prints a machine's mounts and boot loader. Each output line begins with the name of its source. lsblk nests the
+/// devices only if NAME is among the columns. GRUB records its installation in a state file in each of its directories.
 const AROUND: &str = r#"sed 's/^/fstab /' /etc/fstab
 [ ! -f /etc/crypttab ] || sed 's/^/crypttab /' /etc/crypttab
 echo "disks $(lsblk --json --output NAME,PATH,TYPE,FSTYPE,UUID,MOUNTPOINTS | tr -d '\n')"
@@ -74,13 +73,13 @@ pub fn scan_mounts_and_bootloader(machine: &Machine) -> Option<Command> {
 /// The hardware description of a machine.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Description {
-    /// The NixOS module for its system.
+    /// The NixOS module for the machine's system.
     pub module: String,
     /// What could not be determined, and the option that the user has to set for it.
     pub undetermined: Vec<(&'static str, &'static str)>,
 }
 
-/// Writes the file of a machine from the output of [`scan_drivers`] and [`scan_mounts_and_bootloader`].
+/// Renders the hardware file of a machine from the output of [`scan_drivers`] and [`scan_mounts_and_bootloader`].
 pub fn render_hardware_file(
     machine: &Machine,
     cluster: &Cluster,
@@ -91,7 +90,7 @@ pub fn render_hardware_file(
         "{HEADER} {}`, which overwrites it. Settings of your own belong under `nixos`.\n{{\n  imports = [\n    (\n",
         machine.name
     );
-    // Its header says that the file must not be changed.
+    // Drop the header of `nixos-generate-config`, which says that the file must not be changed.
     let module = scanned.trim().lines().skip_while(|line| line.starts_with('#'));
     for line in module {
         let indent = if line.is_empty() { "" } else { "      " };
@@ -129,7 +128,7 @@ impl Entry {
         })
     }
 
-    /// Its options, preceded by these keys.
+    /// Renders the entry as a Nix attribute set: `keys`, followed by the mount options.
     fn value(&self, keys: &[(&str, &str)]) -> String {
         let assignments = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quote_string(value)));
         let options: Vec<&str> =
@@ -170,7 +169,8 @@ struct Between {
 }
 
 impl Between {
-    /// Whether one of the devices, or a device on top of it, is needed.
+    /// Records the LUKS, LVM and RAID layers below the wanted devices. Returns whether one of `blocks`, or a device on top of it,
+    /// is wanted.
     fn is_needed(
         &mut self,
         blocks: &[Block],
@@ -225,7 +225,7 @@ impl<'t> Around<'t> {
         self.lines.iter().filter(|(is, _)| *is == what).map(|(_, value)| *value).collect()
     }
 
-    /// Returns `None` if the machine did not report it.
+    /// Finds the layers below the mounted file systems; `None` if the machine did not report its block devices.
     fn find_device_layers(&self) -> Option<Between> {
         #[derive(Deserialize)]
         struct Disks {
@@ -329,7 +329,7 @@ impl<'t> Around<'t> {
         (settings, undetermined)
     }
 
-    /// Empty if it is neither systemd-boot nor GRUB.
+    /// The boot loader's settings; empty if the boot loader is neither systemd-boot nor GRUB.
     fn loader(&self) -> Vec<String> {
         let places = self.all("systemd-boot").first().and_then(|places| places.split_once(' '));
         if let Some((esp, boot)) = places.filter(|(esp, boot)| !esp.is_empty() && !boot.is_empty()) {

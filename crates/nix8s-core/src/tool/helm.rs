@@ -23,19 +23,19 @@ const FETCH: Duration = Duration::from_secs(300);
 
 /// The source of a chart that has to be downloaded.
 pub enum Remote<'c> {
-    /// In a repository.
+    /// A chart in a Helm repository.
     Repository {
         /// The repository's URL.
         url: &'c str,
         /// The chart's name in the repository.
         name: &'c str,
     },
-    /// At its own URL.
+    /// A chart with its own URL.
     Address(String),
 }
 
 impl<'c> Remote<'c> {
-    /// The source of a chart; `None` if it is on this computer.
+    /// The source of a chart; `None` if the chart is on this computer.
     pub fn of(chart: &'c Chart) -> Option<Self> {
         match (&chart.repository, chart.chart.split_once('/')) {
             (Some(url), Some((_, name))) if url.starts_with("oci://") => {

@@ -1,4 +1,5 @@
-//! The ISO image that installs a machine, or any machine of a cluster: nix builds it, and its label says whom it is for.
+//! ISO images that install one machine, or any machine of a cluster. Nix builds the image, and the image's label names the machine
+//! or cluster.
 
 use std::time::Duration;
 
@@ -50,14 +51,14 @@ pub fn render_generic_flake(nixpkgs: &str, system: &str, keys: &[String]) -> Str
     )
 }
 
-/// Where an ISO 9660 image has its label (ECMA-119, section 8.4): nothing before this place matters here.
+/// The offset of the label in an ISO 9660 image (ECMA-119, section 8.4).
 pub const HEADER: usize = 32_808;
 
 /// The length of a label.
 const LABEL: usize = 32;
 
-/// The label of the image of a machine or a cluster, as `nix/provisioners/iso.nix` sets it. Long names differ at their end, so that
-/// is replaced by a digest.
+/// The label of the image of a machine or a cluster, as `nix/provisioners/iso.nix` sets it. Long names tend to differ at the end,
+/// so the end is replaced by a digest instead of being cut off.
 fn label(whose: &str) -> String {
     let mut name = format!("nix8s-{whose}");
     if name.len() > LABEL {
@@ -66,10 +67,10 @@ fn label(whose: &str) -> String {
     name.to_ascii_uppercase()
 }
 
-/// Checks that a file is the image of a machine or a cluster. `begin` are its first bytes, up to the end of the label.
+/// Checks that a file is the image of a machine or a cluster. `begin` is the start of the file, up to the end of the label.
 ///
 /// # Errors
-/// A sentence that says what it is instead.
+/// If the file is not an ISO image, or has a different label.
 pub fn ensure_image_belongs_to(begin: &[u8], whose: &str) -> Result<(), String> {
     let marked = begin.get(32_769..32_774).is_some_and(|mark| mark == b"CD001");
     let found = begin.get(HEADER..HEADER + LABEL).filter(|_| marked);

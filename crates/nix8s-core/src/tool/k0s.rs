@@ -25,8 +25,7 @@ pub fn join_cluster(machine: &Machine, token: Redacted) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s", "join"], super::SHORT).reading(token)
 }
 
-/// Writes the role file of a machine that is a member already, because the k0s of its next system waits for that
-/// file, too.
+/// Writes the role file of a machine that is already a member, because k0s in the machine's next system also waits for that file.
 pub fn write_member_role(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s", "stay"], super::SHORT)
 }
@@ -43,8 +42,7 @@ pub fn make_token(via: &Machine, role: Role) -> Command {
 /// Reads what [`make_token`] printed.
 ///
 /// # Errors
-/// If it is not a token, which is compressed and in Base64 (pkg/token/joinencode.go); the error does not
-/// quote it.
+/// If the output is not a token, which is compressed and in Base64 (pkg/token/joinencode.go). The error does not quote the output.
 pub fn parse_token(stdout: &str) -> Result<Redacted, NotUnderstood> {
     let token = stdout.trim();
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"+/=".contains(&b);
@@ -61,13 +59,14 @@ pub fn restart(machine: &Machine) -> Command {
     Command::on(machine, ["systemctl", "restart", "k0s.service"], super::RESTART)
 }
 
-/// Restarts k0s so that its kubelet gets new certificates. A worker needs a token for that, a control plane has its own keys.
+/// Restarts k0s so that its kubelet gets new certificates. A worker needs a join token for that, whereas a control plane has its
+/// own keys.
 pub fn log_in_again(machine: &Machine, token: Option<Redacted>) -> Command {
     let command = Command::on(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART);
     command.reading(token.unwrap_or_else(|| Redacted::new("")))
 }
 
-/// Prints the certificate of the authority that a machine uses: a control plane has it in a file, a worker in its kubeconfig.
+/// Prints the CA certificate that a machine uses: from a file on a control plane, and from the kubeconfig on a worker.
 pub fn print_authorities(machine: &Machine) -> Command {
     let script = match machine.role {
         Role::ControlPlane => "cat /var/lib/k0s/pki/ca.crt",
@@ -78,10 +77,10 @@ pub fn print_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["sh", "-c", script], super::SHORT)
 }
 
-/// On control planes, until every machine uses them: the next authorities, with their keys.
+/// The file in which control planes keep the next CAs and their keys, until every machine uses these CAs.
 pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/k0s-authorities.json";
 
-/// Prints new authorities.
+/// Generates new CAs, and prints them.
 pub fn make_authorities(via: &Machine) -> Command {
     Command::on(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT)
 }

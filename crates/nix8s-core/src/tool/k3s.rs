@@ -14,9 +14,9 @@ pub fn init_cluster(machine: &Machine) -> Command {
     write_role(machine, "cluster-init: true")
 }
 
-/// Makes a machine join through the server at this URL. A server that has joined needs the URL again if it
-/// loses its data. With data it starts from that; with neither data nor a URL it creates another cluster,
-/// with the same name and authorities (k3s, pkg/etcd/etcd.go, Start; k3s-io/k3s#13623).
+/// Makes a machine join through the server at this URL. A server that has joined needs the URL again if it loses its data. A
+/// server with data starts from that data. With neither data nor a URL, it creates a second cluster with the same name and CAs
+/// (k3s, pkg/etcd/etcd.go, Start; k3s-io/k3s#13623).
 pub fn join_cluster(machine: &Machine, server: &str) -> Command {
     write_role(machine, &format!("server: {server}"))
 }
@@ -32,12 +32,13 @@ pub const FORGET_LABELS: &str = r#"grep -qs ^node-label: "$0" || exit 0
 umask 077
 grep -v ^node-label: "$0" >"$0.new" && sync "$0.new" && mv "$0.new" "$0""#;
 
-/// Gives a server that has joined the URL for joining again. Its Node has its labels already.
+/// Writes the URL through which a server would rejoin. The file needs no labels, because the server's Node already has them.
 pub fn write_server_url(machine: &Machine, server: &str) -> Command {
     super::on_node::write_file(machine, ROLE_FILE, format!("server: {server}\n"))
 }
 
-/// The Node registers with the labels in this file. The labels are in no system, so a new label changes no system.
+/// Writes the role file, including the labels that the Node registers with. The labels are not part of the NixOS system, so a new
+/// label changes no system.
 fn write_role(machine: &Machine, role: &str) -> Command {
     let labels = machine.node.list_registration_labels();
     let labels = if labels.is_empty() {
@@ -53,8 +54,8 @@ pub fn parse_server_url(role: &str) -> Option<&str> {
     role.lines().find_map(|line| line.strip_prefix("server:")).map(str::trim)
 }
 
-/// Writes the role file of a machine that is a member already, because the k3s of its next system waits for that
-/// file, too. A server starts from its own datastore, and needs no URL; an agent needs one whenever it starts.
+/// Writes the role file of a machine that is already a member, because k3s in the machine's next system also waits for that file.
+/// A server starts from its own datastore and needs no URL, but an agent needs a URL at every start.
 pub fn write_member_role(machine: &Machine, server: Option<&str>) -> Command {
     let text = match server {
         Some(server) => format!("server: {server}\n"),
@@ -83,7 +84,7 @@ pub fn change_authorities(machine: &Machine, goal: Goal) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k3s-authorities"].into_iter().chain(more), super::SHORT)
 }
 
-/// Prints the certificates of the authorities that k3s on this machine loaded when it started.
+/// Prints the CA certificates that k3s on this machine loaded when it started.
 pub fn print_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["cat", "/var/lib/rancher/k3s/agent/server-ca.crt"], super::SHORT)
 }
@@ -139,7 +140,7 @@ fn request(token: &Redacted, more: &str) -> String {
 /// The file in which a server saves the token of its datastore, also when that token is replaced (k3s, pkg/server/handlers/token.go).
 pub const SAVED_TOKEN: &str = "/var/lib/rancher/k3s/server/token";
 
-/// The password in a token, without user name and digest of the authority: `K10HASH::server:PASSWORD`.
+/// The password in a token of the form `K10HASH::server:PASSWORD`, without the user name and the CA's digest.
 pub fn extract_password(token: &Redacted) -> &str {
     let text = token.expose().trim();
     text.strip_prefix("K10")

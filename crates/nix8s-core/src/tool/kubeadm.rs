@@ -25,8 +25,8 @@ pub const UNIT: &str = "nix8s-runs-kubeadm";
 /// The message of a machine on which kubeadm is already running.
 pub const BUSY: &str = "another kubeadm still runs on this machine";
 
-/// Initialises the control plane from the configuration that the NixOS module wrote. Its join token is not
-/// used, so a flag keeps kubeadm from printing it.
+/// Initialises the control plane from the configuration that the NixOS module wrote. nix8s does not use the join token that
+/// kubeadm creates, so a flag keeps kubeadm from printing the token.
 pub fn init(machine: &Machine) -> Command {
     let words = ["init", "--config", "/etc/kubernetes/kubeadm.yaml", "--skip-token-print"];
     Command::on(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), LONG)
@@ -52,8 +52,8 @@ pub fn put_authority(machine: &Machine, pair: &[Redacted]) -> Command {
         .reading(pair.to_string())
 }
 
-/// Uploads the control plane certificates, encrypted with a new key, which it prints as its last line; they
-/// expire after 2 h.
+/// Uploads the control plane certificates, encrypted with a new key, and prints that key as the last line. The upload expires
+/// after 2 h.
 pub fn upload_certs(via: &Machine) -> Command {
     Command::on(via, ["sh", "-c", UPLOAD_CERTS], LONG)
 }
@@ -88,7 +88,7 @@ pub fn make_token(via: &Machine) -> Command {
 /// Reads the join command that [`make_token`] printed: the arguments after `kubeadm join`.
 ///
 /// # Errors
-/// If it is not a join command.
+/// If the output has no join command.
 pub fn parse_join_arguments(stdout: &str) -> Result<Vec<String>, NotUnderstood> {
     let line = stdout.lines().find_map(|l| l.trim().strip_prefix("kubeadm join "));
     let line = line.ok_or_else(|| NotUnderstood {
@@ -189,9 +189,9 @@ fn add_node_labels(configuration: &mut serde_json::Value, labels: &str) {
     }
 }
 
-/// Upgrades what kubeadm set up: on the first control plane the configuration of the whole cluster, on others
-/// that of the node. It runs kubeadm from the copied system, which is not active yet, because kubeadm refuses
-/// to upgrade to a minor release above its own.
+/// Runs `kubeadm upgrade`: `apply` on the first control plane, which also upgrades the cluster's configuration, and `node` on the
+/// other machines. The binary comes from the copied system, which is not active yet, because kubeadm refuses to upgrade to a minor
+/// release above its own.
 pub fn upgrade(machine: &Machine, system: &StorePath, version: &Version, apply: bool) -> Command {
     let version = version.to_string();
     let words: &[&str] = if apply { &["upgrade", "apply", "--yes", &version] } else { &["upgrade", "node"] };
@@ -205,21 +205,20 @@ pub fn renew_certificates(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "kubeadm-renew"], LONG)
 }
 
-/// The file with the authorities that a control plane takes when its certificates are renewed: names below
-/// `/etc/kubernetes/pki`, and their contents.
+/// The file with the CAs that a control plane installs when its certificates are renewed. It maps file names below
+/// `/etc/kubernetes/pki` to their contents.
 pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/authorities.json";
 
-/// While a control plane takes other authorities: the certificate of the former one.
+/// The certificate of the former CA, which is kept while a control plane switches to new CAs.
 pub const FORMER_AUTHORITY: &str = "/var/lib/nix8s/former-ca.crt";
 
-/// Prints the certificates of the authority that a machine uses. A control plane whose renewal was interrupted still counts as
-/// one with the former authority.
+/// Prints the CA certificates that a machine uses. A control plane whose renewal was interrupted still prints the former CA.
 pub fn print_authorities(machine: &Machine) -> Command {
     let script = format!("cat {FORMER_AUTHORITY} 2>/dev/null || cat /etc/kubernetes/pki/ca.crt");
     Command::on(machine, ["sh", "-c", &script], super::SHORT)
 }
 
-/// Prints the authorities with which a goal is reached, with their keys.
+/// Creates the CAs that a rotation's goal needs, and prints them with their keys.
 pub fn create_next_authorities(via: &Machine, goal: Goal) -> Command {
     let more = match goal {
         Goal::New => None,
@@ -229,7 +228,7 @@ pub fn create_next_authorities(via: &Machine, goal: Goal) -> Command {
     Command::on(via, words.into_iter().chain(more), super::SHORT)
 }
 
-/// Publishes the authority of a control plane for machines that join: they find it in the ConfigMap `cluster-info`.
+/// Publishes a control plane's CA in the ConfigMap `cluster-info`, where joining machines look for it.
 pub fn publish_authority(via: &Machine) -> Command {
     const SCRIPT: &str = r#"set -eu
 export KUBECONFIG=/etc/kubernetes/admin.conf
@@ -251,8 +250,8 @@ pub fn restart_kubelet(machine: &Machine) -> Command {
     Command::on(machine, ["systemctl", "restart", "kubelet.service"], super::RESTART)
 }
 
-/// Has a control plane make the certificate and the key with which the kubelet of `node` logs in, and prints them and the
-/// authorities.
+/// Issues a client certificate and key for the kubelet of `node`, on a control plane. Prints both, followed by the CA
+/// certificates.
 pub fn issue_kubelet_certificate(via: &Machine, node: &MachineName) -> Command {
     Command::on(via, ["sh", "-c", KUBELET_CERTIFICATE, "sh", node.as_str()], super::SHORT)
 }

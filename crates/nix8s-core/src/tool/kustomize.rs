@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Command;
 
-/// A kustomization may refer to others at URLs.
+/// Allows time for downloads, because a kustomization may refer to URLs.
 const LONG: Duration = Duration::from_secs(300);
 
 /// Prints the objects of a kustomization.

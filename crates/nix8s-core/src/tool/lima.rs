@@ -1,8 +1,8 @@
 //! Lima 2.0 and newer: virtual machines on this computer.
 //!
-//! They run in plain mode: no directory of this computer is in them, and Lima has no program there. Whenever Lima starts
-//! one, it waits until its own user can log in, who may not be root, and until a file says that the machine has booted
-//! (`nix/nixos/lima.nix`). Versions after 2.0 also expect the host key that the machine showed first.
+//! The VMs run in plain mode: they mount no directory of this computer, and run no Lima guest agent. Whenever Lima starts a VM, it
+//! waits until its own user, which cannot be root, can log in, and until a file says that the VM has booted
+//! (`nix/nixos/lima.nix`). Versions after 2.0 also expect the VM to keep its first host key.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,7 +34,7 @@ const START: Duration = Duration::from_secs(30 * 60);
 /// Lima waits three minutes for a machine to shut down.
 const STOP: Duration = Duration::from_secs(5 * 60);
 
-/// The networks that every Lima has: their addresses, and their names.
+/// Lima's built-in networks, each with its address range and name.
 pub const NETWORKS: &[(&str, &str)] =
     &[("192.168.104.0/24", "user-v2"), ("192.168.105.0/24", "shared"), ("192.168.106.0/24", "host")];
 
@@ -47,14 +47,14 @@ const IMAGES: &[(&str, &str)] = &[
 /// The ports on this computer by which a machine is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ports {
-    /// That of SSH.
+    /// The forwarded SSH port.
     pub ssh: u16,
-    /// That of the API server.
+    /// The forwarded port of the API server.
     pub api: u16,
 }
 
 impl Ports {
-    /// Free ones, which follow from the machine's name, so that they rarely change.
+    /// Chooses free ports. They are derived from the machine's name, so that they rarely change.
     pub fn free(name: &MachineName, is_used: impl Fn(u16) -> bool) -> Self {
         const FIRST: u16 = 20_000;
         const COUNT: u16 = 5_000;
@@ -84,7 +84,7 @@ pub fn render_instance(
         Some((_, name)) => json!({ "lima": name }),
         None => json!({ "lima": network }),
     };
-    // The machine tells its two cards apart by this (nix/nixos/lima.nix).
+    // The machine tells its two network cards apart by this MAC address (nix/nixos/lima.nix).
     if network["lima"] != NETWORKS[0].1 {
         let digest = digest::of(name.as_str().as_bytes());
         network["macAddress"] =
@@ -112,7 +112,8 @@ pub fn render_instance(
     instance.to_string().into()
 }
 
-/// One of [`SIZES`], as configured or by default. Memory and disks are in bytes: Lima writes its units otherwise.
+/// The configured or default value of one of [`SIZES`]. Memory and disk sizes are converted to bytes, because Lima's units differ
+/// from those of nix8s.
 fn size(settings: &VmSettings, key: &str) -> Value {
     let usual = || MACHINE.iter().find(|known| known.name == key)?.default_value();
     let size = settings.get(key).cloned().or_else(usual).unwrap_or_default();
@@ -122,7 +123,7 @@ fn size(settings: &VmSettings, key: &str) -> Value {
     }
 }
 
-/// The settings that a machine can get later, while it is switched off.
+/// The settings that can be changed later, while the machine is switched off.
 const SIZES: [&str; 3] = ["cpus", "memory", "disk"];
 
 /// Whether a machine was created with another size than is configured.
@@ -138,11 +139,12 @@ pub fn resize_vm(name: &MachineName, settings: &VmSettings) -> Command {
     limactl(["edit", "--set", &set, name.as_str()], SHORT)
 }
 
-/// Where a new machine has its host key: cloud-init replaces those with the usual names, and Lima looks at the key as
-/// soon as sshd answers.
+/// The path of a new machine's host key. The usual paths cannot be used: cloud-init replaces the keys there, and Lima reads the
+/// key as soon as sshd answers.
 const FIRST_HOST_KEY: &str = "/etc/ssh/nix8s_host_ed25519_key";
 
-/// Copies the host key to where installers look for it, after cloud-init has replaced it there.
+/// The script that copies the host key to the usual path, where installers look for it. The script runs after cloud-init has
+/// replaced the key at that path.
 fn keep_host_key() -> String {
     format!(
         "#!/bin/sh\n[ -e {FIRST_HOST_KEY} ] || exit 0\ncp -p {FIRST_HOST_KEY} /etc/ssh/ssh_host_ed25519_key\n\
@@ -150,12 +152,12 @@ fn keep_host_key() -> String {
     )
 }
 
-/// The script that lets nix8s log in to a new machine, which then shows the host key that nix8s expects. It runs before
-/// sshd does.
+/// The script that lets nix8s log in to a new machine, and installs the host key that nix8s expects. The script runs before sshd
+/// starts.
 pub fn render_first_boot_script(keys: &[String], private: &Redacted, public: &str) -> Redacted {
     let keys = keys.join("\n");
     let private = private.expose().trim_end();
-    // The commands of Lima that follow it run in the same shell.
+    // The script uses a subshell, because Lima's next commands run in the same shell.
     format!(
         "if [ ! -e {FIRST_HOST_KEY} ]; then (\nset -eu\ninstall -d -m 0700 /root/.ssh\n\
          cat >> /root/.ssh/authorized_keys <<'END'\n{keys}\nEND\n\
@@ -168,7 +170,7 @@ pub fn render_first_boot_script(keys: &[String], private: &Redacted, public: &st
 }
 
 fn limactl<const N: usize>(words: [&str; N], timeout: Duration) -> Command {
-    // Without a terminal, it would ask in an editor.
+    // Without `--tty=false`, limactl would ask questions and open an editor.
     Command::here(["limactl", "--tty=false"].into_iter().chain(words), timeout)
 }
 
@@ -203,9 +205,9 @@ pub fn delete_vm(name: &MachineName) -> Command {
     limactl(["delete", "--force", name.as_str()], STOP)
 }
 
-/// Makes the API server of a running machine answer at its port here. A restart of the machine ends that.
+/// Forwards a port on this computer to the API server of a running machine. The forwarding ends when the machine restarts.
 pub fn forward_api_port(name: &MachineName, port: u16) -> Command {
-    // Lima's own settings and its own connection, which ends with the machine.
+    // The script uses Lima's SSH configuration and shared connection, which ends when the machine stops.
     let script = "set -eu; config=${LIMA_HOME:-$HOME/.lima}/$1/ssh.config; \
                   ssh -F \"$config\" -O check \"lima-$1\" 2>/dev/null || ssh -F \"$config\" -fN \"lima-$1\"; \
                   ssh -F \"$config\" -O cancel -L \"127.0.0.1:$2:127.0.0.1:6443\" \"lima-$1\" 2>/dev/null || true; \
@@ -216,7 +218,7 @@ pub fn forward_api_port(name: &MachineName, port: u16) -> Command {
 /// The machines in the output of [`list_vms`]: a JSON object on each line.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderstood> {
     #[derive(Deserialize)]
     struct Listed {
@@ -239,7 +241,7 @@ pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnde
     Ok(all)
 }
 
-/// The ports of a machine in the output of [`list_vms`], for which there is no record any more.
+/// Reads a machine's ports from the output of [`list_vms`], for a machine whose record has been lost.
 pub fn parse_ports(stdout: &str, name: &MachineName) -> Option<Ports> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]

@@ -57,11 +57,11 @@ use crate::secret::delivery::SECRETS;
 /// A program to run, on this computer or on a machine. It has arguments, never shell text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
-    /// Where it runs.
+    /// Where the program runs.
     pub on: Host,
     /// The program and its arguments.
     pub argv: Vec<String>,
-    /// Its standard input. It may contain secrets, so it cannot be printed.
+    /// The program's standard input, which is redacted because it may contain secrets.
     pub stdin: Option<Redacted>,
     /// Files that the program needs, by relative path. They are written to a private runtime directory while
     /// it runs; [`FILES`] in an argument is replaced by the path of that directory.
@@ -70,10 +70,10 @@ pub struct Command {
     pub stdout_max: usize,
     /// The time limit.
     pub timeout: Duration,
-    /// The connection to use, if it runs on a machine.
+    /// The SSH connection to use, if the program runs on a machine.
     pub connection: Connection,
-    /// The machine to which this program, which runs on this computer, opens SSH connections itself. The
-    /// valid host keys are in the file [`KNOWN_HOSTS`], whose content is not known here.
+    /// The machine to which this local program opens its own SSH connections. The valid host keys are in the file [`KNOWN_HOSTS`],
+    /// whose content is not known here.
     pub reaches: Option<(MachineName, Ssh)>,
     /// Additional environment variables.
     pub environment: BTreeMap<String, String>,
@@ -84,10 +84,10 @@ pub struct Command {
     /// The grace period of a command that has to finish its work when nix8s is stopped. Only the command itself is
     /// interrupted, and it ends its own child processes.
     pub finishes_in: Option<Duration>,
-    /// What runs instead on a machine that does not have nix8s yet: a script for sh(1). Without it, nix8s is
-    /// copied to the machine first.
+    /// A script for sh(1) that runs instead on a machine that does not have nix8s yet. Without a script, nix8s is first copied to
+    /// the machine.
     pub instead: Option<&'static str>,
-    /// Whether it may create another deploy key.
+    /// Whether the program may create a new deploy key.
     pub changes_keys: bool,
     /// The file that is copied to the machine instead of running a program. `argv` then only describes the command.
     pub upload: Option<Upload>,
@@ -113,13 +113,12 @@ impl std::fmt::Debug for Upload {
 pub enum Connection {
     /// An open connection, if there is one.
     Shared,
-    /// A new one: whether it can be opened is part of the result.
+    /// A new connection, for commands that also test whether a login still works.
     New,
 }
 
-/// The permissions of a directory above a file in [`Command::files`]. Programs that copy the files to a
-/// machine preserve them, and on the machine every user must be able to enter these directories, except the
-/// one with secrets.
+/// The permissions of a parent directory of a file in [`Command::files`]. Programs that copy the files to a machine preserve these
+/// permissions, and every user on the machine must be able to enter all directories except the secrets directory.
 pub fn directory_mode(directory: &str) -> u32 {
     if directory.ends_with(SECRETS) { 0o700 } else { 0o755 }
 }
@@ -140,9 +139,9 @@ pub enum Host {
     Here,
     /// On a machine, over SSH.
     Machine {
-        /// Its name, for reports.
+        /// The machine's name, for reports.
         name: MachineName,
-        /// How to connect to it.
+        /// How to connect to the machine.
         ssh: Ssh,
     },
 }
@@ -150,11 +149,11 @@ pub enum Host {
 /// The result of a program that has exited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
-    /// Its exit status.
+    /// The exit status.
     pub status: i32,
-    /// Its standard output.
+    /// The standard output.
     pub stdout: String,
-    /// The last lines of its standard error.
+    /// The last lines of standard error.
     pub stderr: String,
 }
 
@@ -162,7 +161,7 @@ pub struct Output {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{program} printed unexpected output: {why}")]
 pub struct NotUnderstood {
-    /// The program that printed it.
+    /// The program that printed the output.
     pub program: &'static str,
     /// The parser's error.
     pub why: String,
@@ -218,7 +217,7 @@ impl Command {
         }
     }
 
-    /// Whether it runs nix8s itself.
+    /// Whether the command runs nix8s itself.
     pub fn is_own(&self) -> bool {
         self.argv.first().is_some_and(|program| program == "nix8s")
     }
@@ -228,7 +227,7 @@ impl Command {
         Self { stdin: Some(stdin.into()), ..self }
     }
 
-    /// Says that the program itself opens SSH connections to this machine.
+    /// Declares that the program opens its own SSH connections to this machine.
     pub fn reaching(self, machine: &Machine) -> Self {
         Self { reaches: Some((machine.name.clone(), machine.ssh.clone())), ..self }
     }

@@ -14,7 +14,7 @@ for address; do { ping -c 1 -W 2 "$address" >/dev/null 2>&1 && echo "$address"; 
 wait
 ip neighbour show | sed -n 's/ .* lladdr .*//p'"#;
 
-/// Prints those of the addresses that answer, and other neighbours of the machine.
+/// Prints the addresses that answer a ping, and the machine's neighbour table.
 pub fn list_used_addresses(name: &MachineName, ssh: &Ssh, addresses: &[IpAddr]) -> Command {
     let script = ["sh", "-c", LIST_USED, "sh"].map(str::to_owned);
     Command::over_ssh(name, ssh, script.into_iter().chain(addresses.iter().map(IpAddr::to_string)), SHORT)

@@ -74,7 +74,7 @@ impl Evaluates {
         Self { flake: flake.to_owned(), cluster: cluster.name.clone(), version: version.clone(), machines }
     }
 
-    /// The system of one member, which shows whether there are systems with this version at all. `None` if no machine runs
+    /// An evaluation of one member's system, which shows whether this version can be evaluated at all. `None` if no machine runs
     /// Kubernetes.
     pub fn of_one_member(flake: &str, cluster: &Cluster, version: &Version) -> Option<Self> {
         let runs_kubernetes = |machine: &&Arc<Machine>| machine.role != Role::None && !machine.skip;
@@ -146,12 +146,12 @@ pub fn print_flake_metadata(flake: &str) -> Command {
 /// Reads what [`Evaluates::of_all`] printed.
 ///
 /// # Errors
-/// If it is not a map from machine to system.
+/// If the output is not a map from machine to system.
 pub fn parse_systems(stdout: &str) -> Result<BTreeMap<MachineName, System>, NotUnderstood> {
     json("nix eval", stdout)
 }
 
-/// Deletes what nothing refers to from the store, and prints how much that was.
+/// Deletes unreferenced paths from the store, and prints how much space was freed.
 pub fn collect_garbage() -> Command {
     Command::here(["nix-store", "--gc"], Duration::from_secs(3600))
 }
@@ -168,8 +168,8 @@ pub fn evaluate_document(dir: &str) -> Command {
     Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
 }
 
-/// Prints the inputs of a flake as JSON, from the text of its `flake.nix`. Those that only its outputs name are looked up by
-/// that name, as Nix does. The text cannot read any file.
+/// Prints the inputs of a flake as JSON, from the text of its `flake.nix`. An input that is only an argument of `outputs` is
+/// looked up by its name, as Nix does. The expression cannot read any file.
 pub fn evaluate_inputs(text: &str) -> Command {
     let expression = format!(
         "let flake = ({text}\n); in builtins.mapAttrs (name: _: {{ url = name; }}) \
@@ -208,10 +208,10 @@ pub fn find_locked_revision(lock: &str, input: &str) -> Option<(String, jiff::Ti
     Some((revision, jiff::Timestamp::from_second(locked["lastModified"].as_i64()?).ok()?))
 }
 
-/// Whether the output of an evaluation is JSON, whatever it contains.
+/// Checks that the output of an evaluation is JSON, whatever it contains.
 ///
 /// # Errors
-/// If it is not.
+/// If the output is not JSON.
 pub fn is_json(stdout: &str) -> Result<(), NotUnderstood> {
     json::<serde::de::IgnoredAny>("nix eval", stdout).map(|_| ())
 }

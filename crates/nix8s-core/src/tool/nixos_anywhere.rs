@@ -30,43 +30,42 @@ use crate::secret::delivery::HOST_KEY;
 pub struct InstallRequest<'a> {
     /// The system to install.
     pub system: System<'a>,
-    /// Its identity mark.
+    /// The machine's identity mark.
     pub mark: &'a Mark,
     /// How much may be erased.
     pub scope: EraseScope,
-    /// The files with its secrets, by path without the leading slash.
+    /// The machine's secret files, by path without the leading slash.
     pub secrets: BTreeMap<String, File>,
-    /// The recovery key of its disks, if an unlock method is configured.
+    /// The recovery key of the machine's disks, if an unlock method is configured.
     pub recovery_key: Option<File>,
 }
 
 /// The system of a machine.
 #[derive(Debug, Clone, Copy)]
 pub enum System<'a> {
-    /// It is in the store on this computer.
+    /// The system is in the store on this computer.
     Here {
         /// The script that partitions the disks.
         disko: &'a StorePath,
         /// The store path of the system.
         path: &'a StorePath,
     },
-    /// The machine builds it from this flake, at the configured version.
+    /// The machine builds the system from this flake, at the configured version.
     There(&'a str),
 }
 
-/// Installs a machine on which an installer is running: the one that has confirmed the disks also erases
-/// them. nixos-anywhere exits with 0 or 1 and does not check that the machine comes back: the next
-/// observation does. It would retry connecting forever, so it is stopped after an hour.
+/// Installs a machine that already runs an installer, so that the installer in which the disks were confirmed also erases them.
+/// nixos-anywhere exits with 0 or 1, and does not check that the machine comes back: the next observation checks that.
+/// nixos-anywhere retries a connection forever, so it is stopped after an hour.
 ///
-/// Systems that were built on this computer are passed as store paths, because nixos-anywhere can only read
-/// `nixosConfigurations` from a flake, which has one system for each machine and not for each version.
-/// `--phases` and `--build-on` are always set, so that a change of nixos-anywhere's defaults changes nothing.
-/// It disables host key checks before any `--ssh-option` is read; so the `ssh` in its PATH is [`render_ssh_wrapper`].
-/// The machine keeps its host key, unless nix8s has generated one for it.
+/// Systems that were built on this computer are passed as store paths, because nixos-anywhere can only read `nixosConfigurations`
+/// from a flake, which has one system for each machine and not for each version. `--phases` and `--build-on` are always set, so
+/// that a change of nixos-anywhere's defaults changes nothing. nixos-anywhere disables host key checks before it reads any
+/// `--ssh-option`, so the `ssh` in its PATH is [`render_ssh_wrapper`]. The machine keeps its host key, unless nix8s has generated
+/// a key for the machine.
 pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) -> Command {
     let anywhere = &cluster.anywhere;
-    // Only with this phase does nixos-anywhere log in as another user than root, because root may not be able
-    // to log in yet.
+    // nixos-anywhere logs in as a user other than root only in the phase `kexec`, and root may not be able to log in yet.
     let joins_via = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
     let mut argv = build_shared_arguments(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
@@ -78,7 +77,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     for (path, key) in keys.into_iter().filter(|_| anywhere.has(InstallPhase::Disko)) {
         key.into_iter().for_each(|key| say(&["--disk-encryption-keys", path, key]));
     }
-    // The file is passed even if it is empty, so that one from an earlier attempt is overwritten.
+    // The file is passed even if it is empty, so that it overwrites the file of an earlier attempt.
     let keeps = machine.disks.kept().next().is_some() && anywhere.has(InstallPhase::Disko);
     if keeps {
         say(&["--disk-encryption-keys", GIVEN_UP_FILE, &format!("{FILES}/{GIVEN_UP}")]);
@@ -126,10 +125,10 @@ pub fn derive_installer_login(machine: &Machine, anywhere: &Anywhere) -> Machine
     machine
 }
 
-/// Says where the installer is reached.
+/// The flag that sets the installer's SSH port.
 const INSTALLER_PORT: &str = "--post-kexec-ssh-port";
 
-/// The port that leads to a virtual machine.
+/// The forwarded SSH port of a virtual machine.
 fn forwarded_port(machine: &Machine) -> Option<u16> {
     machine.vm.as_ref()?.port
 }
@@ -192,8 +191,8 @@ pub fn list_build_attributes(anywhere: &Anywhere) -> [&'static str; 2] {
     [if bare { "diskoScriptNoDeps" } else { "diskoScript" }, "toplevel"]
 }
 
-/// An `ssh` that sets the mandatory options first: the first value of an option counts (`ssh_config`(5)). It
-/// is in [`PROGRAMS`], next to the file with the host keys, and runs the next `ssh` in the PATH.
+/// Renders a wrapper for `ssh` that sets the mandatory options first, because the first value of an option wins (`ssh_config`(5)).
+/// The wrapper is in [`PROGRAMS`], next to the file with the host keys, and runs the next `ssh` in the PATH.
 ///
 /// The wrapper also names `ssh.keyFile`. With its own `-i`, nixos-anywhere would open the key, and wait for a passphrase
 /// even if the agent has the key.
@@ -213,18 +212,18 @@ pub fn render_ssh_wrapper(ssh: &Ssh) -> File {
 /// or `keyFile` of disko must name it.
 pub const DISK_KEY: &str = "/run/nix8s-disk.key";
 
-/// The file with the disks whose data layouts need not keep, one device path per line (nix/disko/parts.nix).
+/// The file that lists the disks whose data the disk layout may erase, one device path per line (nix/disko/parts.nix).
 pub const GIVEN_UP_FILE: &str = "/run/nix8s-given-up";
 
-/// The name of that file in [`Command::files`].
+/// The name of [`GIVEN_UP_FILE`] in [`Command::files`].
 pub const GIVEN_UP: &str = "given-up";
 
 /// Who may set a flag of nixos-anywhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flag {
-    /// The user; it takes this many arguments.
+    /// The user may set the flag, which takes this many arguments.
     Takes(usize),
-    /// Only nix8s; the text says what to use instead.
+    /// Only nix8s sets the flag. The text says what to use instead.
     Managed(&'static str),
     /// The flag is unknown.
     Unknown,

@@ -83,7 +83,7 @@ pub struct ChartInput {
 /// Reads what [`print_objects`] printed.
 ///
 /// # Errors
-/// If it has another format; the error does not quote it, because it may contain secrets.
+/// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
 pub fn parse_objects(stdout: &str) -> Result<Printed, NotUnderstood> {
     let wrong = |_| NotUnderstood { program: "nix8s objects", why: "it is not a list of objects".to_owned() };
     serde_json::from_str(stdout).map_err(wrong)

@@ -8,10 +8,10 @@ use super::curl;
 use crate::model::MachineName;
 use crate::model::PromqlGate;
 
-/// Is replaced by the machine's name in a query.
+/// The placeholder for the machine's name in a query.
 const NODE: &str = "$NODE";
 
-/// Asks a query about a machine, on this computer.
+/// Runs a query about a machine, from this computer.
 pub fn run_query(gate: &PromqlGate, machine: &MachineName) -> Command {
     let query = gate.query.replace(NODE, machine.as_str());
     let url = curl::quote_value(&format!("{}/api/v1/query", gate.url.trim_end_matches('/')));
@@ -23,7 +23,7 @@ pub fn run_query(gate: &PromqlGate, machine: &MachineName) -> Command {
 /// Reads the number in the answer.
 ///
 /// # Errors
-/// If there is none, or more than one.
+/// If the answer does not have exactly one number.
 pub fn parse_number(stdout: &str) -> Result<f64, String> {
     #[derive(Deserialize)]
     struct Answer {
@@ -63,7 +63,7 @@ pub fn parse_number(stdout: &str) -> Result<f64, String> {
     text.parse().map_err(|_| format!("the result of the query is {text:?}, not a number"))
 }
 
-/// Why a number is not within the limits. Nothing is within limits if it is not a number.
+/// Returns why a number is outside the limits. NaN is outside every limit.
 pub fn check_limits(gate: &PromqlGate, number: f64) -> Option<String> {
     if let Some(limit) = gate.below {
         return if number < limit { None } else { Some(format!("{number} is not below {limit}")) };

@@ -52,7 +52,7 @@ pub fn try_endpoints(knocks: &Knocks) -> Command {
 /// Reads what [`try_endpoints`] printed.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_reachability(stdout: &str) -> Result<Reachability, NotUnderstood> {
     json("nix8s doctor --knock", stdout)
 }

@@ -105,7 +105,8 @@ impl Resource {
     /// The request that makes this system boot from the network once. `path` and `etag` belong to the system, or to its settings.
     pub fn build_netboot(&self, path: &str, etag: Option<String>) -> Request {
         let mut boot = json!({ "BootSourceOverrideEnabled": "Once", "BootSourceOverrideTarget": "Pxe" });
-        // Without a mode, Supermicro falls back to a legacy boot (DMTF/Redfishtool#106). Other BMCs change the firmware's settings for a mode.
+        // Without a mode, Supermicro falls back to a legacy boot (DMTF/Redfishtool#106). Other BMCs get no mode, because they
+        // would change the firmware's settings.
         if self.manufacturer.as_ref().is_some_and(|name| name.to_lowercase().contains("supermicro")) {
             boot["BootSourceOverrideMode"] = json!("UEFI");
         }

@@ -16,7 +16,7 @@ use crate::model::Script;
 use crate::model::ScriptGate;
 use crate::secret::delivery::File;
 
-/// The lines before every bash script: it stops at the first failing command, and has functions to print
+/// The lines that precede every bash script. They stop the script at the first failing command, and define functions that print
 /// messages.
 pub const PRELUDE: &str = "\
 set -euo pipefail
@@ -51,21 +51,21 @@ const CONDITION: Duration = Duration::from_secs(60);
 pub struct ScriptContext<'a> {
     /// The cluster that the script belongs to.
     pub cluster: &'a Cluster,
-    /// The name of the machine, if it is about one.
+    /// The name of the machine, if the script runs for a machine.
     pub name: Option<&'a MachineName>,
-    /// That machine; `None` if only its name is known.
+    /// The machine's configuration; `None` if only the name is known.
     pub machine: Option<&'a Machine>,
     /// The state directory on this computer.
     pub state_dir: &'a str,
 }
 
-/// Runs a script; `None` if it would run on a machine, and there is none or only its name is known.
+/// Runs a script. Returns `None` if the script must run on a machine, but the context has no configured machine.
 pub fn run(script: &Script, about: ScriptContext<'_>) -> Option<Command> {
     let named = [(SCRIPT, script.name.clone()), ("NIX8S_WHEN", script.when.to_string())];
     command(&script.body, script.place, about, named, script.timeout)
 }
 
-/// Runs a condition in the place where it belongs.
+/// Runs a script's condition on this computer or on the machine, as `place` says.
 pub fn run_condition(
     script: &Script,
     condition: &Body,
@@ -140,7 +140,7 @@ fn environment(place: RunsOn, about: ScriptContext<'_>) -> Vec<(&'static str, St
     ]
 }
 
-/// Whether a command is a user's own: it is never run in a simulated world.
+/// Whether a command runs the user's own code, which the simulation never runs.
 pub fn is_user_command(command: &Command) -> bool {
     let first = command.argv.get(1).map(String::as_str).unwrap_or_default();
     let mut names = [SCRIPT, CONDITION_OF, RECONCILER, HEALTH_CHECK].into_iter();

@@ -31,7 +31,7 @@ pub fn list_secrets(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "check", cluster.as_str()], SHORT)
 }
 
-/// Prints the public key of a private one.
+/// Prints the public key of a private key file.
 pub fn derive_public_key(file: &str) -> Command {
     Command::here(["ssh-keygen", "-y", "-P", "", "-f", file], SHORT)
 }
@@ -61,7 +61,7 @@ pub const MISSING: &str = "missing";
 /// The secrets that exist, according to the output of [`list_secrets`].
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_existing_secrets(stdout: &str) -> Result<BTreeSet<Secret>, NotUnderstood> {
     const PROGRAM: &str = "nix8s secrets check";
     let Checked { secrets, .. } = json(PROGRAM, stdout)?;
@@ -80,8 +80,8 @@ pub fn generate(cluster: &ClusterName, missing: &BTreeSet<Secret>) -> Command {
     Command { changes_keys: true, ..Command::here(argv, SHORT).reading(missing) }
 }
 
-/// Prints the files of a machine that contain secrets, for the program that copies them. The host key of its
-/// `installer` stays valid until [`forget_provisional_keys`].
+/// Prints a machine's secret files, for the program that copies them. The host key of the machine's `installer` stays valid until
+/// [`forget_provisional_keys`].
 pub fn ask_files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
     let mut argv = vec!["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str()];
     argv.extend(installer.into_iter().flat_map(|key| ["--installer-key", key.as_str()]));
@@ -103,7 +103,7 @@ struct Printed {
     text: String,
 }
 
-/// The output of [`ask_files`].
+/// Renders the output of [`ask_files`].
 pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
     let to_printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
     let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, to_printed(file))).collect();
@@ -113,7 +113,7 @@ pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
 /// Parses the output of [`ask_files`].
 ///
 /// # Errors
-/// If it has another format; the error does not quote it, because it may contain secrets.
+/// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
 pub fn parse_files(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnderstood> {
     let wrong =
         |_| NotUnderstood { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
@@ -135,7 +135,7 @@ pub fn ask_user_values(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "values", cluster.as_str()], SHORT)
 }
 
-/// The output of [`ask_user_values`].
+/// Renders the output of [`ask_user_values`].
 pub fn print_user_values(values: &UserValues) -> Redacted {
     let secrets: BTreeMap<_, _> = values.secrets.iter().map(|(name, value)| (name, value.expose())).collect();
     serde_json::json!([secrets, values.salt.expose()]).to_string().into()
@@ -157,7 +157,7 @@ pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, NotUnderstood>
     })
 }
 
-/// Forgets the host keys that were accepted for a machine before it got its own.
+/// Forgets the host keys that were accepted for a machine before it got its generated key.
 pub fn forget_provisional_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
     Command::here(["nix8s", "secrets", "settled", cluster.as_str(), machine.as_str()], SHORT)
 }
@@ -167,7 +167,7 @@ pub fn ask_logins(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "logins", cluster.as_str()], SHORT)
 }
 
-/// The output of [`ask_logins`].
+/// Renders the output of [`ask_logins`].
 pub fn print_logins(keys: &[Redacted]) -> Redacted {
     let all: Vec<&str> = keys.iter().map(Redacted::expose).collect();
     serde_json::to_string(&all).expect("strings").into()
@@ -176,7 +176,7 @@ pub fn print_logins(keys: &[Redacted]) -> Redacted {
 /// Parses the output of [`ask_logins`].
 ///
 /// # Errors
-/// If it has another format; the error does not quote it, because it may contain secrets.
+/// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
 pub fn parse_logins(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
     let wrong =
         |_| NotUnderstood { program: "nix8s secrets logins", why: "it is not a list of keys".to_owned() };
@@ -184,7 +184,7 @@ pub fn parse_logins(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
     Ok(all.into_iter().map(Redacted::from).collect())
 }
 
-/// Prints what cloud-init does on new virtual machines, so that nix8s can log in and knows their host key.
+/// Prints the cloud-init user data for new virtual machines, which lets nix8s log in and sets a known host key.
 pub fn ask_first_boot(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
     let machines = serde_json::to_string(machines).expect("a list of names");
     let argv = ["nix8s", "-o", "json", "secrets", "first-boot", cluster.as_str()];
@@ -198,7 +198,7 @@ pub fn accept_first_boot_keys(cluster: &ClusterName, machines: &BTreeSet<&Machin
     Command::here(argv, SHORT).reading(machines)
 }
 
-/// The output of [`ask_first_boot`].
+/// Renders the output of [`ask_first_boot`].
 pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
     let all: BTreeMap<&MachineName, &str> = texts.iter().map(|(name, text)| (name, text.expose())).collect();
     serde_json::to_string(&all).expect("strings").into()
@@ -207,7 +207,7 @@ pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
 /// Parses the output of [`ask_first_boot`].
 ///
 /// # Errors
-/// If it has another format; the error does not quote it, because it contains secrets.
+/// If the output has an unexpected format. The error does not quote the output, which contains secrets.
 pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, NotUnderstood> {
     let wrong = |_| NotUnderstood {
         program: "nix8s secrets first-boot",
@@ -234,7 +234,7 @@ pub fn check_kubeconfig(cluster: &ClusterName) -> Command {
 /// Parses the output of [`check_kubeconfig`].
 ///
 /// # Errors
-/// If it is none of `missing`, `stale`, `works`.
+/// If the output is not `missing`, `stale` or `works`.
 pub fn parse_kubeconfig_check(stdout: &str) -> Result<crate::observed::KubeconfigSeen, NotUnderstood> {
     json("nix8s kubeconfig --check", stdout)
 }

@@ -18,8 +18,8 @@ pub struct Places {
 }
 
 impl Places {
-    /// `env` sets the variables for sops alone: there is no argument for the identity. Nothing here is
-    /// secret.
+    /// The start of every sops command line. `env` sets the variables for sops alone, because sops has no flag for the identity.
+    /// No value here is secret.
     fn begin(&self) -> Vec<String> {
         let mut argv = vec!["env".to_owned(), "SOPS_DISABLE_VERSION_CHECK=true".to_owned()];
         argv.extend(self.identity.iter().map(|path| format!("SOPS_AGE_KEY_FILE={path}")));
@@ -60,12 +60,12 @@ pub fn has_cipher_text(text: &str) -> bool {
     text.split_once("ENC[AES256_GCM,data:").is_some_and(|(_, rest)| rest.contains(",iv:"))
 }
 
-/// Why it failed.
+/// Why sops failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Why {
     /// sops is not installed.
     NotInstalled,
-    /// No identity on this computer can decrypt it.
+    /// No identity on this computer can decrypt the file.
     NoIdentity,
     /// The file was changed without sops.
     Changed,

@@ -6,10 +6,10 @@ use crate::syntax::parse::parse_source;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
-/// Why its recipients cannot be used.
+/// Why the recipients in `.sops.yaml` cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
-    /// It is not YAML.
+    /// The file is not YAML.
     #[error("{0}")]
     NotYaml(String),
     /// No rule matches this file.
@@ -69,7 +69,7 @@ fn of_rule(rule: &Tree) -> Result<Vec<String>, Unusable> {
     }
 }
 
-/// A list, or a string with commas.
+/// Reads the key `age`, which is a list or a comma-separated string.
 fn age(keys: &Tree) -> Vec<String> {
     let Some(age) = keys.get("age") else { return Vec::new() };
     let items = age.items().iter().filter_map(Tree::text);

@@ -22,53 +22,52 @@ use crate::observed::System;
 pub struct MachineFacts<'a> {
     /// The machine's name.
     pub name: &'a MachineName,
-    /// Its configuration; `None` if it is no longer configured.
+    /// The machine's configuration; `None` if the machine is no longer configured.
     pub machine: Option<&'a Machine>,
-    /// How it answered over SSH.
+    /// The result of connecting to the machine over SSH.
     pub reach: &'a Reach,
-    /// What it reported.
+    /// The state that the machine reported, if it answered.
     pub probe: Option<&'a Probe>,
-    /// Its Node object.
+    /// The machine's Node object.
     pub node: Known<Option<&'a NodeSeen>>,
-    /// Its history, read from events.
+    /// The machine's history, read from events.
     pub history: &'a MachineHistory,
-    /// The system that it should run.
+    /// The system that the machine should run.
     pub wanted: Option<&'a System>,
-    /// How its wanted system is activated.
+    /// How the wanted system is activated.
     pub action: Action,
 }
 
 impl<'a> MachineFacts<'a> {
-    /// Its Node object, if the API server returned one.
+    /// The machine's Node object, if the API server returned one.
     pub fn node_seen(&self) -> Option<&'a NodeSeen> {
         self.node.known().copied().flatten()
     }
 
-    /// Whether the API server reports that it has no Node.
+    /// Whether the API server reports that the machine has no Node.
     pub fn node_absent(&self) -> bool {
         matches!(self.node, Known::Known(None))
     }
 
-    /// Whether nix8s ever installed or adopted it, according to its history or its disk.
+    /// Whether nix8s ever installed, adopted or joined the machine, according to its history.
     pub fn was_provisioned(&self) -> bool {
         self.history.provisioned.is_some() || self.history.joined.is_some()
     }
 
-    /// Whether the machine that answers is known to be other hardware than the provisioned one.
+    /// Whether the machine that answers has a different hardware UUID from the machine that was provisioned.
     pub fn is_other_hardware(&self) -> bool {
         let known = self.history.provisioned.as_ref().and_then(|p| p.uuid.as_ref());
         known.is_some_and(|uuid| self.probe.is_some_and(|p| p.hardware.uuid != *uuid))
     }
 
-    /// Whether its disk has the identity mark of this machine.
+    /// Whether the identity mark on the disk names this cluster and this machine.
     pub fn has_our_mark(&self, cluster: &Cluster) -> bool {
         let mark = self.probe.and_then(|p| p.mark.as_ref());
         mark.is_some_and(|m| m.cluster == cluster.name.as_str() && m.machine == self.name.as_str())
     }
 
-    /// Whether an installation of this machine was started and interrupted before its first boot: its system
-    /// has never run, so it is installed again without approval. The disk has the mark of that installation,
-    /// or none yet.
+    /// Whether an installation of this machine was interrupted before the first boot. The installed system has never run, so the
+    /// machine is installed again without approval. The disk has the mark of that installation, or no mark yet.
     pub fn is_half_installed(&self, cluster: &Cluster) -> bool {
         let Some(begun) = &self.history.installing else { return false };
         let Some(probe) = self.probe.filter(|p| p.os == Os::Installer) else { return false };
@@ -78,7 +77,7 @@ impl<'a> MachineFacts<'a> {
         }
     }
 
-    /// Whether it runs NixOS, installed as this machine.
+    /// Whether the machine runs NixOS and has its own identity mark.
     pub fn is_provisioned(&self, cluster: &Cluster) -> bool {
         self.probe.is_some_and(|p| matches!(p.os, Os::NixOs { .. })) && self.has_our_mark(cluster)
     }
@@ -104,7 +103,7 @@ impl<'a> MachineFacts<'a> {
         self.probe.is_some_and(|p| p.pending)
     }
 
-    /// The boot that has to end because the user has requested a reboot.
+    /// The ID of the current boot, if the user has requested a reboot that has not happened yet.
     pub fn find_boot_to_end(&self) -> Option<&'a str> {
         let (request, boot) = (self.history.reboot.as_ref()?, self.probe?.boot_id.as_deref()?);
         request.boot.as_deref().is_none_or(|begun| begun == boot).then_some(boot)
@@ -121,34 +120,34 @@ impl<'a> MachineFacts<'a> {
         self.why_bad().is_some()
     }
 
-    /// The message of that failure.
+    /// The error message, if the wanted system has failed the health checks on this machine.
     pub fn why_bad(&self) -> Option<&'a str> {
         self.history.bad.get(&self.wanted?.path).map(String::as_str)
     }
 
-    /// Whether the configuration makes it a control plane.
+    /// Whether the machine is configured as a control plane.
     pub fn is_configured_as_control_plane(&self) -> bool {
         self.machine.is_some_and(|machine| machine.role == Role::ControlPlane)
     }
 
-    /// Whether it joined as a control plane, according to its history.
+    /// Whether the machine joined as a control plane, according to its history.
     pub fn joined_as_control_plane(&self) -> bool {
         self.history.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
     }
 
-    /// Whether its Node is one of a control plane.
+    /// Whether the machine's Node is a control plane.
     pub fn is_control_plane_node(&self) -> bool {
         self.node_seen().is_some_and(|node| node.control_plane)
     }
 
-    /// Its current role in the cluster, which may differ from the configured one.
+    /// The machine's current role in the cluster, which may differ from the configured role.
     pub fn role_now(&self) -> Option<Role> {
         let by_node =
             self.node_seen().map(|n| if n.control_plane { Role::ControlPlane } else { Role::Worker });
         by_node.or_else(|| self.history.joined.as_ref().map(|j| j.role))
     }
 
-    /// Whether it is a member with another role than the configured one.
+    /// Whether the machine is a member whose current role differs from its configured role.
     pub fn changes_role(&self) -> bool {
         match (self.machine, self.node_seen()) {
             (Some(machine), Some(node)) => match machine.role {
@@ -167,22 +166,22 @@ impl<'a> MachineFacts<'a> {
         (is != wanted).then_some((is, wanted))
     }
 
-    /// Whether nix8s cordoned it.
+    /// Whether nix8s cordoned the machine's Node.
     pub fn is_our_cordon(&self) -> bool {
         self.node_seen().is_some_and(|n| n.cordon == Cordon::Managed)
     }
 
-    /// Whether the user paused it.
+    /// Whether the user paused the machine.
     pub fn is_paused(&self) -> bool {
         self.node_seen().is_some_and(NodeSeen::is_paused)
     }
 
-    /// Whether it cannot run pods now: it is not Ready, or it is cordoned.
+    /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned.
     pub fn is_down(&self) -> bool {
         self.node_seen().is_some_and(|n| !n.ready || n.cordon != Cordon::None)
     }
 
-    /// Its operating system, for display.
+    /// The machine's operating system, for display.
     pub fn os(&self) -> String {
         match self.probe.map(|p| &p.os) {
             Some(Os::Foreign(name)) => name.clone(),

@@ -1,4 +1,4 @@
-//! All machines of a cluster, and questions about them together: the second stage of planning.
+//! All machines of a cluster, and queries that involve several machines: the second stage of planning.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -16,7 +16,7 @@ use crate::observed::list_voters;
 /// The machines, and the facts that they were assessed from.
 pub struct Machines<'a> {
     facts: Facts<'a>,
-    /// Every machine that is configured or remembered.
+    /// Every machine that is in the configuration or is still known from the history.
     pub views: BTreeMap<&'a MachineName, MachineView<'a>>,
     /// The etcd members, as a healthy control plane reports them.
     pub etcd: Option<&'a [EtcdMember]>,
@@ -49,8 +49,7 @@ impl<'a> Machines<'a> {
         Self { facts, views, etcd }
     }
 
-    /// Whether every machine is left alone, including those that were removed: then there is no cluster to
-    /// create.
+    /// Whether every machine has `skip` set, including the removed machines. In that case there is no cluster to create.
     pub fn is_left_alone(&self) -> bool {
         let is_skipped = |view: &MachineView<'_>| view.machine.is_some_and(|machine| machine.skip);
         let alone = |view: &MachineView<'_>| {
@@ -59,13 +58,13 @@ impl<'a> Machines<'a> {
         !self.views.is_empty() && self.views.values().all(alone)
     }
 
-    /// The view of a machine. The subject of every step has one.
+    /// The view of a machine. Every machine that a step acts on has a view.
     pub fn of(&self, name: &MachineName) -> Option<&MachineView<'a>> {
         self.views.get(name)
     }
 
-    /// A healthy control plane to use, other than `not`: it answers, its kubelet is active, and it is Ready,
-    /// or would be if there were a pod network.
+    /// Finds a healthy control plane other than `not`: the machine answers, its kubelet is active, and its Node is Ready or only
+    /// lacks a pod network.
     pub fn via(&self, not: Option<&MachineName>) -> Option<&MachineView<'a>> {
         let good = |v: &&MachineView<'a>| {
             Some(v.name) != not && is_usable_control_plane(v) && v.situation != Situation::Leave
@@ -74,8 +73,8 @@ impl<'a> Machines<'a> {
         self.views.get(first).filter(good).or_else(|| self.control_planes().find(good))
     }
 
-    /// A healthy control plane through which this machine can join: preferably one that stays, else one that
-    /// is removed after others have joined.
+    /// Finds a healthy control plane through which a machine can join. Control planes that stay in the cluster are preferred to
+    /// those that are removed after the join.
     pub fn joins_via(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
         self.via(Some(joining))
             .or_else(|| self.control_planes().find(|v| v.name != joining && is_usable_control_plane(v)))
@@ -96,25 +95,24 @@ impl<'a> Machines<'a> {
         self.control_plane_nodes.iter().filter_map(|(name, _)| self.views.get(*name))
     }
 
-    /// The lowest version among control planes: what their nodes report, or what the machines run if that is
-    /// lower, because a node that is not Ready still reports its last version.
+    /// The lowest Kubernetes version among the control planes. Both the Nodes and the running systems count, because a Node that
+    /// is not Ready still reports its last version.
     pub fn lowest_control_plane(&self) -> Option<&'a Version> {
         let node_versions = self.control_plane_nodes.iter().map(|(_, node)| &node.version);
         let run = self.control_planes().filter_map(|view| view.running()?.version.as_ref());
         node_versions.chain(run).min()
     }
 
-    /// A control plane that may soon run an older system than now, so that nothing may be newer than that
-    /// one: its system has failed its health checks or not passed them yet and there is one to roll back to,
-    /// or it is rolling back automatically.
+    /// Finds a control plane that may soon roll back, so that no machine may get a newer version than its older system. Either its
+    /// system has not passed the health checks and a rollback target exists, or the machine is rolling back automatically.
     pub fn control_plane_in_doubt(&self) -> Option<&'a MachineName> {
         let in_doubt = |v: &&MachineView<'a>| {
             let back = v.history.good.as_ref().is_some_and(|good| {
                 v.running().is_some_and(|r| r.path != *good)
                     && v.probe.is_some_and(|p| p.copied.contains(good))
             });
-            // If a system has failed on a machine, or the end of a switch was not observed, its version is
-            // unknown while it is silent: its Node reports an old state.
+            // If a system has failed on a machine, or the end of a switch was not observed, the machine's version is unknown while
+            // it does not answer: its Node is out of date.
             let unseen = v.probe.is_none() && (!v.history.bad.is_empty() || v.history.updating.is_some());
             v.has_unconfirmed_switch() || unseen || (back && self.cluster.upgrade.rollback)
         };
@@ -134,8 +132,8 @@ impl<'a> Machines<'a> {
             && !self.views.values().any(of_other)
     }
 
-    /// Whether the cluster's data is on no machine any more: each of its control planes answered without it, or is gone for good.
-    /// There is nothing left that a machine could leave.
+    /// Whether no machine has the cluster's data any more: each control plane has answered without the data, or is lost
+    /// permanently. There is then no cluster that a machine could leave.
     pub fn is_data_gone(&self) -> bool {
         let joined = |view: &MachineView<'_>| {
             view.history.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane)
@@ -151,8 +149,8 @@ impl<'a> Machines<'a> {
         self.etcd?.iter().find(|m| m.name == name.as_str())
     }
 
-    /// How many voters of etcd are known to be healthy without this machine: these members report them as
-    /// healthy, and their own machines do not contradict.
+    /// Counts the healthy etcd voters other than this machine. A voter counts if `members` lists it as healthy and the probe of
+    /// its own machine does not contradict that.
     pub fn others_voting(&self, members: &[EtcdMember], name: &MachineName) -> usize {
         let denies = |other: &MachineName| {
             let probe = self.of(other).and_then(|view| view.probe);
@@ -163,8 +161,7 @@ impl<'a> Machines<'a> {
     }
 }
 
-/// Whether it is a control plane that can be used: its kubelet is active, and it is Ready, or would be if
-/// there were a pod network.
+/// Whether a machine is a usable control plane: its kubelet is active, and its Node is Ready or only lacks a pod network.
 fn is_usable_control_plane(view: &MachineView<'_>) -> bool {
     view.node_seen().is_some_and(|n| (n.ready || n.lacks_network) && n.control_plane)
         && view.probe.is_some_and(|p| p.kubelet)

@@ -1,5 +1,5 @@
-//! What is known of a cluster and decided about it before reconcilers plan. Each stage is a value that the next one takes:
-//! [`facts`], [`machines`] and [`context`]. The other files answer questions that several reconcilers ask.
+//! The assessment of a cluster, made before the reconcilers plan. Each stage is the input of the next stage: [`facts`],
+//! [`machines`] and [`context`]. The other files answer questions that several reconcilers ask.
 
 mod assess;
 pub mod bootstrap;

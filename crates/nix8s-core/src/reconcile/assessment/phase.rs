@@ -1,5 +1,4 @@
-//! Bootstrap phases: which steps belong to which phase, their scripts, and each phase as a barrier for the
-//! next ones.
+//! Bootstrap phases: which steps and scripts belong to each phase, and when a phase blocks the later phases.
 
 use super::bootstrap::can_run;
 use super::bootstrap::find_skipped_host;
@@ -47,7 +46,7 @@ impl Barrier<'_> {
 pub enum Belongs {
     /// A built-in phase, by name.
     To(&'static str),
-    /// None: finishing, repairing and removing are allowed in any phase.
+    /// No phase: finishing, repairing and removing are allowed at any time.
     ToNone,
 }
 
@@ -126,17 +125,17 @@ fn find_phase_order(cluster: &Cluster, name: &str) -> u32 {
     cluster.bootstrap.phases.iter().find(phase).expect("every cluster has the built-in phases").order
 }
 
-/// A script, the machine that it runs for, and the occasion.
+/// One run of a phase script, for a machine or for the cluster.
 pub struct Task<'a> {
     /// The script.
     pub script: &'a Script,
-    /// Its phase.
+    /// The script's phase.
     pub phase: &'a str,
     /// The phase's order.
     pub order: u32,
-    /// The machine that it runs for; `None` for the cluster.
+    /// The machine that the script runs for; `None` for the cluster.
     pub machine: Option<&'a MachineName>,
-    /// Identifies the occasion.
+    /// Identifies this run of the script. The script runs once for each key.
     pub key: String,
 }
 
@@ -150,7 +149,7 @@ pub fn find_barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
     Some(Barrier { order: task.order, phase: task.phase, script: &task.script.name })
 }
 
-/// Every script of a phase, for each machine that it runs for now or soon, in order.
+/// Lists the phase scripts in order, with one task for each machine that is ready for the script or soon will be.
 pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
     let mut tasks = Vec::new();
     for script in &cx.cluster.bootstrap.scripts {
@@ -175,7 +174,7 @@ pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
     tasks
 }
 
-/// Whether a script has run for this occasion.
+/// Whether the script has already run with the task's key.
 pub fn is_over(cx: &Machines<'_>, task: &Task<'_>) -> bool {
     is_done(cx.seen.history.script(&task.script.name, task.machine), &task.key)
 }
@@ -194,8 +193,7 @@ pub fn is_ready_for(cx: &Machines<'_>, script: &Script, at: u32, view: &MachineV
     provisioned && member
 }
 
-/// Whether a machine will become ready for scripts of this order: not if a step was given up or waits for the
-/// user.
+/// Whether a machine will become ready for scripts of this order. It will not if a step was given up or waits for the user.
 pub fn will_become_ready(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
     let goes = |kind| {
         find_blocker(cx, Some(view.name), kind)

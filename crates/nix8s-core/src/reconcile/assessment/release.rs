@@ -1,4 +1,4 @@
-//! Releases of Kubernetes: which one comes next, and what etcd and kubeadm need before it.
+//! Kubernetes upgrades: which version comes next, and what etcd and kubeadm need first.
 
 use super::machines::Machines;
 use super::view::MachineView;
@@ -20,12 +20,12 @@ use crate::plan::rule::Rule;
 /// How many minor releases a kubelet may be behind an API server.
 const KUBELET_SKEW: u32 = 3;
 
-/// The version to evaluate systems at: the configured one, or one minor release above the lowest that is
-/// running, so that no minor release is skipped. Without an answering API server it is the configured one (no
-/// running machine is changed then).
+/// Chooses the Kubernetes version to evaluate systems with: the configured version, but at most one minor release above the lowest
+/// running version, so that no minor release is skipped. If the API server does not answer, returns the configured version,
+/// because no running machine is changed then.
 ///
-/// Skipped members limit the others: API servers may differ by one minor release, and kubelets may be three
-/// releases older than them (Kubernetes' version skew policy).
+/// Members with `skip` limit the version of the other machines: API servers may differ by one minor release, and kubelets may be
+/// three releases older than the API servers (Kubernetes' version skew policy).
 pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
     let wanted = &cluster.version;
     let managed = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && !m.skip);
@@ -37,8 +37,7 @@ pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
     let Some(lowest) = lowest.or_else(all) else {
         return wanted.clone();
     };
-    // A new control plane joins with the version of those that it replaces, because these will not be
-    // upgraded any more.
+    // A new control plane joins with the version of the control planes that it replaces, because they are not upgraded any more.
     let joins = |api: &ApiSeen| cluster.control_planes().any(|m| !m.skip && !api.nodes.contains_key(&m.name));
     let is_replaced =
         |name: &MachineName, node: &NodeSeen| node.control_plane && !cluster.machines.contains_key(name);
@@ -63,8 +62,8 @@ pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
 /// The first minor release of Kubernetes that includes etcd 3.6, with k3s as with kubeadm.
 const ETCD_3_6: u32 = 34;
 
-/// From this patch release of etcd 3.5 on, removed members stay removed in 3.6
-/// (https://etcd.io/blog/2025/zombie_members_upgrade). The sentences about it name it, too.
+/// From this patch release of etcd 3.5 on, removed members stay removed in 3.6 (https://etcd.io/blog/2025/zombie_members_upgrade).
+/// The messages about old etcd versions also name this release.
 const SAFE: u32 = 26;
 
 /// Whether the wanted system upgrades a machine to etcd 3.6.
@@ -74,8 +73,8 @@ pub fn brings_etcd_3_6(view: &MachineView<'_>) -> bool {
     wanted.is_some_and(|wanted| wanted.minor >= ETCD_3_6) && is.is_some_and(|is| is.minor < ETCD_3_6)
 }
 
-/// Why no control plane may be upgraded to etcd 3.6 yet: first, every member needs a patch release of 3.5
-/// that keeps removed members away.
+/// Returns why this control plane may not be upgraded to etcd 3.6 yet. Every member first needs a patch release of 3.5 that stops
+/// removed members from reappearing.
 pub fn check_etcd_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     if !brings_etcd_3_6(view) {
         return None;
@@ -101,8 +100,8 @@ pub fn check_etcd_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<R
     })
 }
 
-/// kubeadm: what it set up on a machine is upgraded before the kubelet: on a control plane the components,
-/// and on every machine the kubelet's configuration, which the next minor release may not understand.
+/// Plans `kubeadm upgrade`, which runs before the kubelet is upgraded. It upgrades the components of a control plane, and on every
+/// machine the kubelet's configuration, which the next minor release may not understand.
 pub fn plan_component_upgrade(
     cx: &Machines<'_>,
     view: &MachineView<'_>,
@@ -110,11 +109,10 @@ pub fn plan_component_upgrade(
 ) -> Option<PlannedEffect> {
     let node = view.node_seen()?;
     let version = wanted.version.as_ref()?;
-    // They are never downgraded: if a later system failed and was rolled back, they stay newer than the
-    // kubelet.
+    // Components are never downgraded: if a later system failed and was rolled back, they stay newer than the kubelet.
     let has_older = view.probe.is_some_and(|p| p.components.as_ref().is_none_or(|now| now < version));
-    // The new API server is not the end of an upgrade: the other components, kube-proxy and CoreDNS follow
-    // (kubeadm, cmd/upgrade/apply.go and node.go). Only the switch after it shows that it has succeeded.
+    // A new API server does not mean that the upgrade has finished: the other components, kube-proxy and CoreDNS follow (kubeadm,
+    // cmd/upgrade/apply.go and node.go). Only the later switch shows that the upgrade has succeeded.
     let has_same = view.probe.is_some_and(|p| p.components.as_ref() == Some(version));
     let is_switched = view.running().is_some_and(|runs| runs.version.as_ref() == Some(version));
     let is_unfinished = has_older || (has_same && !is_switched) || !node.control_plane;

@@ -1,5 +1,4 @@
-//! Restarts of machines that are not Ready: how long to wait for their effect, how many there may be, and
-//! whether etcd can do without the machine meanwhile.
+//! Restarts of machines that are not Ready: the timeouts, the limit on attempts, and whether etcd keeps its quorum meanwhile.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -31,17 +30,17 @@ pub fn compute_recovery_deadline(view: &MachineView<'_>, now: Timestamp) -> Time
     view.history.not_ready_since.unwrap_or(now).checked_add(GRACE).unwrap_or(now)
 }
 
-/// Whether it was restarted often enough.
+/// Whether the machine has reached the limit on restarts.
 pub fn is_exhausted(view: &MachineView<'_>) -> bool {
     view.history.restarts.as_ref().is_some_and(|r| r.count >= RESTARTS_MAX)
 }
 
-/// Why restarting this machine would, or could, take a vote away that etcd needs; `None` if it may be
-/// restarted. A member that no other member finds healthy has no vote to lose; a machine that does not report
-/// about etcd may still be voting, as others see it.
+/// Returns why a restart of this machine could cost etcd its quorum, or `None` if the restart is safe. A member that no other
+/// member sees as healthy has no vote to lose. A machine that reports nothing about etcd may still be a voter in the view of the
+/// other members.
 pub fn check_etcd_quorum(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let own = find_reported_members(view);
-    // An API server that answers has a majority of etcd.
+    // If the API server answers, etcd has a quorum.
     let may_vote = cx.api.is_some() && view.probe.is_some_and(|p| p.datastore && !p.sqlite);
     if Rule::EtcdQuorum.forbids(own.is_none() && cx.etcd.is_none() && may_vote) {
         return Some(Reason::VoteIsUnknown { name: view.name.clone() });
@@ -49,7 +48,7 @@ pub fn check_etcd_quorum(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     own.into_iter().chain(cx.etcd).find_map(|members| needed_by(cx, view, members))
 }
 
-/// What its own etcd reports about the members.
+/// The member list that the etcd on this machine reports.
 pub fn find_reported_members<'v>(view: &MachineView<'v>) -> Option<&'v [EtcdMember]> {
     view.probe.and_then(|p| p.etcd.as_deref())
 }
@@ -69,8 +68,8 @@ fn needed_by(cx: &Machines<'_>, view: &MachineView<'_>, members: &[EtcdMember]) 
     })
 }
 
-/// Another member of etcd that nix8s restarted or started to switch, and that has not got its vote back:
-/// nix8s caused its absence, whether or not the result of that step is known.
+/// Finds another etcd member that nix8s has restarted or started to switch, and that is not a healthy voter again yet. nix8s
+/// caused that outage, whether or not the result of the step is known.
 pub fn find_interrupted_member<'c>(
     cx: &Machines<'c>,
     name: &MachineName,

@@ -26,45 +26,44 @@ pub enum Situation {
     Skip,
     /// `node drain`: the user is working on it.
     Paused,
-    /// It has another host key.
+    /// The machine's host key has changed or is unknown.
     WrongKey,
-    /// It does not answer, and was provisioned.
+    /// The machine was provisioned, and does not answer.
     Silent,
-    /// It does not answer, and was never provisioned.
+    /// The machine was never provisioned, and does not answer.
     NotThereYet,
-    /// It can be installed now.
+    /// The machine can be installed now.
     Provision(EraseScope),
     /// NixOS that the user installed, to be adopted by its provisioner.
     Adopt,
-    /// It contains something that may only be erased with approval.
+    /// The disks contain data that may only be erased with approval.
     NeedsErase,
-    /// Its provisioner does not support the running system.
+    /// The machine's provisioner does not support the running system.
     WrongSystem,
-    /// It is not the machine that nix8s installed.
+    /// The machine that answers is not the machine that nix8s installed.
     Unmanaged,
     /// The user has named a member with `--erase`, so the machine is removed from the cluster first.
     LeaveToErase,
-    /// The API server did not answer, so it is unknown whether it is a member.
+    /// The API server did not answer, so the machine's membership is unknown.
     Unknown,
     /// NixOS without a Node, with leftovers of an earlier membership.
     Orphan,
     /// NixOS without a Node.
     Join,
-    /// It has a Node, and is a worker without any Kubernetes state, or a control plane that etcd continues
-    /// without.
+    /// The machine has a Node, but is a worker without any Kubernetes state, or a control plane that is no longer an etcd member.
     Emptied,
-    /// A control plane whose etcd data is gone, while the other members work and still count it: it leaves etcd and
+    /// A control plane that has lost its etcd data, while the other members work and still list it. The machine leaves etcd and
     /// joins again.
     WithoutData,
     /// Not Ready.
     NotReady,
-    /// It should run another system.
+    /// The machine should run a different system.
     Update,
     /// Everything is as configured.
     Same,
 }
 
-/// The first row that a machine matches. `class` is what a change to its wanted system needs.
+/// Returns the first row that a machine matches. `class` says how disruptive the change to the wanted system is.
 pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     if view.history.delete {
@@ -111,15 +110,15 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -
     }
 }
 
-/// Whether the hardware differs from the provisioned one, or from the configured MAC address.
+/// Returns `Unmanaged` if the hardware differs from the provisioned hardware, or lacks the configured MAC address.
 fn classify_changed_hardware(view: &MachineFacts<'_>) -> Option<Situation> {
     let (machine, probe) = (view.machine?, view.probe?);
     let other_mac = machine.mac.is_some_and(|mac| !probe.hardware.macs.contains(&mac));
     (view.is_other_hardware() || other_mac).then_some(Situation::Unmanaged)
 }
 
-/// The member of this cluster that answers at this address under another name, if any: no approval covers
-/// erasing that one.
+/// Finds the member of this cluster that answers at this machine's address under a different name. No approval allows erasing that
+/// member.
 pub fn find_other_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<&'a str> {
     let mark = view.probe?.mark.as_ref().filter(|mark| mark.cluster == cx.cluster.name.as_str())?;
     let is_node = |api: &crate::observed::ApiSeen| api.nodes.keys().any(|name| name.as_str() == mark.machine);
@@ -170,14 +169,14 @@ fn may_erase_unnamed(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     cx.approval.erase_all_new || is_new(view, cx) || is_offered
 }
 
-/// Whether nix8s had Terraform or Lima create it, and has installed nothing on it yet.
+/// Whether nix8s created the machine with Terraform or Lima, and has installed nothing on it yet.
 pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     cx.seen.created.machines.get(view.name).is_some_and(|machine| machine.is_managed)
         && !view.was_provisioned()
 }
 
-/// Whether its disks contain an installation by nix8s, as far as an installer can see: the mark, or only the
-/// disk layout. The mark may be on a file system that cannot be read from outside.
+/// Whether the machine's disks contain an installation by nix8s, judging by the mark or by the disk layout. The layout counts
+/// because the mark may be on a file system that an installer cannot read.
 pub fn is_installed(view: &MachineFacts<'_>) -> bool {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return false };
     let mut erased = machine.disks.erased(EraseScope::System);
@@ -222,7 +221,7 @@ fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner
     }
 }
 
-/// Whether it runs a system that was built for nix8s, on disks that are laid out by it.
+/// Whether the machine runs a system that was built for nix8s and records a disk layout.
 fn has_our_layout(view: &MachineFacts<'_>) -> bool {
     view.running().is_some_and(|system| system.layout.is_some())
 }
@@ -268,18 +267,18 @@ fn classify_member(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Sit
     }
 }
 
-/// Whether it has leftovers of an earlier membership: a kubelet or its state, and no Node. A machine whose
-/// join was started and never confirmed looks the same. It is joined again instead, except with kubeadm,
-/// which refuses if there are old files.
+/// Whether the machine has leftovers of an earlier membership: a kubelet or kubelet state, but no Node. A machine whose join was
+/// started and never confirmed looks the same. Such a machine is joined again instead, except with kubeadm, which refuses to join
+/// if old files exist.
 fn is_orphan(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let restarts_help = view.history.joining && cx.cluster.distribution.row().is_one_program;
     holds_kubernetes(view) && !restarts_help
 }
 
-/// Whether it is a control plane that etcd continues without, and that cannot come back as it is: its removal was
-/// interrupted after its state was deleted, or, with kubeadm, it was offline while etcd was restored without it (`nix8s
-/// recover`). Its kubelet then still reaches the API, and its data is that of the old etcd. k3s and k0s do not start in
-/// this state, and have no Node.
+/// Whether the machine is a control plane that is no longer an etcd member and cannot rejoin in its current state. Either its
+/// removal was interrupted after its state was deleted, or, with kubeadm, it was offline while `nix8s recover` restored etcd
+/// without it. In the second case its kubelet still reaches the API, but its data belongs to the old etcd. k3s and k0s do not
+/// start in this state, and have no Node.
 fn is_left_behind(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
     let holds_old_data = !cx.cluster.distribution.row().is_one_program && holds_data;
@@ -294,8 +293,8 @@ fn holds_kubernetes(view: &MachineFacts<'_>) -> bool {
     view.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state || probe.datastore)
 }
 
-/// The scope that an installation needs, because disks that it partitions contain something that was not put
-/// there by nix8s.
+/// The erase scope that an installation needs. The scope is wider if the disks to partition contain data that nix8s did not
+/// create.
 pub fn required_erase_scope(view: &MachineFacts<'_>, cx: &Facts<'_>) -> EraseScope {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return EraseScope::Foreign };
     if machine.provisioner.is_by_anywhere() && !cx.cluster.anywhere.has(InstallPhase::Disko) {

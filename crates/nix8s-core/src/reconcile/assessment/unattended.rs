@@ -1,4 +1,4 @@
-//! The limits of a run without a person: maintenance windows, and passphrases at a machine's console.
+//! The limits of an unattended run: maintenance windows, and passphrases that must be typed at a machine's console.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::view::MachineView;
 use crate::maintenance::Maintenance;
 use crate::plan::Reason;
 
-/// Why a machine may not be interrupted at this time.
+/// Refuses to interrupt a machine outside a maintenance window.
 pub fn await_window(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Refusal> {
     let (maintenance, needed) = find_windows(cx, view)?;
     // The estimate is shorter than the longest window, so there is always a next period.
@@ -34,7 +34,7 @@ fn find_windows<'a>(cx: &Machines<'a>, view: &MachineView<'_>) -> Option<(&'a Ma
     Some((maintenance, maintenance.estimate_time(view.history.last_outage)))
 }
 
-/// Why an update, or else a plain reboot, must wait for a person at the machine's console.
+/// Returns why an update (`is_update`) or a plain reboot must wait for a person at the machine's console.
 pub fn await_console(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
     let (encryption, probe) = (view.machine?.encryption.as_ref()?, view.probe?);
     let reboots = !is_update || probe.needs_reboot || needs_reboot(cx.cluster, view, view.wanted?);

@@ -1,5 +1,5 @@
-//! Work that a machine needs even if its system is the wanted one: renewing certificates, restarting units, and finishing an
-//! interrupted upgrade by kubeadm.
+//! Work that a machine needs even if it runs its wanted system: renewing certificates, restarting units, and finishing an
+//! interrupted `kubeadm upgrade`.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -16,7 +16,7 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::secret::user_files::digest_machine;
 
-/// A renewal that did not help is not repeated earlier than this.
+/// The minimum time before a renewal that did not help is repeated.
 const AGAIN: SignedDuration = SignedDuration::from_hours(24);
 
 /// Why renewing certificates was given up, if it was.
@@ -25,9 +25,9 @@ pub fn find_give_up_reason(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<
     (refusal.cause() == Cause::GivenUp).then_some(refusal.reason)
 }
 
-/// When the first certificate that nix8s has to renew on a machine expires. With kubeadm and k0s, that of its kubelet is one of them
-/// once it has expired: the kubelet renews it earlier if it runs. The API server reports such a node as Ready for a while if it
-/// was off itself.
+/// The earliest expiry among the machine's certificates that nix8s has to renew. With kubeadm and k0s, the kubelet's certificate
+/// counts only once it has expired, because a running kubelet renews it in time. The API server reports such a node as Ready for a
+/// while if the API server was off too.
 pub fn find_certificate_expiry(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Timestamp> {
     let probe = view.probe?;
     let needs_help = !cx.cluster.distribution.row().renews_expired_kubelet;
@@ -35,11 +35,11 @@ pub fn find_certificate_expiry(cx: &Machines<'_>, view: &MachineView<'_>) -> Opt
     probe.certificates_end.into_iter().chain(kubelet).min()
 }
 
-/// Whether certificates on a machine have expired or will soon, or the user wants new ones. If a renewal
-/// gains little, because they have a short life or expire with their authority, the next one is due when two
-/// thirds of that time are over.
+/// Whether certificates on a machine have expired or expire soon, or the user has requested a renewal. A renewal may gain little
+/// time, because the certificates are short-lived or expire with their CA. The next renewal is then due after two thirds of that
+/// time.
 pub fn is_renewal_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    // A worker of kubeadm does not say when its certificate ends, because its kubelet renews it.
+    // A kubeadm worker reports no expiry date, because its kubelet renews the certificate.
     if view.history.renew {
         return view.probe.is_some();
     }
@@ -49,7 +49,7 @@ pub fn is_renewal_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     left < RENEWAL && view.history.renewed.is_none_or(is_over)
 }
 
-/// The restart of the units whose secret files have changed, once all files of the machine are current.
+/// Plans a restart of the units whose secret files have changed, once all secret files of the machine are up to date.
 pub fn restart_stale_units(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let probe = view.probe.filter(|probe| !probe.stale_units.is_empty())?;
     let is_current = digest_machine(cx.cluster, view.name, &cx.seen.secret_files).ok()? == probe.secret_files;
@@ -67,7 +67,7 @@ pub fn has_failed_units(view: &MachineView<'_>) -> bool {
         && view.history.failures.contains_key(&EffectKind::Restart)
 }
 
-/// The unfinished part of a `kubeadm upgrade` on a machine that runs its wanted system.
+/// Plans the rest of an interrupted `kubeadm upgrade` on a machine that already runs its wanted system.
 pub fn plan_unfinished_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let wanted = view.wanted.filter(|wanted| view.running().is_some_and(|runs| runs.path == wanted.path))?;
     // A worker reports its version once its kubelet has started, which takes a moment.

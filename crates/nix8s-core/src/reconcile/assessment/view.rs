@@ -7,14 +7,13 @@ use super::machine_facts::MachineFacts;
 use super::situation::Situation;
 use crate::model::Action;
 
-/// One machine with its assessment, which follows from what is known of it.
+/// The facts about one machine, and the assessment that follows from them.
 pub struct MachineView<'a> {
-    /// What is known of it.
+    /// The facts about the machine.
     pub facts: MachineFacts<'a>,
-    /// What a change to the wanted system needs; [`Class::Same`] when either is not known.
+    /// How disruptive the change to the wanted system is; [`Class::Same`] if the running or the wanted system is unknown.
     pub class: Class,
-    /// The action by which its wanted system was activated, if it is active only until the next reboot, or
-    /// only from then on.
+    /// The action that activated the wanted system, if that system is active only until the next reboot, or only after it.
     pub held: Option<Action>,
     /// The matching row of the decision table.
     pub situation: Situation,
@@ -29,7 +28,7 @@ impl<'a> Deref for MachineView<'a> {
 }
 
 impl MachineView<'_> {
-    /// Whether the next reboot activates its wanted system.
+    /// Whether the next reboot activates the machine's wanted system.
     pub fn starts_later(&self) -> bool {
         let runs = self.running().map(|system| &system.path);
         self.held == Some(Action::Boot) && runs != self.wanted.map(|wanted| &wanted.path)

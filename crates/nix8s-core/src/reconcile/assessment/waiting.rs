@@ -25,7 +25,7 @@ use crate::plan::Remedy;
 use crate::plan::Sign;
 use crate::plan::Silence;
 
-/// Why a machine in one of the waiting rows waits.
+/// Returns why a machine waits, or `None` if its row of the decision table is not a waiting row.
 pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Reason> {
     let name = view.name.clone();
     match view.situation {
@@ -34,7 +34,7 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
         Situation::Away => Some(Reason::WasRemoved { name }),
         Situation::WrongKey => explain_host_key(view),
         Situation::Silent => Some(explain_silence(view, cx)),
-        // Nothing creates it, which the failed step reports: waiting for it would not end.
+        // The failed step already reports that the machine is not created. A wait for the machine would never end.
         Situation::NotThereYet if is_given_up(view, cx) => None,
         Situation::NotThereYet => Some(explain_missing_machine(view)),
         Situation::NeedsErase => Some(explain_needed_erasure(view, cx)),
@@ -74,7 +74,7 @@ fn explain_host_key(view: &MachineView<'_>) -> Option<Reason> {
     }
 }
 
-/// The error of ssh if a machine refuses the login, and what to do about it.
+/// The ssh error and a hint for the user, if a machine refuses the login.
 pub fn find_login_error(view: &MachineView<'_>) -> Option<(String, String)> {
     let Reach::Denied { message } = view.reach else { return None };
     Some((message.clone(), crate::tool::ssh::choose_denied_hint(message).to_owned()))
@@ -117,7 +117,7 @@ fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     Reason::IsSilent { name, silence: Silence { at, seconds } }
 }
 
-/// Whether the step that creates the machine is not tried again.
+/// Whether nix8s has given up the step that creates the machine.
 fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     let is_it = |failures: &BTreeMap<EffectKind, Failures>, kind| {
         failures.get(&kind).is_some_and(failure::is_given_up)
@@ -167,7 +167,7 @@ fn is_not_started(cx: &Machines<'_>) -> bool {
     cx.api.is_none() && !cx.views.values().any(has_begun)
 }
 
-/// How many control planes answer, and how many there are, if this one is silent and the others have no majority.
+/// Returns the number of answering control planes and their total, if this control plane is silent and the others have no quorum.
 pub fn find_lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
     let servers = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (silent, others): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
@@ -176,7 +176,7 @@ pub fn find_lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(
     is_lost.then_some((others.len(), silent.len() + others.len()))
 }
 
-/// Whether it is the only control plane that the cluster ever had, and no other machine answers in its place.
+/// Whether the machine is the only control plane that has joined the cluster, and the API server does not answer.
 fn is_last_copy(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     let mut others = cx.views.values().filter(|other| other.name != view.name);
     cx.api.is_none() && view.joined_as_control_plane() && !others.any(|other| other.joined_as_control_plane())
@@ -188,7 +188,7 @@ const WORTH_SAYING: SignedDuration = SignedDuration::from_mins(1);
 /// How long a machine may take from the end of its installation to its first answer before that is reported.
 const FIRST_START: SignedDuration = SignedDuration::from_mins(10);
 
-/// Whether it is probably still booting for the first time after its installation.
+/// Whether the machine is probably still booting for the first time after its installation.
 pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     let installed = view.history.provisioned.as_ref().map(|p| p.at);
     view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)

@@ -13,7 +13,7 @@ use crate::plan::Reason;
 use crate::plan::rule::Rule;
 use crate::tool::lima;
 
-/// Plans what Lima does.
+/// Plans creating, starting and deleting Lima machines.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let managed = cx.cluster.machines.values().filter(|machine| machine.provisioner == Provisioner::Lima);
     for machine in managed.filter(|machine| !machine.skip && cx.is_named(&machine.name)) {
@@ -21,7 +21,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     for (name, machine) in &cx.seen.created.machines {
         let is_away = cx.seen.history.is_removed(name) || !cx.cluster.machines.contains_key(name);
-        // Those of Terraform have no port here.
+        // Only Lima machines have an API port on this computer, so this skips Terraform machines.
         if !is_away || machine.api.is_none() || is_member(cx, name) {
             continue;
         }

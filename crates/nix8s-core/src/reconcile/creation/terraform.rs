@@ -1,4 +1,4 @@
-//! Terraform creates machines. What it would destroy needs the machine's name.
+//! Terraform creates machines. It may destroy a machine only if the user has named that machine.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ const MAY_BE_GONE: SignedDuration = SignedDuration::from_mins(10);
 /// How long a refusal holds before Terraform is asked again.
 const ASK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
 
-/// Plans what Terraform does.
+/// Plans runs of `terraform plan` and `terraform apply`.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(terraform) = &cx.cluster.terraform else { return };
     let wanted = collect_wanted_machines(cx, out);
@@ -47,7 +47,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let digest = digest_inputs(terraform, &wanted);
     if let Some(plan) = created.planned.as_ref().filter(|plan| plan.digest == digest) {
         let is_refused = !plan_apply(cx, terraform, plan, out);
-        // The user may have brought the state back, or undone a change of the files.
+        // The user may have restored the Terraform state, or reverted a change to the files.
         if is_refused && created.asked.is_some_and(|asked| cx.now > asked + ASK_AGAIN) {
             out.step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, Purpose::WasRefused);
         }
@@ -76,8 +76,8 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
 }
 
-/// The machines that Terraform should have: the configured ones, and those that have left and are not named to be
-/// erased.
+/// The machines that Terraform should manage: the configured machines, and removed machines that the user has not named with
+/// `--erase`.
 fn collect_wanted_machines(
     cx: &PlanContext<'_>,
     out: &mut PlanBuilder<'_, '_>,
@@ -95,7 +95,7 @@ fn collect_wanted_machines(
     let is_others = |name: &MachineName| {
         cx.cluster.machines.get(name).is_some_and(|machine| machine.provisioner != Provisioner::Terraform)
     };
-    // Those of Lima have a port on this computer.
+    // Only Lima machines have an API port on this computer.
     for (name, machine) in created.iter().filter(|(name, m)| m.api.is_none() && !is_others(name)) {
         let is_configured = cx.cluster.machines.contains_key(name) && !is_away(name);
         if is_configured || is_member(cx, name) {
@@ -110,7 +110,7 @@ fn collect_wanted_machines(
     wanted
 }
 
-/// Identifies machines, their settings, and the files that describe them to Terraform.
+/// A digest of the machines, their settings, and the files that describe them to Terraform.
 fn digest_inputs(terraform: &Terraform, wanted: &BTreeMap<MachineName, VmSettings>) -> String {
     digest::of(serde_json::to_string(&(terraform, wanted)).expect("plain data").as_bytes())
 }
@@ -125,7 +125,8 @@ fn find_silent_machine<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
     cx.seen.created.machines.keys().find(is_gone)
 }
 
-/// Lets Terraform carry out its plan. Returns `false` if the plan is refused, because it destroys something that was not named.
+/// Plans `terraform apply`. Returns `false` if Terraform's plan is refused, for example because it destroys a machine that the
+/// user has not named.
 fn plan_apply(
     cx: &PlanContext<'_>,
     terraform: &Terraform,
@@ -225,13 +226,13 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
     Rule::BlastRadius.forbids(is_new && count > max).then_some(Reason::TooManyAreAffected { count, max })
 }
 
-/// Whether there is nothing on a machine that nix8s had created: it was never installed.
+/// Whether nix8s created the machine and never installed it, so that it holds no data.
 fn is_blank(cx: &PlanContext<'_>, name: &MachineName) -> bool {
     let was_installed = cx.of(name).is_some_and(|view| view.was_provisioned());
     cx.seen.created.is_managed(name) && !was_installed && !is_member(cx, name)
 }
 
-/// Why a change must not happen.
+/// Returns why a change in Terraform's plan is refused, and the machine that the change affects.
 fn check_change<'p>(
     cx: &PlanContext<'_>,
     terraform: &Terraform,
@@ -255,18 +256,18 @@ fn check_change<'p>(
         let is_refused = Rule::NeverErasedTwice.forbids(!is_named && !is_retry);
         return is_refused.then(|| (Some(name), Reason::TerraformDestroys { name: name.clone(), address }));
     }
-    // Where Terraform knows a part of the machine, another part is new, such as a disk.
+    // If Terraform's state already has a resource of the machine, this change only adds another resource, such as a disk.
     let is_known = cx.seen.created.planned.as_ref().is_some_and(|plan| plan.known.contains(name));
     let exists = cx.of(name).is_some_and(|view| match view.was_provisioned() {
         true => view.probe.is_some(),
-        // It may still be booting.
+        // The machine may still be booting.
         false => cx.seen.created.machines.get(name).is_some_and(|machine| machine.is_managed),
     });
     if exists && !is_known && !is_named {
         return of(Reason::TerraformLostState { name: name.clone() });
     }
-    // Without the API server, nothing shows that the cluster goes on without this member. If the whole cluster is only out of
-    // reach, new machines would begin another one, without its data.
+    // Without the API server, nothing proves that the cluster works without this member. If the whole cluster is merely
+    // unreachable, new machines would initialise a second cluster without the data.
     let may_be_there = cx.api.is_none() && is_member(cx, name);
     if Rule::InitialisedOnce.forbids(may_be_there && !is_known && !is_named) {
         return of(Reason::TerraformLostMember { name: name.clone() });

@@ -77,7 +77,7 @@ impl<'s> Order<'s> {
         order
     }
 
-    /// Orders the sets that have left the configuration: an operator goes after the resources that it cleans up.
+    /// Orders the sets that have left the configuration: an operator is removed after the resources that it cleans up.
     pub fn for_removing(leaving: &[(&'s String, &SetSeen)]) -> Self {
         let pairs = || leaving.iter().flat_map(|later| leaving.iter().map(move |first| (later, first)));
         let configured = pairs().filter(|((later, _), (_, first))| first.after.as_ref() == Some(later));

@@ -1,18 +1,18 @@
-//! Finds the cause of a syntax error, which the parser often reports some lines too late, and characters that look like others.
+//! Finds lookalike characters, and the cause of a syntax error, which the parser often reports some lines too late.
 
 use super::super::tree::Span;
 
 /// The cause of a syntax error.
 pub struct Cause {
-    /// Where it is.
+    /// The position of the cause.
     pub span: Span,
     /// What is wrong.
     pub message: String,
-    /// How to correct it.
+    /// How to correct the error.
     pub help: String,
 }
 
-/// Look-alike characters after which the search ends.
+/// The search ends after this many lookalike characters.
 const ODD_MAX: usize = 10_000;
 
 /// Characters that word processors insert instead of spaces and quotes, each with the correction.
@@ -158,10 +158,10 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
     })
 }
 
-/// How many lines before a syntax error a quote or bracket is looked for that has no end.
+/// How many lines before a syntax error are searched for an unclosed quote or bracket.
 const OPEN_MAX: usize = 3;
 
-/// The key of a line such as `version:"1.34"`, which YAML reads as one text.
+/// The key of a line such as `version:"1.34"`, which YAML reads as a single string.
 fn find_key_without_space(line: &str) -> Option<&str> {
     let (key, value) = line.trim().trim_start_matches("- ").split_once(':')?;
     let is_key = key.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -180,12 +180,12 @@ fn find_unclosed(line: &str) -> Option<(usize, char)> {
             '"' if quote.is_some() => drop(open.pop()),
             _ if quote.is_some() => {}
             '#' if before == ' ' => break,
-            // Only a quote at the beginning of a value is one.
+            // A quote opens a string only at the beginning of a value.
             '"' if matches!(before, ' ' | '{' | '[' | ',' | ':') => open.push((column, c)),
             '{' | '[' => open.push((column, c)),
             '}' | ']' => {
                 let (_, opened) = open.pop()?;
-                // The parser names brackets that do not match.
+                // The parser itself reports mismatched brackets.
                 if (opened == '{') != (c == '}') {
                     return None;
                 }
@@ -207,7 +207,7 @@ fn is_in_string(lines: &[&str], index: usize) -> bool {
     })
 }
 
-/// Whether a line is an item of a list, and the one before it on the same level a key with a value.
+/// Whether a line is a list item that follows a key with a value at the same indentation.
 fn is_lone_dash(lines: &[&str], index: usize) -> bool {
     let own = indentation(lines[index]);
     let says = |line: &&&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
@@ -224,7 +224,7 @@ fn indentation(line: &str) -> usize {
     line.len() - line.trim_start_matches(' ').len()
 }
 
-/// For a line with an indentation that matches no open map or list: its indentation, and the nearest that would match.
+/// Returns a line's indentation and the nearest valid indentation, if the line's indentation matches no open map or list.
 fn find_bad_indentation(lines: &[&str], index: usize) -> Option<(usize, usize)> {
     let says = |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
     let own = indentation(lines.get(index).filter(|line| says(line))?);

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::manifest_limits;
 
-/// Why a string has no documents, as the rest of a sentence about the string.
+/// Why a string cannot be parsed. Each message continues a sentence whose subject is the input.
 #[derive(Debug, thiserror::Error)]
 pub enum ParseError {
     /// The message may quote the input.
@@ -61,7 +61,7 @@ fn parse_integer(text: &str) -> Option<Value> {
     }
 }
 
-/// Whether an unquoted scalar has a meaning here that JSON would spell differently.
+/// Whether Helm and kubectl give an unquoted scalar a meaning that JSON spells differently, such as `no` or `0400`.
 pub(super) fn is_read_differently(text: &str) -> bool {
     text == "<<"
         || resolve_scalar(text)

@@ -3,13 +3,13 @@
 use granit_parser::Event;
 use granit_parser::Parser;
 
-/// The size of one manifest, download or rendered chart. Charts with many CRDs have about 5 MiB.
+/// The maximum size of one manifest, download or rendered chart. Charts with many CRDs have about 5 MiB.
 pub const BYTES_MAX: usize = 32 << 20;
 
-/// The keys and values in one manifest: enough for 100,000 small objects.
+/// The maximum number of keys and values in one manifest: enough for 100,000 small objects.
 const VALUES_MAX: usize = 2_000_000;
 
-/// The levels of nesting. Objects travel between processes as JSON, which serde_json reads up to 128 levels.
+/// The maximum nesting depth. Objects travel between processes as JSON, which serde_json reads up to 128 levels.
 pub const DEPTH_MAX: usize = 100;
 
 /// The limit that a manifest exceeds.

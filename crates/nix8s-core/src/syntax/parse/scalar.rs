@@ -26,8 +26,8 @@ pub fn parse_unquoted(text: &str, interner: &mut Interner) -> Value {
     Value::Text(interner.intern(text))
 }
 
-/// Whether these are digits with a zero or a plus in front: a serial number such as `0451`, or permissions such as `0644`,
-/// which are octal in YAML 1.1 and decimal in YAML 1.2. Settings that are numbers accept it.
+/// Whether a scalar is digits with a leading zero or plus sign: a serial number such as `0451`, or permissions such as `0644`,
+/// which are octal in YAML 1.1 and decimal in YAML 1.2. Such a scalar stays a string, which numeric settings still accept.
 fn is_padded(text: &str) -> bool {
     let digits = text.strip_prefix('+').unwrap_or(text);
     let is_number = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());

@@ -8,7 +8,7 @@ pub fn has_more_values_than(text: &str, limit: usize) -> bool {
         return false;
     }
     let (mut values, mut flow) = (0usize, 0usize);
-    // The indentation of the line that opened a block scalar, while inside of it.
+    // Inside a block scalar: the indentation of the line that opened the block.
     let mut block: Option<usize> = None;
     for line in text.as_bytes().split(|byte| *byte == b'\n') {
         let indent = line.iter().take_while(|byte| **byte == b' ').count();

@@ -55,7 +55,7 @@ pub fn build_part(
 /// Reads what [`build_system`] printed.
 ///
 /// # Errors
-/// If it is not one store path.
+/// If the output is not exactly one store path.
 pub fn parse_built_path(stdout: &str) -> Result<StorePath, NotUnderstood> {
     let path = stdout.trim();
     if path.starts_with("/nix/store/") && !path.contains(char::is_whitespace) {
@@ -90,7 +90,7 @@ pub fn instantiate_system(
 /// Reads what [`instantiate_system`] printed.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_derivation(stdout: &str) -> Result<Derivation, NotUnderstood> {
     json("nix eval", stdout)
 }
@@ -116,9 +116,9 @@ pub fn copy_derivation(machine: &Machine, derivation: &StorePath) -> Command {
     copy_with(machine, "--derivation", derivation)
 }
 
-/// Copies over SSH with the configured key and host keys. Paths that were made on this computer are not signed, and
-/// root does not need signatures. If sudo asks for a password, the user itself must be trusted by Nix, because the
-/// password would get into the stream that is copied.
+/// Runs `nix copy` over SSH with the configured key and host keys. Paths that were built on this computer are unsigned, which Nix
+/// accepts from root. If sudo asks for a password, sudo cannot be used, because the password would end up in the copied stream.
+/// Nix must then trust the SSH user.
 fn copy_with(machine: &Machine, flag: &str, path: &StorePath) -> Command {
     let ssh = &machine.ssh;
     let host = ssh.host.as_deref().unwrap_or(machine.name.as_str());

@@ -49,7 +49,7 @@ pub fn explain_download_failure(stderr: &str) -> Option<DownloadFailure> {
     })
 }
 
-/// A repository on GitHub is named as in a flake; anything else by its URL.
+/// Names a download's source: a GitHub repository by its flake reference, and anything else by its URL.
 fn name_source(url: &str) -> String {
     let path = ["https://api.github.com/repos/", "https://github.com/"]
         .iter()

@@ -1,4 +1,4 @@
-//! Asks Nix only what systems need from the hardware, which takes a fraction of the time of evaluating them.
+//! Evaluates only the hardware requirements of systems, which is much faster than evaluating the whole systems.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::tool::Command;
 use crate::tool::NotUnderstood;
 use crate::tool::json;
 
-/// The flag by which this evaluation differs from the others: `doctor` changes no file.
+/// The flag that leaves the lock file unchanged. Unlike the other evaluations of systems, `doctor` must change no file.
 pub const KEEPS_LOCK: &str = "--no-write-lock-file";
 
 /// Evaluates the needs of these machines' systems.

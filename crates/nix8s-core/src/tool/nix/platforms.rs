@@ -1,4 +1,4 @@
-//! Reads from the settings of Nix for which platforms it can build.
+//! Reads from Nix's settings which platforms Nix can build for.
 
 use serde_json::Value as Json;
 
@@ -31,7 +31,7 @@ impl BuildSettings {
     /// Reads what [`show_settings`] printed.
     ///
     /// # Errors
-    /// If it does not name the platform of this computer.
+    /// If the output does not name the platform of this computer.
     pub fn parse(stdout: &str) -> Result<Self, NotUnderstood> {
         let program = "nix config show";
         let all: Json = json(program, stdout)?;

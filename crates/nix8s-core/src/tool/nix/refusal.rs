@@ -18,7 +18,7 @@ pub enum Refusal {
 
 /// Finds out why [`super::evaluate_document`] failed.
 pub fn classify_failure(output: &Output) -> Refusal {
-    /// The text by which each is recognised.
+    /// The part of Nix's message that identifies each refusal.
     const SAYS: &[(&str, Refusal)] = &[
         ("does not provide attribute", Refusal::NoOutput),
         ("is not tracked by Git", Refusal::NotTracked),
@@ -51,8 +51,8 @@ const PASSES: [&str; 8] = [
     "No space left on device",
 ];
 
-/// The error of an evaluation with its position. The last lines of Nix quote the source around it, not the
-/// error.
+/// Extracts the error of an evaluation, with its position. The last lines of Nix's output are no use, because they only quote the
+/// surrounding source.
 pub fn find_evaluation_error(stderr: &str) -> Option<String> {
     let error = stderr.contains(TRACE).then(|| extract_error(stderr))?;
     let at_place = |(at, _): (usize, &str)| {

@@ -11,7 +11,7 @@ use super::quote_string;
 use crate::model::MachineName;
 use crate::tool::Command;
 
-/// The start of the lines in which Nix passes on a report.
+/// The prefix of the trace lines that carry a report.
 const PREFIX: &str = "trace: nix8s-";
 
 /// The answer to [`Evaluates::resolve_fleet`].

@@ -41,10 +41,10 @@ pub struct PathInfo {
 /// A system with all paths that the system needs.
 pub type Closure = BTreeMap<StorePath, PathInfo>;
 
-/// The order for one end of a transfer, which the machine reads from standard input.
+/// The request for one end of a transfer, which the machine reads from standard input.
 #[derive(Serialize, Deserialize)]
 pub struct Transfer {
-    /// The address of the machine that gets this order.
+    /// The address of the machine that gets this request.
     pub own: SocketAddr,
     /// The address of the other machine.
     pub peer: SocketAddr,
@@ -77,7 +77,7 @@ pub fn parse_closure(stdout: &str) -> Result<Closure, NotUnderstood> {
     json("nix path-info", stdout)
 }
 
-/// Prints those of the paths that are not in a machine's store, one path on each line.
+/// Prints the paths of a closure that a machine's store lacks, one path on each line.
 pub fn list_missing_paths(machine: &Machine, closure: &Closure) -> Command {
     let paths = serde_json::to_string(&closure.keys().collect::<Vec<_>>()).expect("strings");
     Command::on(machine, ["nix8s", "on-node", "missing-paths"], SHORT).reading(paths)
@@ -112,7 +112,7 @@ pub fn send_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Com
     build_transfer_command(machine, "send-paths", transfer, key)
 }
 
-/// Makes a machine receive paths from its peer. Nix on the machine accepts only paths that have the hashes in the order.
+/// Makes a machine receive paths from its peer. Nix on the machine accepts only paths whose hashes match the request.
 pub fn receive_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Command {
     build_transfer_command(machine, "receive-paths", transfer, key)
 }

@@ -16,14 +16,14 @@ pub struct Expected {
     pub hardware: Hardware,
     /// Device paths that will be erased.
     pub erase: Vec<String>,
-    /// Whether they may contain data that was not put there by nix8s.
+    /// Whether the disks to erase may contain data that nix8s did not create.
     pub foreign: bool,
-    /// Whether they may contain the disk layout of an installation by nix8s.
+    /// Whether the disks to erase may contain the disk layout of an installation by nix8s.
     #[serde(rename = "ours")]
     pub managed: bool,
-    /// The mark that may be there; `None` for a machine that was never provisioned.
+    /// The identity mark that the machine may have; `None` for a machine that was never provisioned.
     pub mark: Option<Mark>,
-    /// Whether any mark of nix8s may be there: the user named this machine with `--erase`.
+    /// Whether the machine may have any identity mark, because the user has named it with `--erase`.
     pub any_mark: bool,
 }
 
@@ -35,8 +35,7 @@ impl Expected {
         if here.uuid != self.hardware.uuid {
             differs.push(format!("this machine's UUID is {}, not {}", here.uuid, self.hardware.uuid));
         }
-        // Network cards are exchanged now and then; a machine that has none of the planned ones is another
-        // machine.
+        // Network cards are replaced now and then, so a machine counts as different only if it has none of the planned cards.
         let shares = here.macs.iter().any(|mac| self.hardware.macs.contains(mac));
         if !shares && !self.hardware.macs.is_empty() {
             differs.push("this machine has none of the planned machine's network cards".to_owned());

@@ -9,7 +9,7 @@ use crate::tool::Command;
 /// The record from which other computers learn that they need not evaluate the running system.
 const EVALUATION_FILE: &str = "/var/lib/nix8s/evaluation.json";
 
-/// As for a probe: a machine that has gone must not delay a plan for long.
+/// The same limit as for a probe: an unreachable machine must not delay a plan for long.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// NixOS writes a service to its unit file, or to `overrides.conf` if a package already has a unit file of that name.
@@ -42,7 +42,7 @@ pub fn parse_contents(stdout: &str) -> RunningContents {
     contents
 }
 
-/// Prints the record of the evaluation. Commands that change nothing use this too, so it needs no `nix8s-node`.
+/// Prints the record of the evaluation. Read-only commands also need the record, so this runs without `nix8s-node`.
 pub fn read_evaluation(machine: &Machine) -> Command {
     Command { stdout_max: 1 << 20, ..Command::on(machine, ["cat", EVALUATION_FILE], TIMEOUT) }
 }

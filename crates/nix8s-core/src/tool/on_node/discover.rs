@@ -83,7 +83,7 @@ impl std::fmt::Display for Discovered {
 }
 
 impl Discovered {
-    /// The nominal size of its memory: firmware and kernel reserve a few percent, so that 128 GB appear as
+    /// The nominal size of the machine's memory, rounded up: firmware and kernel reserve a few percent, so that 128 GB appear as
     /// 126.
     pub fn memory_gb(&self) -> u64 {
         let shown = self.memory.div_ceil(1 << 30);
@@ -151,11 +151,11 @@ pub struct Gpu {
     pub device: String,
 }
 
-/// Interprets these files. `arch` is the architecture that the program was built for, which is that of the
-/// machine.
+/// Parses the files of [`WANTED`] and [`LINKS`]. `arch` is the architecture that the program was built for, which is also the
+/// machine's architecture.
 ///
 /// # Errors
-/// If processors or memory are missing: this is not a machine.
+/// If the files list no processor or no memory.
 pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnderstood> {
     let wrong = |why: &str| NotUnderstood { program: "/proc", why: why.to_owned() };
     let file = |path: &str| tree.get(path).map(|text| text.trim()).unwrap_or_default();
@@ -182,7 +182,7 @@ pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnders
     })
 }
 
-/// ARM reports neither a model nor sockets.
+/// Parses `/proc/cpuinfo`. ARM reports neither a model nor sockets.
 fn cpu(cpuinfo: &str) -> Cpu {
     let fields =
         || cpuinfo.lines().filter_map(|line| line.split_once(':')).map(|(k, v)| (k.trim(), v.trim()));
@@ -244,7 +244,7 @@ fn disks(tree: &Tree) -> Vec<Disk> {
     disks
 }
 
-/// Descriptive names come before those that are only numbers.
+/// Lists a disk's names below `/dev/disk/by-id`, with descriptive names before numeric names.
 fn by_id(tree: &Tree, disk: &str) -> Vec<String> {
     const DIRECTORY: &str = "dev/disk/by-id/";
     let rank = |name: &str| {

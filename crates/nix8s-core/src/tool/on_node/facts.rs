@@ -39,7 +39,7 @@ struct Facts<'a> {
 /// Parses the output of `probe.sh`.
 ///
 /// # Errors
-/// If it has another format, or is incomplete.
+/// If the output has an unexpected format, or is incomplete.
 pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
     let facts = Facts::of(text)?;
     let disks = facts.disks()?;
@@ -55,8 +55,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
         equipment: facts.has("architecture").then(|| Arc::new(parse_equipment(&facts.sections))),
         mark: match facts.section_text("mark") {
             Some(text) => {
-                // An unreadable mark still counts as a mark, so that the machine is not treated as one
-                // without.
+                // An unreadable mark is an error, so that the machine is not treated as unmarked.
                 Some(
                     serde_json::from_str(&text)
                         .map_err(|error| build_probe_error(format!("the identity mark: {error}")))?,
@@ -130,8 +129,8 @@ impl<'a> Facts<'a> {
         let mut section = None;
         for line in lines {
             if let Some(name) = line.strip_prefix("= ") {
-                // The first mark counts: a machine has only one identity, whatever is on its old disks. `unread` is repeated for
-                // each partition that cannot be mounted.
+                // Only the first section with a name counts. This matters for marks: a machine has only one identity, whatever is
+                // on its old disks. The exception is `unread`, which is repeated for each partition that cannot be mounted.
                 section = (name == "unread" || !sections.contains_key(name)).then_some(name);
                 sections.entry(name).or_default();
             } else if let (Some(name), Some(line)) = (section, line.strip_prefix(' ')) {
@@ -216,7 +215,7 @@ impl<'a> Facts<'a> {
         Ok(devices.blockdevices.iter().filter(is_disk).map(disk).collect())
     }
 
-    /// JSON that is generated from protobufs has numbers as strings.
+    /// Parses the size of etcd's database. The JSON is generated from protobufs, so its numbers are strings.
     fn etcd_data(&self) -> Option<EtcdData> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
@@ -277,7 +276,7 @@ impl<'a> Facts<'a> {
     }
 }
 
-/// k3s names a member after its node, followed by eight hexadecimal digits.
+/// Removes the suffix from the name of an etcd member of k3s, which is the node's name followed by eight hexadecimal digits.
 fn without_suffix(name: &str) -> &str {
     match name.rsplit_once('-') {
         Some((node, digits)) if digits.len() == 8 && digits.bytes().all(|b| b.is_ascii_hexdigit()) => node,
@@ -291,7 +290,7 @@ fn store_path(line: &str) -> Option<StorePath> {
     (!name.is_empty() && name.bytes().all(plain)).then(|| StorePath::new(line))
 }
 
-/// `k3s version v1.34.1+k3s1 (24fc436e)`, `k0s version v1.34.1+k0s.0`, or `kube-apiserver v1.34.1`.
+/// Parses the version in `k3s version v1.34.1+k3s1 (24fc436e)`, `k0s version v1.34.1+k0s.0`, or `kube-apiserver v1.34.1`.
 fn component(line: &str) -> Option<crate::model::Version> {
     let programs = ["k3s version ", "k0s version ", "kube-apiserver "];
     let version = programs.into_iter().find_map(|program| line.strip_prefix(program))?;

@@ -61,7 +61,7 @@ pub fn probe_new_machine(name: &MachineName, ssh: &Ssh) -> Command {
 /// Parses the output of [`probe`]: JSON, or the format of [`PROBE`].
 ///
 /// # Errors
-/// If it has neither format.
+/// If the output has neither format.
 pub fn parse_probe(stdout: &str) -> Result<Probe, NotUnderstood> {
     if stdout.starts_with(facts::FIRST) {
         facts::parse_script_output(stdout)
@@ -83,10 +83,11 @@ pub fn read_file(machine: &Machine, path: &str) -> Command {
     Command::on(machine, ["nix8s", "on-node", "read", path], SHORT)
 }
 
-/// As for a probe: a control plane that has gone must not delay a run for long.
+/// The same limit as for a probe: an unreachable control plane must not delay a run for long.
 const SHARED_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Prints the shared record, or nothing if there is none. Commands that change nothing use this too, so it needs no `nix8s-node`.
+/// Prints the shared record, or nothing if there is none. Read-only commands also need the record, so this runs without
+/// `nix8s-node`.
 pub fn read_shared_record(machine: &Machine) -> Command {
     Command::on(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, SHARED_FILE], SHARED_TIMEOUT)
 }
@@ -118,13 +119,13 @@ pub fn restart_stale_units(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "stale-units"], Duration::from_secs(600))
 }
 
-/// Deletes the note of [`write_secret_files`].
+/// Clears the list of units that [`write_secret_files`] has noted.
 pub fn forget_stale_units(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "stale-units", "--forget"], SHORT)
 }
 
-/// Asks the machine to confirm that it is the planned one. Exit status 0: it is, and stdout has the host key
-/// of the installer that is booted next; 4: it is not, and stderr lists the differences.
+/// Asks a machine to confirm that it is the planned machine. With exit status 0, stdout has the host key of the installer that is
+/// booted next. With [`NOT_CONFIRMED`], stderr lists the differences.
 pub fn confirm_identity(machine: &Machine, expected: &Expected) -> Command {
     let expected = serde_json::to_string(expected).expect("plain data");
     Command::on(machine, ["nix8s", "on-node", "confirm"], SHORT).reading(expected)
@@ -154,7 +155,7 @@ pub fn switch_system(
     Command::on(machine, argv, Duration::from_secs(900))
 }
 
-/// Makes a system that was copied before the default for reboots; the running one stays active.
+/// Makes an already copied system the default for booting. The running system stays active.
 pub fn set_boot(machine: &Machine, system: &StorePath) -> Command {
     let argv = ["nix8s", "on-node", "switch", "--boot-only", system.as_str()];
     Command::on(machine, argv, Duration::from_secs(300))
@@ -163,7 +164,7 @@ pub fn set_boot(machine: &Machine, system: &StorePath) -> Command {
 /// Confirms a switch over a new connection. Exit status 0: confirmed; [`ROLLED_BACK`]: too late.
 pub fn confirm_switch(machine: &Machine, nonce: u64) -> Command {
     let argv = ["nix8s", "on-node", "confirm-switch", &format!("{nonce:016x}")];
-    // It writes the boot loader, on two disks if there are two.
+    // The timeout allows for writing the boot loader, possibly to two disks.
     Command::on(machine, argv, Duration::from_secs(300)).over_new_connection()
 }
 
@@ -174,8 +175,8 @@ pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Command {
     Command::on(machine, argv, Duration::from_secs(300)).over_new_connection()
 }
 
-/// The exit status of [`confirm_switch`] if no such switch is waiting and another attempt is possible: it was
-/// never started, or the machine lost power.
+/// The exit status of [`confirm_switch`] if no such switch is waiting, because the switch was never started or the machine lost
+/// power. Another attempt is possible.
 pub const NO_SUCH_SWITCH: i32 = 4;
 
 /// Exit status of [`switch_system`] and [`confirm_switch`] when the machine rolled back to the previous system.
@@ -231,7 +232,7 @@ pub fn check_settings(machine: &Machine) -> Command {
 /// Parses the output of [`run_health_checks`]: each failed health check with its message.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has an unexpected format.
 pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, String>, NotUnderstood> {
     json("nix8s on-node gates", stdout)
 }

@@ -123,8 +123,8 @@ $s
     done
   fi
 fi
-# A machine that is about to reboot counts as switching, too. One that has booted the previous system does
-# not, even if that system has not recorded it yet.
+# A machine that is about to reboot also counts as switching. A machine that has booted the previous system does not, even if that
+# system has not recorded the rollback yet.
 if [ -e "$root/run/nix8s/boots" ]; then
   section armed
 elif [ -r "$root/var/lib/nix8s/switch/armed.json" ]; then
@@ -163,7 +163,7 @@ section kubelet
 said "$(systemctl is-active k3s.service k3s-agent.service kubelet.service k0s.service k0scontroller.service k0sworker.service \
   rke2-server.service rke2-agent.service)"
 db=/var/lib/rancher/k3s/server/db
-# Clusters that were not created by nix8s may have it in another place, or on other machines.
+# Clusters that nix8s did not create may have etcd in a different directory, or on other machines.
 manifests=$root/etc/kubernetes/manifests
 etcd=/var/lib/etcd
 if [ -r "$manifests/etcd.yaml" ]; then
@@ -207,11 +207,11 @@ for f in run/nix8s/renewed etc/kubernetes/pki/apiserver etc/kubernetes/pki/apise
   var/lib/rancher/k3s/agent/client-kubelet var/lib/k0s/pki/server var/lib/k0s/pki/etcd/peer; do
   [ ! -r "$root/$f.crt" ] || show "certificate-${f##*/}" "$root/$f.crt"
 done
-# The authority that signs them.
+# The CA that signs these certificates.
 for f in etc/kubernetes/pki/ca var/lib/rancher/k3s/server/tls/server-ca var/lib/k0s/pki/ca; do
   [ ! -r "$root/$f.crt" ] || show authority "$root/$f.crt"
 done
-# kubeadm and k0s: with what the kubelet logs in. Its private key is in the same file.
+# kubeadm and k0s: the kubelet's client certificate. The same file has the private key, which is not printed.
 kubelet=$root/var/lib/kubelet/pki/kubelet-client-current.pem
 if [ -r "$kubelet" ] && { [ -e "$root/etc/kubernetes/kubelet.conf" ] || [ -e "$root/var/lib/nix8s/k0s" ]; }; then
   section kubelet-certificate
@@ -264,14 +264,14 @@ if etcd_find "$root" && members=$(etcd_curl --data '{}' "$etcd_url/v3/cluster/me
       while read -r url; do
         { works "$url" && printf ' %s\n' "$url"; } &
       done
-      # Only the shell that started them can wait for them.
+      # Only the shell that started the background jobs can wait for them.
       wait
     }
 elif [ -r "$etcd_keys/$etcd_ca.crt" ]; then
-  # A member stops when the others know that it had more data than it has (raft, log.go, commitTo).
+  # A member that has lost data stops when the others refer to entries that it no longer has (raft, log.go, commitTo).
   lost='raft log corrupted, truncated, or lost'
   set -- "$root"/var/log/pods/kube-system_etcd-*/etcd/*.log
-  # One of kubeadm that may not begin a cluster stops before it has written a log.
+  # A kubeadm member that may not initialise a new cluster stops before it has written a write-ahead log.
   if [ -n "$etcd" ] && [ -d "$root$etcd/member" ] && [ ! -e "$root$etcd/member/wal" ] && ! grep -q -- --wal-dir "$manifests/etcd.yaml"; then
     section data-lost
   elif [ -r "$1" ]; then

@@ -23,7 +23,7 @@ const KEY: &str = "nix8s.key=";
 pub struct Report {
     /// The hardware of the machine.
     pub hardware: Discovered,
-    /// Its SSH host key.
+    /// The installer's SSH host key.
     pub host_key: PublicKey,
     /// Whether a disk has the identity mark of a system that nix8s installed.
     #[serde(default)]
@@ -49,7 +49,7 @@ pub fn format_kernel_arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> Strin
     format!("{ADDRESS}{address}{path} {PIN}{pin}{keys}")
 }
 
-/// Where a machine reports, by its kernel's arguments. Without a digest, no server is trusted.
+/// Reads from the kernel arguments where a machine reports. Without a digest, no server is trusted.
 pub fn parse_receiver(arguments: &str) -> Option<Receiver<'_>> {
     let value = |name| arguments.split_whitespace().find_map(|word| word.strip_prefix(name));
     let url = value(ADDRESS)?;

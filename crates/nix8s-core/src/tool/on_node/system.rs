@@ -1,4 +1,4 @@
-//! Reads the description that a system has of itself, `etc/nix8s/system.json`.
+//! Reads the description file of a system, `etc/nix8s/system.json`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Host keys: finds out which one a machine has, and records the one that the user accepts (sshd(8),
-//! "SSH_KNOWN_HOSTS FILE FORMAT"; ssh-keygen(1)).
+//! Fetches a machine's host key, and records the key that the user accepts (sshd(8), "SSH_KNOWN_HOSTS FILE FORMAT";
+//! ssh-keygen(1)).
 
 use crate::model::MachineName;
 use crate::model::Ssh;
@@ -16,8 +16,8 @@ pub fn format_host_pattern(ssh: &Ssh, host: &str) -> String {
     if ssh.port == 22 { host.to_owned() } else { format!("[{host}]:{}", ssh.port) }
 }
 
-/// A file for one machine in which only this key is valid, for any name and port: an installer listens on
-/// another port than the system from which it was booted.
+/// Renders a `known_hosts` file for one machine that accepts only this key, for any name and port. An installer may listen on a
+/// different port from the system that booted it.
 pub fn render_single_key_file(key: &str) -> String {
     format!("* {}\n", key.trim())
 }

@@ -33,9 +33,9 @@ pub use unreached::find_connection_hint;
 pub struct SshFiles {
     /// The file with the host keys that nix8s knows.
     pub known_hosts: String,
-    /// Whether only these are valid; otherwise the user's own `known_hosts` counts, too.
+    /// Whether only these host keys are valid. Otherwise the user's own `known_hosts` also counts.
     pub is_all: bool,
-    /// A directory for the sockets of shared connections; `None`: each command opens a new one.
+    /// A directory for the sockets of shared connections. With `None`, each command opens a new connection.
     pub sockets: Option<String>,
 }
 
@@ -87,8 +87,8 @@ pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection
         // Options that the user's configuration may set for interactive sessions.
         options.extend(["RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes"].map(str::to_owned));
     }
-    // `%C` is a digest of 40 characters: of both ends and the jump host. A connection that was opened with
-    // another host key than the valid one must not be reused.
+    // `%C` is a 40-character digest of both endpoints and the jump host. The path also has a digest of the valid host key, so that
+    // a connection that was opened with a different key is not reused.
     let key = ssh
         .host_key
         .as_ref()
@@ -122,7 +122,7 @@ pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection
     argv
 }
 
-/// Whether OpenSSH must not ask for anything (`BatchMode`). A password is asked for, too, and answered from a file.
+/// The value of `BatchMode`. With a password file, OpenSSH must be allowed to prompt, so that the askpass program can answer.
 fn batch(ssh: &Ssh) -> &'static str {
     if ssh.password_file.is_some() { "no" } else { "yes" }
 }

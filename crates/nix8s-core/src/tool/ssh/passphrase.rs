@@ -4,7 +4,7 @@
 use crate::tool::Command;
 use crate::tool::SHORT;
 
-/// The words by which a refused login names this cause.
+/// The text that names this cause in the message of a refused login.
 pub(super) const LOCKED: &str = "`ssh.keyFile` has a passphrase, and the key is not in your SSH agent";
 
 /// Exits with 0 if the key cannot be opened with an empty passphrase, and the user's agent does not have the key. ssh
@@ -20,7 +20,7 @@ pub fn test_locked(key_file: &str) -> Command {
     Command::here(["sh", "-c", IS_LOCKED, "sh", key_file], SHORT)
 }
 
-/// Describes such a key, for the message of a refused login.
+/// Describes a locked key, for the message of a refused login.
 pub fn describe_locked(key_file: &str) -> String {
     format!("{LOCKED}: {key_file}")
 }

@@ -1,4 +1,4 @@
-//! The password of a machine that accepts no key yet. OpenSSH gets it from a program, as ssh(1) says under `SSH_ASKPASS`.
+//! Password logins to machines that accept no key yet. OpenSSH gets the password from a program (`SSH_ASKPASS` in ssh(1)).
 
 use std::net::IpAddr;
 
@@ -16,8 +16,8 @@ pub(super) fn find_prompt_limit_option(ssh: &Ssh) -> Option<String> {
     ssh.password_file.as_ref().map(|_| "NumberOfPasswordPrompts=1".to_owned())
 }
 
-/// The program: it prints the password if the machine itself asks for it, and answers neither a jump host nor a question
-/// about a key. `content` is that of the file, whose byte-order mark is no part of the password.
+/// Renders the askpass program. It prints the password only for the machine's own prompt, and answers neither a jump host nor a
+/// question about a key. `content` is the content of the password file, whose byte-order mark is not part of the password.
 pub fn render_askpass_script(ssh: &Ssh, host: &str, file: &str, content: &[u8]) -> String {
     let reader = match content {
         [0xef, 0xbb, 0xbf, ..] => "tail -c +4",

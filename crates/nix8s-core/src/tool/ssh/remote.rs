@@ -1,11 +1,10 @@
 //! The remote end of a connection: runs one command as root, and leaves nothing behind when the connection
 //! ends.
 //!
-//! ssh(1) joins its arguments with spaces, and an unknown login shell parses the result. So that line
-//! contains only a number: how many bytes of standard input are a script for sh(1), which contains everything
-//! else. The bytes after the script are the input of the command; and as long as standard input is open,
-//! nix8s is running. When it is closed (nix8s was stopped or killed, or the connection was lost), the command
-//! is terminated, and killed ten seconds later.
+//! ssh(1) joins its arguments with spaces, and an unknown login shell parses the result. So the only variable part of that line is
+//! a number: the length of a script for sh(1) at the start of standard input. The script contains everything else, and the bytes
+//! after the script are the command's input. Standard input stays open while nix8s is running. When it closes, because nix8s has
+//! stopped or the connection is lost, the command is terminated, and killed ten seconds later.
 
 use std::time::Duration;
 
@@ -35,8 +34,7 @@ pub const NOT_FOUND: i32 = 127;
 /// The prefix of the message with the architecture of a machine that does not have nix8s yet.
 const LACKS: &str = "nix8s: not on this";
 
-/// The prefix of the exit status in the last line of standard error: if it is missing, it is unknown how the
-/// command ended.
+/// The prefix of the exit status in the last line of standard error. If that line is missing, it is unknown how the command ended.
 const ENDED: &str = "nix8s: ended with";
 
 /// How much longer a command may run on the machine than nix8s waits for it, before the machine stops it by
@@ -46,8 +44,8 @@ const SLACK: Duration = Duration::from_secs(60);
 /// Separates sudo's password from the rest of the input: sudo reads the password only if it needs it.
 const BEGIN: &str = "nix8s: begin";
 
-/// Runs a command on a machine; `nix8s` is the file in [`PROGRAMS`] with the same version as this program.
-/// `password` is for sudo, if it asks.
+/// Wraps a command to run on a machine. `nix8s` is the file in [`PROGRAMS`] with the same version as this program, and `password`
+/// is used if sudo asks for a password.
 pub fn wrap_command(command: &Command, nix8s: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     let text = text(command, nix8s);
     let read = read(text.len());
@@ -56,9 +54,9 @@ pub fn wrap_command(command: &Command, nix8s: &str, sudo: Sudo, password: Option
     Remote { line, input: [input.expose(), &text, stdin].concat().into() }
 }
 
-/// Reads exactly this many bytes, because the next ones are for the command, and runs them. If dd cannot
-/// collect a block that arrives in parts, it reports that before it reads anything; reading byte by byte
-/// takes as long as a small program.
+/// Renders shell code that reads exactly `length` bytes from standard input and runs them. The following bytes belong to the
+/// command. A dd without `iflag=fullblock` fails before it reads anything. The fallback reads byte by byte, which takes about as
+/// long as running a small program.
 fn read(length: usize) -> String {
     let whole = format!("dd bs={length} count=1 iflag=fullblock 2>/dev/null");
     format!(r#"eval "$({whole} || dd bs=1 count={length} 2>/dev/null)""#)
@@ -70,9 +68,9 @@ pub fn parse_missing_architecture(output: &Output) -> Option<&str> {
     line.filter(|_| output.status == NOT_FOUND).map(str::trim)
 }
 
-/// Copies nix8s to a machine: the file with the SHA-256 `digest` is moved to its place once it is complete
-/// and runs on the machine. Copies that were not used for a month are deleted, but not while a switch is
-/// pending: the timer of its rollback runs the copy that began the switch, whose access time may be old (`noatime`).
+/// Copies nix8s to a machine. The file is moved into place only if it has the SHA-256 `digest` and runs on the machine. Copies
+/// that were not used for a month are deleted, unless a switch is pending: the rollback timer runs the copy that began the switch,
+/// whose access time may be old (`noatime`).
 pub fn upload_nix8s(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     let text = format!(
         r#"set -e; umask 022; mkdir -p {PROGRAMS}; cd {PROGRAMS}; n={nix8s}; t=".$n.$$"; cat >"$t"; {}; {}; {}"#,
@@ -115,7 +113,7 @@ fn begin(text: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     }
 }
 
-/// The script for sh(1).
+/// Renders the script for sh(1) that creates the command's files, runs the command, and reports its exit status.
 fn text(command: &Command, nix8s: &str) -> String {
     let mut text = format!("PATH={PROGRAMS}:/run/current-system/sw/bin:$PATH:/usr/sbin:/sbin\nexport PATH\n");
     let input = command.stdin.as_ref().map(|text| text.expose().len()).filter(|length| *length > 0);
@@ -170,7 +168,7 @@ fn words(command: &Command) -> String {
     command.argv.iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// nix8s on the machine: the copy with the same version, or the script that replaces it.
+/// Renders shell code that selects the copy of nix8s with the same version, or else the command's fallback script.
 fn render_program_lookup(command: &Command, nix8s: &str) -> String {
     let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
     let otherwise = match command.instead {
@@ -183,10 +181,10 @@ fn render_program_lookup(command: &Command, nix8s: &str) -> String {
     )
 }
 
-/// The result of a command that has ended; otherwise the output of ssh or of the login shell.
+/// Extracts the exit status and the output of the remote command.
 ///
 /// # Errors
-/// If it is unknown whether the command ran or how it ended: with the output that there is.
+/// Returns the raw output of ssh or the login shell, if it is unknown whether the command ran or how it ended.
 pub fn parse_remote_output(output: Output) -> Result<Output, Output> {
     let line = format!("\n{ENDED} ");
     let found = output.stderr.rfind(&line).and_then(|at| {

@@ -79,10 +79,10 @@ const KEYS: &[(&str, &str)] = &[
     ),
 ];
 
-/// How ssh names the remote end if it is connected through a program: for a jump host, another ssh.
+/// The text with which ssh names the remote end of a connection through a proxy command, such as the second ssh for a jump host.
 const BY_PROGRAM: &str = "UNKNOWN port";
 
-/// The message of the ssh that connects to the jump host, if that was reached and the machine was not.
+/// The message of the ssh process for the jump host, if the jump host was reached but the machine was not.
 const NOT_FORWARDED: &str = "open failed: ";
 
 /// The prefix for messages of a jump host.
@@ -100,7 +100,7 @@ pub fn classify_failure(output: &Output) -> Unreached {
     {
         return Unreached { why: Why::TimedOut, message: silence.to_owned() };
     }
-    // Without the text with which ssh reports that this program has ended.
+    // Ignore the lines in which ssh only reports that the proxy command has ended.
     let ends = ["kex_exchange_identification: ", "banner exchange: "];
     let is_end = |line: &str| line.contains(BY_PROGRAM) || ends.iter().any(|end| line.starts_with(end));
     let mut others = text.lines().filter(|line| !is_end(line)).peekable();
@@ -110,7 +110,7 @@ pub fn classify_failure(output: &Output) -> Unreached {
     let Some(found) = first_known(&others) else {
         return Unreached { why: Why::Closed, message: last_lines(text) };
     };
-    // If there are several, there is a second jump host behind the first.
+    // Several proxy commands mean that there is a second jump host behind the first.
     if programs == 1 && found.message.contains(NOT_FORWARDED) {
         return found;
     }
@@ -179,7 +179,7 @@ pub fn choose_denied_hint(message: &str) -> &'static str {
     }
 }
 
-/// The hint if something else than the machine refused the login, or for another reason than a missing key.
+/// The hint if a jump host refused the login, or if the cause is not simply an unauthorized key.
 pub fn find_connection_hint(message: &str) -> Option<&'static str> {
     if let Some((_, advice)) = KEYS.iter().find(|(says, _)| message.contains(says)) {
         Some(advice)
