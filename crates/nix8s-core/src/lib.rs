@@ -1,5 +1,5 @@
-//! Decides what nix8s does: reads documents into a [`model::Fleet`], compares it with what is
-//! [`observed`], and returns a [`plan::Plan`].
+//! Decides what nix8s does: reads documents into a [`model::Fleet`], compares the fleet with the [`observed`] state, and returns a
+//! [`plan::Plan`].
 //!
 //! Nothing here reads a clock, a file, the environment, a socket or a random number. The same input gives the
 //! same plan, byte for byte; `clippy.toml` next to this crate and `cargo xtask tidy` enforce that.

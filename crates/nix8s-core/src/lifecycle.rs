@@ -1,4 +1,4 @@
-//! Stages in the life of a machine, derived from what is known about it.
+//! The lifecycle stages of a machine, derived from observations and from the plan.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,7 +55,7 @@ pub enum Stage {
 use Stage::*;
 
 impl Stage {
-    /// How long a machine may stay in this stage before a report calls it stuck. `None`: for any time.
+    /// How long a machine may stay in this stage before it is reported as stuck. `None` means no limit.
     pub fn limit(self) -> Option<Duration> {
         let minutes = match self {
             Ready | Gone | Discovered | Error => return None,
@@ -71,7 +71,7 @@ impl Stage {
         Some(Duration::from_secs(minutes * 60))
     }
 
-    /// Its name in reports.
+    /// The name of the stage in reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Pending => "pending",
@@ -97,7 +97,7 @@ impl std::fmt::Display for Stage {
     }
 }
 
-/// How long an installed machine may be silent before it is called stale: longer than any reboot.
+/// How long an installed machine may be unreachable before it counts as stale: longer than any reboot.
 const STALE_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
 /// The stage of a machine, and the system that it should run.
@@ -107,11 +107,11 @@ pub struct Life<'a> {
     pub machine: &'a MachineName,
     /// The stage that the machine has reached.
     pub stage: Stage,
-    /// Its wanted system, if that is known and was made for this cluster.
+    /// The machine's desired system, if that system is known and was made for this cluster.
     pub wanted: Option<&'a System>,
 }
 
-/// The stage of every machine that is configured or remembered.
+/// Lists the stage of every machine in the configuration or in the history.
 pub fn list_machine_stages<'a>(
     cluster: &'a Cluster,
     seen: &'a Observed,

@@ -1,4 +1,4 @@
-//! Maintenance windows: when nix8s may interrupt machines without a person.
+//! Maintenance windows: when nix8s may interrupt machines unattended.
 
 use std::ops::Range;
 
@@ -36,7 +36,7 @@ pub struct Window {
 }
 
 impl Maintenance {
-    /// The first period from `now` on that is at least `needed` long.
+    /// Finds the first open period, from `now` on, that lasts at least `needed`.
     pub fn find_period(&self, now: Timestamp, needed: SignedDuration) -> Option<Range<Timestamp>> {
         let periods = list_periods(&self.windows, &self.zone, self.zone.to_datetime(now).date());
         let rests = periods.into_iter().map(|period| period.start.max(now)..period.end);

@@ -1,5 +1,5 @@
-//! What depends on membership, and is therefore not part of any system: hosts, proxy backends, VRRP peers,
-//! the join address.
+//! The data that changes with the cluster's members, and is therefore not part of any NixOS system: hosts, proxy backends, VRRP
+//! peers and the join address.
 
 use std::net::IpAddr;
 
@@ -20,7 +20,7 @@ pub struct Membership {
     pub content: String,
 }
 
-/// The document. Its keys are sorted, because machines compare digests of it.
+/// The membership document. The keys are sorted, because machines compare digests of the document.
 #[derive(Serialize)]
 struct Document<'a> {
     hosts: Vec<Host<'a>>,
@@ -40,8 +40,8 @@ struct Host<'a> {
     role: Role,
 }
 
-/// Renders the membership data of a cluster: every configured machine, and every member that has not left
-/// yet, each at the address of its Node. Firewalls block machines that are not in it.
+/// Renders the membership data of a cluster: every configured machine, and every member that has not left yet, each at the address
+/// of its Node. Firewalls block machines that are not listed.
 pub fn render(cluster: &Cluster, api: Option<&ApiSeen>) -> Membership {
     let ip = |name, configured| api.and_then(|api| api.nodes.get(name)?.ip).or(configured);
     let configured = cluster.machines.values().map(|m| Host {

@@ -8,10 +8,10 @@ struct Alert {
     name: &'static str,
     /// The condition, in PromQL.
     when: &'static str,
-    /// How long it has to hold.
+    /// How long the condition must hold before the alert fires.
     lasts: &'static str,
     severity: &'static str,
-    /// What it means, and what to do. The same text is in docs/guides/run.md.
+    /// What the alert means, and what to do. The same text is in docs/guides/run.md.
     means: &'static str,
 }
 
@@ -129,9 +129,9 @@ const ALERTS: &[Alert] = &[
 /// A panel of the dashboard.
 struct Panel {
     title: &'static str,
-    /// Whether it shows one number, or a history.
+    /// Whether the panel shows a single number instead of a time series.
     is_number: bool,
-    /// What it shows, in PromQL, and how the lines are called.
+    /// The PromQL query of the panel.
     shows: &'static str,
     legend: &'static str,
     unit: &'static str,
@@ -189,7 +189,7 @@ pub fn build_dashboard_resource() -> Value {
     })
 }
 
-/// A file with rules, as Prometheus reads it.
+/// Builds the alerts as a Prometheus rule file.
 pub fn build_rules() -> Value {
     let rule = |alert: &Alert| {
         json!({

@@ -49,9 +49,9 @@ pub use volume::Volume;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Known<T> {
-    /// It could not be determined.
+    /// The fact could not be determined.
     Unknown,
-    /// It was determined.
+    /// The fact was determined.
     Known(T),
 }
 
@@ -76,13 +76,13 @@ pub struct Observed {
     pub api: Known<ApiSeen>,
     /// Systems that machines should run, evaluated at `wanted_version`.
     pub wanted: Known<BTreeMap<MachineName, System>>,
-    /// The version that `wanted` was evaluated at: the configured one, or one minor step towards it.
+    /// The Kubernetes version that `wanted` was evaluated for: the configured version, or the next minor version on the way there.
     pub wanted_version: Version,
-    /// Why Nix refuses the configuration until it is fixed; `None` if it is accepted, or if that is unknown.
+    /// The error with which Nix rejects the configuration. `None` if Nix accepts the configuration, or if that is unknown.
     pub no_systems: Option<String>,
     /// The platforms for which Nix on this computer can build.
     pub build_platforms: Known<BuildPlatforms>,
-    /// Secrets that exist.
+    /// The cluster's secrets that exist.
     pub secrets: Known<BTreeSet<Secret>>,
     /// The digests of the user's secret files.
     pub secret_files: crate::secret::user_files::FileDigests,
@@ -126,9 +126,9 @@ impl Observed {
 /// One observation of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineSeen {
-    /// How it answered.
+    /// The result of the SSH connection.
     pub reach: Reach,
-    /// What it reported; only if `reach` is [`Reach::Answered`].
+    /// The machine's probe. Present only if `reach` is [`Reach::Answered`].
     pub probe: Option<Probe>,
 }
 
@@ -136,31 +136,31 @@ pub struct MachineSeen {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reach {
-    /// It was not tried, or the address is unknown.
+    /// No connection was attempted, or the address is unknown.
     Unknown,
     /// The connection was refused.
     Refused,
-    /// Its initrd answers, and waits for the key of an encrypted disk.
+    /// The machine's initrd answers, and waits for the key of an encrypted disk.
     Locked,
     /// There was no answer.
     TimedOut,
-    /// It has another host key, so it may not be the machine that nix8s manages.
+    /// The host key differs from the expected key, so this may not be the machine that nix8s manages.
     WrongKey {
-        /// The fingerprint of that key.
+        /// The fingerprint of the key that the machine presents.
         fingerprint: String,
     },
-    /// It is not known which host key it should have.
+    /// nix8s does not know which host key to expect.
     UnknownKey {
-        /// The fingerprint of the key that it has.
+        /// The fingerprint of the key that the machine presents.
         fingerprint: String,
     },
-    /// It refuses the login.
+    /// The machine refuses the login.
     Denied {
         /// The error message of ssh.
         #[serde(rename = "said")]
         message: String,
     },
-    /// It accepted the connection and ran the probe.
+    /// The machine accepted the connection and ran the probe.
     Answered,
 }
 
@@ -171,14 +171,14 @@ pub type BuildPlatforms = BTreeSet<String>;
 /// What a machine reports about itself (`nix8s on-node probe`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// Its operating system.
+    /// The operating system.
     pub os: Os,
-    /// The hardware that it runs on.
+    /// The machine's hardware.
     pub hardware: Hardware,
-    /// What a system must fit to be installed here; `None` in observations of earlier releases.
+    /// The hardware details that a system is checked against before an installation. `None` in observations of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equipment: Option<Arc<Equipment>>,
-    /// Its identity mark: read from the ESP or `/var/lib/nix8s/identity.json`.
+    /// The identity mark, read from the ESP or from `/var/lib/nix8s/identity.json`.
     pub mark: Option<Mark>,
     /// The running system; only on NixOS.
     pub running: Option<System>,
@@ -188,14 +188,13 @@ pub struct Probe {
     /// The ID of the current boot, which the kernel chooses at random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot_id: Option<String>,
-    /// The types of the LUKS tokens that all of its encrypted disks have.
+    /// The types of the LUKS tokens that all encrypted disks of the machine have.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub disk_tokens: BTreeSet<String>,
-    /// The number of its generation (`/nix/var/nix/profiles/system-N-link`).
+    /// The number of the system generation (`/nix/var/nix/profiles/system-N-link`).
     #[serde(default)]
     pub generation: Option<u32>,
-    /// Whether the running system would boot with another kernel, other modules, parameters or another
-    /// initial ramdisk than the machine has booted with.
+    /// Whether the running system has a different kernel, kernel modules, kernel parameters or initrd than the booted system.
     #[serde(default, rename = "needs_restart")]
     pub needs_reboot: bool,
     /// Systems whose complete closure is on the machine, including the running one.
@@ -204,28 +203,28 @@ pub struct Probe {
     #[serde(default)]
     #[serde(rename = "armed")]
     pub pending: bool,
-    /// Whether the machine has booted the system of that switch, so that only the confirmation is missing.
+    /// Whether the machine has booted the system of the pending switch, so that only the confirmation is missing.
     #[serde(default)]
     pub unconfirmed: bool,
     /// Whether a kubelet (k3s or kubelet unit) is active.
     pub kubelet: bool,
-    /// Whether it has the data of a cluster: an etcd data directory, or the SQLite file of k3s.
+    /// Whether the machine has a cluster datastore: an etcd data directory, or the SQLite file of k3s.
     pub datastore: bool,
-    /// Whether that is the SQLite file of a k3s server without etcd.
+    /// Whether the datastore is the SQLite file of a k3s server without etcd.
     #[serde(default)]
     pub sqlite: bool,
-    /// Whether etcd has stopped because the other members know of more data than it has.
+    /// Whether etcd has stopped because it has lost data that the other members expect it to have.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub data_lost: bool,
     /// k3s: whether a server encrypts Secrets in the datastore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypts: bool,
-    /// Whether it has any state of a Kubernetes distribution: certificates, node password, kubelet files.
+    /// Whether the machine has any state of a Kubernetes distribution: certificates, node password, kubelet files.
     pub distribution_state: bool,
-    /// Its record of the latest restore or recovery.
+    /// The machine's record of the latest restore or recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
-    /// The digest of its copy of the shared record.
+    /// The digest of the machine's copy of the shared record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_record: Option<String>,
     /// The digest of the membership data in /var/lib/nix8s.
@@ -236,15 +235,16 @@ pub struct Probe {
     /// The systemd units that still run with the previous content of a secret file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale_units: Vec<String>,
-    /// k3s: its role file, which says whether it initialises a cluster or which server it joins, if it has no data.
+    /// k3s: the role file, which says whether a machine without data initialises a cluster, or which server it joins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// The installed version of control plane components (kubeadm), or of k3s.
     pub components: Option<Version>,
-    /// When the first certificate expires that nix8s renews here: those of kubeadm's control planes, and all of k3s.
+    /// The earliest expiry among the certificates that nix8s renews: kubeadm's control plane certificates, and all k3s
+    /// certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
-    /// When the certificate expires with which a kubelet of kubeadm or k0s logs in. It renews that itself while it runs.
+    /// The expiry of the kubelet's client certificate, with kubeadm or k0s. A running kubelet renews this certificate itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet_end: Option<Timestamp>,
     /// When the certificate authority of the cluster expires.
@@ -253,18 +253,18 @@ pub struct Probe {
     /// Whether this control plane still trusts the CA from before a rotation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trusts_former_authority: bool,
-    /// The etcd members, as its local etcd reports them; only if that answers.
+    /// The etcd members, as the machine's local etcd reports them. `None` if the local etcd does not answer.
     pub etcd: Option<Vec<EtcdMember>>,
-    /// The version of its etcd, if that answers.
+    /// The version of the local etcd, if etcd answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
-    /// How much disk space its etcd uses, if that answers.
+    /// The disk space that the local etcd uses, if etcd answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_data: Option<EtcdData>,
     /// Replicated volumes whose copy on this machine is up to date.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<Volume>,
-    /// Its clock at the time of the probe, in seconds since 1970; `None` if it is unknown.
+    /// The machine's clock at the time of the probe, in seconds since 1970. `None` if the time is unknown.
     #[serde(default)]
     pub clock: Option<i64>,
     /// The free space at some paths.
@@ -279,19 +279,20 @@ pub struct Space {
     pub path: String,
     /// Free space, in bytes.
     pub free: u64,
-    /// Its size, in bytes.
+    /// The size of the file system, in bytes.
     pub size: u64,
 }
 
 impl Space {
-    /// Whether Kubernetes or etcd has its data there.
+    /// Whether Kubernetes or etcd stores data at this path.
     pub fn is_for_kubernetes(&self) -> bool {
         self.path.starts_with("/var/lib")
     }
 }
 
 impl Probe {
-    /// When the first certificate expires that does not renew itself. That of a kubelet does, unless it has expired.
+    /// The earliest expiry among the certificates that are not renewed automatically. The kubelet renews its own certificate, so
+    /// that certificate counts only once it has expired.
     pub fn first_expiry(&self, now: Timestamp) -> Option<Timestamp> {
         self.kubelet_end.filter(|end| *end <= now).into_iter().chain(self.certificates_end).min()
     }
@@ -343,9 +344,9 @@ impl Probe {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Os {
-    /// Something else, for example `Debian GNU/Linux 12`.
+    /// An operating system other than NixOS, for example `Debian GNU/Linux 12`.
     Foreign(String),
-    /// A NixOS installer (VARIANT_ID=installer, or that of nix8s): nothing on it is worth keeping.
+    /// A NixOS installer (VARIANT_ID=installer, or the installer of nix8s), which has no data worth keeping.
     Installer,
     /// An installed NixOS.
     NixOs {
@@ -367,14 +368,14 @@ impl Os {
 /// The identity mark that an installation writes to the machine.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Mark {
-    /// The cluster it was installed for.
+    /// The cluster that the machine was installed for.
     pub cluster: String,
-    /// The machine it was installed as.
+    /// The name under which the machine was installed.
     pub machine: String,
     /// The id of the installation.
     pub installation: String,
-    /// Whether the installed system has booted from its disk. The first boot records it; marks without this
-    /// field are from systems that have booted.
+    /// Whether the installed system has booted from its disk. The first boot sets this field. Marks without the field are from
+    /// systems that have booted.
     #[serde(default = "has_booted")]
     pub booted: bool,
 }
@@ -390,17 +391,17 @@ pub struct ApiSeen {
     pub nodes: BTreeMap<MachineName, NodeSeen>,
     /// Installed releases of platforms, by name.
     pub platforms: BTreeMap<String, String>,
-    /// What is not ready of the platform; before an upgrade, also of its tenants.
+    /// Why the platform is not ready. Before an upgrade, the releases of the platform's tenants are checked as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unready_packages: Option<String>,
     /// The state of object sets, by name: those that are configured, and those that were applied before.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub objects: BTreeMap<String, SetSeen>,
-    /// kubeadm: the version in its configuration of the cluster. `kubeadm upgrade apply` writes it when the
-    /// components of the first control plane are upgraded, and every other machine is upgraded to it.
+    /// kubeadm: the version in the ClusterConfiguration. `kubeadm upgrade apply` writes this version when it upgrades the first
+    /// control plane, and every other machine is then upgraded to this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeadm: Option<Version>,
-    /// kubeadm: the address at which all machines reach the API, according to its configuration of the cluster.
+    /// kubeadm: the API endpoint in the ClusterConfiguration, which all machines use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
 }
@@ -415,14 +416,14 @@ pub struct NodeSeen {
     pub ip: Option<IpAddr>,
     /// Whether the Ready condition is True.
     pub ready: bool,
-    /// Whether it is not Ready because no pod network is installed.
+    /// Whether the node is not Ready because no pod network is installed.
     #[serde(default)]
     pub lacks_network: bool,
-    /// Whether it is cordoned, and by what.
+    /// Whether the node is cordoned, and who has cordoned it.
     pub cordon: Cordon,
     /// The kubelet's version.
     pub version: Version,
-    /// Whether it has the control-plane role label.
+    /// Whether the node has the control-plane role label.
     pub control_plane: bool,
     /// The node's labels.
     pub labels: BTreeMap<String, String>,
@@ -433,23 +434,22 @@ pub struct NodeSeen {
 }
 
 impl NodeSeen {
-    /// Whether the user paused it with `node drain`: that is recorded in the API server, so every nix8s sees
-    /// it.
+    /// Whether the user has paused the node with `node drain`. The pause is stored on the Node, so every nix8s process sees it.
     pub fn is_paused(&self) -> bool {
         self.cordon == Cordon::Foreign && self.annotations.contains_key(PAUSED_ANNOTATION)
     }
 }
 
-/// What cordoned a node: the annotation [`CORDON_ANNOTATION`] says whether it was nix8s.
+/// Who has cordoned a node. The annotation [`CORDON_ANNOTATION`] marks the cordons of nix8s.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cordon {
-    /// It is schedulable.
+    /// The node is schedulable.
     None,
-    /// nix8s cordoned it.
+    /// nix8s has cordoned the node.
     #[serde(rename = "ours")]
     Managed,
-    /// The user or another program cordoned it: nix8s never uncordons it.
+    /// The user or another program has cordoned the node. nix8s never removes such a cordon.
     Foreign,
 }
 

@@ -13,7 +13,7 @@ use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
 use crate::objects::check_readiness;
 
-/// Its name in the configuration.
+/// The name of the platform in the configuration.
 pub const NAME: &str = "cozystack";
 
 /// The name of the Package that lists what to install. The operator expects this name.
@@ -28,18 +28,18 @@ const NAMESPACE: &str = "cozy-system";
 /// The environment variable with the operator's release.
 const VERSION: &str = "COZYSTACK_VERSION";
 
-/// A release, with the same versions as its own installer: the operator, and the packages that the operator installs.
+/// A Cozystack release: the operator and the packages that the operator installs, pinned as in Cozystack's own installer.
 #[derive(Debug)]
 pub struct Release {
-    /// Its version.
+    /// The version of the release.
     pub version: &'static str,
     /// The tag and digest of the operator's image.
     operator: &'static str,
     /// The digest of the packages.
     packages: &'static str,
-    /// The number of its last migration.
+    /// The number of the release's last migration.
     migration: u32,
-    /// The oldest supported minor release of Kubernetes 1.
+    /// The oldest supported minor version of Kubernetes: 33 means 1.33.
     pub kubernetes: u32,
 }
 
@@ -177,7 +177,8 @@ pub fn migrations_id() -> ObjectId {
     ObjectId { kind, namespace: Some(NAMESPACE.to_owned()), name: "cozystack-version".to_owned() }
 }
 
-/// How far the migrations to a release are, if some are left. Until they begin, everything is still Ready from the release before.
+/// Describes the progress of the migrations to a release, if any are left. Until the migrations begin, all objects are still Ready
+/// from the previous release.
 pub fn check_migrations(version: &str, migrations: &Value) -> Option<String> {
     let (done, last) =
         (migrations["data"]["version"].as_str()?.parse::<u32>().ok()?, find_release(version)?.migration);
@@ -191,21 +192,23 @@ pub fn is_later(one: &str, other: &str) -> bool {
     numbers(one) > numbers(other)
 }
 
-/// The kind of the releases that Flux installs. The Package is Ready as soon as they exist, so only they tell what works.
+/// The kind of the HelmReleases that Flux installs. The Package is Ready as soon as they exist, so only the HelmReleases show
+/// whether the platform works.
 pub fn release_kind() -> ObjectKind {
     ObjectKind::new("helm.toolkit.fluxcd.io/v2", "HelmRelease")
 }
 
-/// Which releases matter.
+/// Which HelmReleases must be ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Releases {
-    /// Those of Cozystack itself.
+    /// The releases of Cozystack itself.
     OfThePlatform,
-    /// Also those of its tenants, which an upgrade migrates.
+    /// The releases of Cozystack and of its tenants, which an upgrade migrates.
     All,
 }
 
-/// How many releases are not ready, and why one of them is not: if possible, one that does not just wait for another.
+/// If any release is not ready, returns the number of ready releases and the problem of one unready release. Prefers a release
+/// that does not just wait for a dependency.
 pub fn check_releases_ready(releases: &[Value], which: Releases) -> Option<String> {
     let matters = |id: &ObjectId| {
         which == Releases::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))

@@ -18,7 +18,7 @@ use crate::secret::Secret;
 /// The file on control planes that holds a [`ProcedureRecord`]. `probe.sh` reads this file.
 pub const RECORD_FILE: &str = "/var/lib/nix8s/procedure.json";
 
-/// What a control plane knows about the latest procedure of its cluster.
+/// A control plane's record of the latest procedure of its cluster.
 ///
 /// A finished record is kept. It outranks the unfinished record of a machine that was switched off meanwhile.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,12 +169,13 @@ impl ProcedureAction {
         }
     }
 
-    /// Whether the action records the end of a procedure. Ordinary plans repeat this action, and only the user repeats the others.
+    /// Whether the action records the end of a procedure. Ordinary plans may repeat this action. All other actions are repeated
+    /// only when the user runs the procedure again.
     pub fn records_end(&self) -> bool {
         matches!(self, Self::Record(record) if record.stage == ProcedureStage::Finished)
     }
 
-    /// Whether the machine is no working member of its former cluster after this action.
+    /// Whether the machine stops being a working member of its former cluster with this action.
     pub fn ends_membership(&self) -> bool {
         matches!(self, Self::StopEtcd | Self::SetAside | Self::RestoreBackup | Self::ResetEtcd)
     }
@@ -211,7 +212,8 @@ impl ProcedureRecord {
     }
 }
 
-/// The latest procedure of a cluster among the records of its machines, unless any machine knows that it has finished.
+/// Finds the latest procedure of a cluster in the records of its machines. Returns `None` if any machine has recorded that this
+/// procedure has finished.
 pub fn find_unfinished<'r>(
     cluster: &ClusterName,
     records: impl IntoIterator<Item = &'r ProcedureRecord>,

@@ -1,6 +1,6 @@
-//! The generated flake of a project without one, which users of YAML never see. It contains the document, the
-//! Nix files of nix8s and the modules that the document names, so that systems are built by the same nix8s
-//! that plans them.
+//! The flake that nix8s generates for a project without its own flake. Users of YAML never see this flake. It contains the
+//! document, the Nix files of nix8s and the modules that the document names, so that systems are built by the same nix8s that
+//! plans them.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -23,14 +23,13 @@ use crate::tool::nix;
 /// The directory of the flake with the project's files that the document names.
 pub const PROJECT: &str = "project";
 
-/// Where in the flake this program is, if images are made that have it inside: a file for each architecture.
+/// The flake's directory with the nix8s binary for each architecture, for images that include the binary.
 pub const PROGRAMS: &str = "program";
 
-/// The name of the lock in a project; in the flake it is `flake.lock`.
+/// The name of the lock file in a project. In the generated flake, this file is `flake.lock`.
 pub const LOCK: &str = "nix8s.lock";
 
-/// The outputs that identify a `flake.nix` next to the YAML as one that defines the systems itself, and not
-/// only a shell or CI.
+/// The names which show that a `flake.nix` next to the YAML defines the systems itself, and not only a development shell or CI.
 pub const GIVES_SYSTEMS: [&str; 3] = ["nix8sSystems", "fromDocument", "fromClusterNix"];
 
 /// The files of the generated flake, except the Nix files of nix8s, by path. `document` is what systems are
@@ -110,13 +109,13 @@ pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
     )
 }
 
-/// The name of a user's own `flake.nix` next to the one that nix8s puts around it.
+/// The name to which the user's `flake.nix` is moved when nix8s puts a wrapper flake in its place.
 pub const OWN: &str = "nix8s-own-flake.nix";
 
-/// The directory with the Nix files of nix8s next to them.
+/// The directory with the Nix files of nix8s, next to the wrapper flake.
 pub const SHIPPED: &str = ".nix8s";
 
-/// A system in a user's flake, and the machine that is to have it.
+/// A system in a user's flake, and the machine that should run it.
 #[derive(Debug, Clone, Copy)]
 pub struct Wanted<'a> {
     /// The name under `nixosConfigurations`.
@@ -131,7 +130,8 @@ pub struct Wanted<'a> {
     pub provisioner: &'a str,
 }
 
-/// A `flake.nix` around a user's own: it has the same inputs and outputs, and in addition those that nix8s reads.
+/// Renders a `flake.nix` that wraps the user's flake. The wrapper has the same inputs and outputs, and adds the outputs that nix8s
+/// reads.
 pub fn render_wrapper_flake(inputs: &Json, wanted: Wanted<'_>) -> String {
     let inputs = crate::export::nix::format_expression(inputs, 1);
     let [output, cluster, machine] = [wanted.output, wanted.cluster, wanted.machine].map(nix::quote_string);
@@ -156,8 +156,8 @@ pub fn render_wrapper_flake(inputs: &Json, wanted: Wanted<'_>) -> String {
     )
 }
 
-/// The inputs in a `flake.lock` that are files of this computer outside of the flake: a repository could read the secrets of
-/// others with them.
+/// Lists the inputs in a `flake.lock` that are local files outside of the flake. With such inputs, a repository could read secrets
+/// that belong to others.
 pub fn list_local_inputs(lock: &str) -> Vec<String> {
     let lock: Json = serde_json::from_str(lock).unwrap_or_default();
     let is_local = |node: &Json| {
@@ -182,7 +182,7 @@ pub fn read_locked_branch(lock: &str) -> Option<String> {
     lock["nodes"]["nixpkgs"]["original"]["ref"].as_str().map(str::to_owned)
 }
 
-/// What [`PROJECT`] must contain: the top-level file or directory of every module that the document names,
+/// Lists the entries that [`PROJECT`] must contain: the top-level file or directory of every module that the document names,
 /// because modules import files next to them.
 ///
 /// # Errors
@@ -206,10 +206,9 @@ pub fn list_project_entries(document: &Json) -> Result<BTreeSet<String>, String>
     Ok(all)
 }
 
-/// Sets the `system.stateVersion` of every machine to the release that it was installed with. NixOS requires
-/// that it stays the same for the life of the machine, because services derive the format of their data from
-/// it. `kept` has the recorded ones by machine; machines that are not installed yet get today's release.
-/// Values in the document are not changed.
+/// Sets the `system.stateVersion` of every machine to the release that the machine was installed with. NixOS requires that the
+/// value never changes, because services derive their data format from it. `kept` has the recorded versions by machine. Machines
+/// that are not installed yet get the configured release. A `stateVersion` in the document is not changed.
 pub fn keep_state_versions(
     document: &mut Json,
     kept: &mut BTreeMap<String, String>,

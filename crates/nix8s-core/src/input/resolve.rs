@@ -1,8 +1,8 @@
 //! Resolves the settings of machines from templates and members: `extends` chain, then template, then member.
 //!
-//! Maps merge key by key; scalars and lists replace, except `profiles`, which adds; `null` removes. A `disko` in a
-//! lower level replaces `install` from a higher one, and the other way round. The cases in `tests/resolve/` are tested
-//! in Nix too.
+//! Maps are merged key by key. Scalars and lists replace the inherited value, except for `profiles`, whose items are added. `null`
+//! removes the inherited value. `disko` replaces an inherited `install`, and the other way round. The cases in `tests/resolve/`
+//! are tested in Nix too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Templates {
         templates
     }
 
-    /// A template, merged with those it extends.
+    /// The template with this name, merged with the templates that it extends.
     pub fn get(&self, name: &str) -> Option<&Arc<Tree>> {
         self.resolved.get(name)
     }
@@ -49,12 +49,13 @@ impl Templates {
         self.resolved.iter().map(|(name, tree)| (&**name, tree))
     }
 
-    /// The names, for suggestions.
+    /// The names of all templates, for suggestions.
     pub fn names(&self) -> impl Iterator<Item = &str> + Clone {
         self.resolved.keys().map(|name| &**name)
     }
 
-    /// Resolves a template and all that it extends. A loop, not recursion, because a chain may be as long as the document.
+    /// Resolves a template and its `extends` chain. Uses a loop instead of recursion, because a chain may be as long as the
+    /// document.
     fn resolve_chain(&mut self, first: &Entry, own: &BTreeMap<&str, &Entry>, report: &mut Report) {
         let mut chain: Vec<&Entry> = Vec::new();
         let mut base = Tree::empty(first.tree.span);
@@ -83,8 +84,8 @@ impl Templates {
         }
     }
 
-    /// The settings of a member: merged if it overrides something, else shared with its template. `None` when its
-    /// template does not exist, which is reported.
+    /// Resolves the settings of a member. A member without overrides shares the tree of its template. If the template does not
+    /// exist, reports an error and returns `None`.
     pub fn member(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Tree>> {
         let base = match member.get("node") {
             Some(node) => self.base(node, path, report)?,
@@ -172,7 +173,7 @@ fn report_unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entr
     });
 }
 
-/// Merges the settings of a lower level over those of a higher one.
+/// Merges a machine's own settings (`below`) over the settings that it inherits (`above`).
 pub fn merge_machine(above: &Tree, below: &Tree) -> Tree {
     let gives = |key: &str| below.get(key).is_some();
     let custom = below.at(&["install", "profile"]).and_then(Tree::text).as_deref() == Some("custom");
@@ -189,7 +190,7 @@ pub fn merge_machine(above: &Tree, below: &Tree) -> Tree {
     Tree { value: Value::Map(entries), span: below.span }
 }
 
-/// How a list is merged with the one of the level above.
+/// How a list is merged with the inherited list.
 #[derive(Clone, Copy)]
 enum Lists {
     Replace,
@@ -233,7 +234,7 @@ fn merge_maps(above: &Tree, below: &Tree) -> Tree {
     Tree { value: Value::Map(entries), span: below.span }
 }
 
-/// Removes `null` entries: there is nothing above that they could remove.
+/// Removes the `null` entries of a map, because there is no inherited value that they could remove.
 fn without_nulls(entry: &Entry) -> Entry {
     let Value::Map(entries) = &entry.tree.value else { return entry.clone() };
     let kept = entries.iter().filter(|below| below.tree.value != Value::Null).map(without_nulls).collect();

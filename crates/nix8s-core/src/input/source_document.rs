@@ -20,7 +20,7 @@ pub struct Written {
     pub secrets: Vec<String>,
 }
 
-/// The written form of a checked document.
+/// Converts a checked document to the form that is written to a file, without secrets.
 pub fn build_written_document(document: &Tree) -> Written {
     let mut secrets = Vec::new();
     let document = convert_to_json(document, Some(&DOCUMENT), &Path::Root, &mut secrets);
@@ -32,7 +32,7 @@ fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &
         Value::Null => Json::Null,
         Value::Bool(truth) => (*truth).into(),
         Value::Integer(number) => (*number).into(),
-        // Where the schema has a string, the number has been converted. Everything else is a number, whatever its notation.
+        // Numbers have already been converted wherever the schema expects a string. The rest are real numbers, in any notation.
         Value::Float(number, text) => {
             serde_json::Number::from_f64(*number).map_or_else(|| (**text).into(), Json::Number)
         }
@@ -61,7 +61,7 @@ fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &
     }
 }
 
-/// An access key stays next to a secret key that is only a reference.
+/// Whether the table's `secretKey` is only a reference to a secret. In that case, `secretKey` and `accessKey` are both kept.
 fn refers_to_secret(table: &Tree) -> bool {
     table.get("secretKey").and_then(Tree::text).is_some_and(|text| has_reference(&text))
 }

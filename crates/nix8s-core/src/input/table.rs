@@ -29,7 +29,7 @@ pub fn convert_to_model<T: DeserializeOwned>(filled: Json) -> T {
     serde_json::from_value(filled).expect("what a table lets pass and its defaults fit the model")
 }
 
-/// A table with defaults for missing keys. Invalid values have been reported, and count as missing.
+/// Converts a table to JSON, with defaults for missing keys. Invalid values have already been reported, and count as missing.
 pub fn fill_defaults(configured: Option<&Tree>, table: &'static Kind) -> Json {
     let mut all = Map::new();
     for key in table.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_))) {

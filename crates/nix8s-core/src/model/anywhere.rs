@@ -1,4 +1,4 @@
-//! `provisioning.nixos-anywhere`: how it installs machines.
+//! The settings of `provisioning.nixos-anywhere`.
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -45,9 +45,9 @@ pub enum InstallPhase {
     Kexec,
     /// Erases and partitions disks.
     Disko,
-    /// Installs the system on them.
+    /// Installs the system on the disks.
     Install,
-    /// Reboots into it.
+    /// Reboots into the installed system.
     Reboot,
 }
 
@@ -55,7 +55,7 @@ impl InstallPhase {
     /// All phases, in order.
     pub const ALL: [Self; 4] = [Self::Kexec, Self::Disko, Self::Install, Self::Reboot];
 
-    /// Its name in the configuration and on the command line.
+    /// The name of the phase in the configuration and on the command line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Kexec => "kexec",

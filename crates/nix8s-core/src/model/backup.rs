@@ -15,11 +15,10 @@ pub struct Backup {
     /// Whether nix8s makes backups automatically: on schedule, before upgrades, and before a control plane is removed.
     #[serde(skip_deserializing)]
     pub is_on: bool,
-    /// The age of the newest backup after which another one is made. `None`: none is made because of its age.
+    /// The interval between backups: a backup is made when the newest backup is this old. `None` means no scheduled backups.
     #[serde(default, deserialize_with = "crate::value::size::duration::some")]
     pub schedule: Option<Duration>,
-    /// The age of the last successful check after which the newest backup is checked again. `None`: only the
-    /// user checks backups.
+    /// The interval between checks of the newest backup, counted from the last successful check. `None` means no automatic checks.
     #[serde(default, deserialize_with = "crate::value::size::duration::some")]
     pub check: Option<Duration>,
     /// How many backups are kept at each destination.

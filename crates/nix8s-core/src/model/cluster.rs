@@ -35,8 +35,8 @@ use super::Version;
 use crate::maintenance::Maintenance;
 use crate::provision::FirstSystem;
 
-/// The branch of nixpkgs for configurations that name none. Changing it would update the machines of all such projects,
-/// so it stays: new projects get a current release from their template.
+/// The branch of nixpkgs for configurations without the key `nixpkgs`. Do not change this value: a change would update the
+/// machines of all such projects. New projects get a current release from their template.
 pub const DEFAULT_NIXPKGS: &str = "nixos-26.05";
 
 /// A resolved cluster.
@@ -44,7 +44,7 @@ pub const DEFAULT_NIXPKGS: &str = "nixos-26.05";
 pub struct Cluster {
     /// The key in `clusters`.
     pub name: ClusterName,
-    /// The Kubernetes distribution of its machines.
+    /// The Kubernetes distribution of the cluster.
     pub distribution: Distribution,
     /// The wanted Kubernetes version.
     pub version: Version,
@@ -63,34 +63,34 @@ pub struct Cluster {
     pub upgrade: Upgrade,
     /// The health checks after installations and updates.
     pub gates: Gates,
-    /// Where secrets are.
+    /// Where the cluster's secrets are stored.
     pub secrets: SecretSettings,
-    /// How and when it is backed up.
+    /// How and when the cluster is backed up.
     pub backup: Backup,
-    /// How its machines reach container registries.
+    /// How the machines reach container registries.
     #[serde(skip_serializing_if = "ImageAccess::is_default")]
     pub images: ImageAccess,
-    /// The settings of the distribution that need more than a rollout. Only simulated systems report these values; Nix
-    /// computes those of real systems.
+    /// The distribution settings whose change needs more than an ordinary rollout. Only simulated systems report these values. For
+    /// real systems, Nix computes the values.
     #[serde(skip)]
     pub watched: WatchedSettings,
     /// The Cozystack release to run, if any.
     pub platform: Option<Platform>,
-    /// Its other object sets: manifests, charts, address pools. Each follows the sets that it depends on.
+    /// The cluster's other object sets: manifests, charts and address pools. Each set comes after the sets that it depends on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<ObjectSet>,
     /// Where the systems for updates are built.
     #[serde(skip_serializing_if = "BuildOn::is_auto")]
     pub build: BuildOn,
-    /// How nixos-anywhere installs its machines.
+    /// How nixos-anywhere installs the machines.
     pub anywhere: Anywhere,
-    /// The flake with its systems, if it is another one than the project's.
+    /// The flake that defines the cluster's systems, if it is not the project's flake.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flake: Option<String>,
     /// The output of the project's flake that has the systems, if the flake has no outputs for nix8s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub systems_from: Option<SystemsFrom>,
-    /// How Terraform creates its machines, if it creates any.
+    /// The Terraform settings, if Terraform creates any of the machines.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terraform: Option<Terraform>,
     /// The user's scripts, phases and reconcilers.
@@ -113,7 +113,7 @@ pub struct Cluster {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WatchedSettings {
-    /// The settings that cannot take effect on a running cluster, by key. Systems of an earlier nix8s report `None`.
+    /// The settings that cannot take effect on a running cluster, by key. `None` for systems built by an older version of nix8s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed: Option<BTreeMap<String, String>>,
     /// A digest of the settings that a worker fetches from a control plane when it starts.
@@ -136,18 +136,19 @@ impl Cluster {
     pub fn has_own_kubernetes(&self) -> bool {
         self.systems_from == Some(SystemsFrom::NixosConfigurations)
     }
-    /// Control planes by name, including those with `skip`.
+    /// The control planes, ordered by name, including those with `skip`.
     pub fn control_planes(&self) -> impl Iterator<Item = &Arc<Machine>> {
         self.machines.values().filter(|m| m.role == Role::ControlPlane)
     }
 
-    /// Control planes by name, without those that `skip` leaves alone.
+    /// The control planes, ordered by name, except those with `skip`.
     pub fn managed_control_planes(&self) -> impl Iterator<Item = &Machine> {
         self.control_planes().map(AsRef::as_ref).filter(|machine| !machine.skip)
     }
 
-    /// Whether a machine keeps its SSH host key, so that none is generated for it: it was not installed by
-    /// nix8s, its key is in the configuration, or nixos-anywhere copies it.
+    /// Whether a machine keeps its existing SSH host key instead of getting a generated key. This is the case if nix8s does not
+    /// install the machine, if the user's flake runs Kubernetes itself, if the key is in the configuration, or if nixos-anywhere
+    /// copies the key.
     pub fn keeps_host_key(&self, machine: &Machine) -> bool {
         let by_provisioner = match machine.provisioner.row().first_system {
             FirstSystem::Installed => self.anywhere.copy_host_keys,
@@ -177,8 +178,7 @@ pub struct ClusterNetwork {
     /// Whether these networks, or the domain, come from the distribution's own settings instead of `network`.
     #[serde(rename = "is_told_otherwise")]
     pub is_configured_otherwise: bool,
-    /// Whether the distribution includes a pod network. If not, the user installs one after the first machine
-    /// has joined.
+    /// Whether the distribution includes a pod network. If not, the pod network is installed after the first machine has joined.
     pub connects_pods: bool,
     /// The name of the pod network; `none` if the user installs one.
     pub cni: String,
@@ -203,28 +203,27 @@ pub enum Mesh {
 /// High availability of the API: `ha`.
 #[derive(Debug, Clone, Serialize)]
 pub struct Ha {
-    /// What holds the virtual address.
+    /// How the virtual IP is provided.
     pub mode: HaMode,
-    /// The virtual address.
+    /// The virtual IP of the API.
     pub vip: Option<IpAddr>,
-    /// The address that a NAT router forwards to the virtual address.
+    /// The address that a NAT router forwards to the virtual IP.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_ip: Option<IpAddr>,
-    /// kubeadm: the address of the API in its own settings (`controlPlaneEndpoint`), which replaces the
-    /// virtual address.
+    /// The API endpoint in kubeadm's own settings (`controlPlaneEndpoint`), which replaces the virtual IP.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// The network interface that carries it.
+    /// The network interface for the virtual IP.
     pub interface: Option<String>,
     /// The port of the API for clients (default: 6443, or 8443 with HAProxy on the control planes).
     pub port: u16,
     /// The VRRP router id, 1 to 255 (RFC 5798); by default derived from the cluster's name.
     pub vrrp_id: u8,
-    /// The control plane that initialises the cluster, unless one was elected before.
+    /// The control plane that initialises the cluster, unless a first server has already been elected.
     pub first_server: MachineName,
 }
 
-/// What holds the virtual address: `ha.mode`.
+/// How the virtual IP is provided: `ha.mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HaMode {
@@ -232,11 +231,11 @@ pub enum HaMode {
     Keepalived,
     /// kube-vip as a static pod.
     KubeVip,
-    /// HAProxy on the control planes, with the virtual address.
+    /// HAProxy on the control planes, behind the virtual IP.
     Haproxy,
-    /// Something outside nix8s holds the virtual address.
+    /// The user's own load balancer provides the virtual IP.
     External,
-    /// There is no virtual address.
+    /// There is no virtual IP.
     None,
 }
 
@@ -265,7 +264,7 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// How many workers may really be down at once (rule 5).
+    /// The effective limit on unavailable workers, which depends on the strategy (rule 5).
     pub fn workers_max(&self) -> u32 {
         match self.strategy {
             Strategy::Rolling => self.max_unavailable,
@@ -313,12 +312,12 @@ pub struct Gates {
     /// Prometheus queries whose result must be within limits.
     #[serde(default, deserialize_with = "complete", skip_serializing)]
     pub promql: Vec<PromqlGate>,
-    /// How long to wait after all health checks have passed; they must then pass again.
+    /// How long to wait after all health checks have passed, before the checks must pass again.
     #[serde(with = "crate::value::size::duration")]
     pub soak: Duration,
-    /// How many tries the health checks have.
+    /// The number of attempts before a health check counts as failed.
     pub retries: u32,
-    /// How long one try may take.
+    /// The time limit for each attempt.
     #[serde(with = "crate::value::size::duration")]
     pub timeout: Duration,
 }
@@ -329,7 +328,7 @@ fn complete<'de, D: Deserializer<'de>, T: DeserializeOwned>(from: D) -> Result<V
     Ok(all.into_iter().filter_map(|gate| serde_json::from_value(gate).ok()).collect())
 }
 
-/// One of `gates.http`.
+/// An entry of `gates.http`.
 #[derive(Debug, Clone, Serialize, Deserialize, PartialEq, Eq)]
 pub struct HttpGate {
     /// The URL, `http://` or `https://`.
@@ -338,17 +337,17 @@ pub struct HttpGate {
     pub expect: u16,
 }
 
-/// One of `gates.script`.
+/// An entry of `gates.script`.
 #[derive(Debug, Clone, Deserialize, PartialEq, Eq)]
 pub struct ScriptGate {
     /// The command.
     pub run: Body,
-    /// Where it runs.
+    /// Where the command runs.
     #[serde(rename = "where")]
     pub place: RunsOn,
 }
 
-/// One of `gates.promql`. Exactly one limit is given.
+/// An entry of `gates.promql`. Exactly one limit is set.
 #[derive(Debug, Clone, Deserialize, PartialEq)]
 pub struct PromqlGate {
     /// The URL of Prometheus.
@@ -361,14 +360,14 @@ pub struct PromqlGate {
     pub above: Option<f64>,
 }
 
-/// A platform on top of Kubernetes, which is compared with the release that is running.
+/// The desired release of a platform on top of Kubernetes. Plans compare it with the running release.
 #[derive(Debug, Clone, Serialize)]
 pub struct Platform {
     /// The platform's name: `cozystack`.
     pub name: String,
     /// The wanted release, for example `1.6.2`.
     pub version: String,
-    /// The objects of the operator that installs it.
+    /// The objects of the operator that installs the platform.
     #[serde(skip)]
     pub objects: Vec<Value>,
 }

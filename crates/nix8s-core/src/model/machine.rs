@@ -88,12 +88,12 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The configured method that unlocks its disks.
+    /// The configured method of unlocking the machine's disks.
     pub fn unlock(&self) -> Option<&Unlock> {
         self.encryption.as_ref()?.unlock.as_ref()
     }
 
-    /// Its BMC.
+    /// The machine's BMC, if one is configured.
     pub fn bmc(&self) -> Option<&Bmc> {
         match self.power.as_deref()? {
             Power::Bmc(bmc) => Some(bmc),
@@ -101,15 +101,15 @@ impl Machine {
         }
     }
 
-    /// The address of its API server for programs on this computer.
+    /// The URL at which programs on this computer reach the machine's API server.
     pub fn api_from_here(&self) -> Option<String> {
         let port = self.vm.as_ref().and_then(|vm| vm.api);
         let public = || self.public_ip.map(|ip| format!("https://{ip}:{API_PORT}"));
         port.map(|port| format!("https://127.0.0.1:{port}")).or_else(public).or_else(|| self.api())
     }
 
-    /// The address of its API server: the one in the cluster's network, or else the one that SSH uses.
-    /// Without a virtual address, other machines join there.
+    /// The URL of the machine's API server, at the machine's `ip` or else at its SSH host. Without a virtual IP, other machines
+    /// join at this URL.
     pub fn api(&self) -> Option<String> {
         let host = self.ip.map(|ip| ip.to_string()).or_else(|| self.ssh.host.clone())?;
         // IPv6 addresses need brackets (RFC 3986).
@@ -133,7 +133,7 @@ pub enum Architecture {
 }
 
 impl Architecture {
-    /// Its name in Nix, and in the key `system`.
+    /// The name of the architecture in Nix and in the key `system`.
     pub fn nix_system(self) -> &'static str {
         match self {
             Self::X86_64 => "x86_64-linux",
@@ -180,7 +180,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Its name in the configuration and on the command line.
+    /// The name of the action in the configuration and on the command line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Switch => "switch",
@@ -189,7 +189,7 @@ impl Action {
         }
     }
 
-    /// Whether it is the default action.
+    /// Whether this is `switch`, the default action.
     pub fn is_switch(&self) -> bool {
         *self == Self::Switch
     }
@@ -244,7 +244,7 @@ pub struct Ssh {
 }
 
 impl Ssh {
-    /// Root on port 22, with the key that OpenSSH chooses.
+    /// Creates settings that log in as root on port 22, with the key that OpenSSH chooses.
     pub fn root_at(host: Option<String>) -> Self {
         let (port, user) = (22, "root".to_owned());
         let (key_file, password_file, jump, host_key) = (None, None, None, None);
@@ -332,7 +332,7 @@ impl Disks {
         system.chain(data).map(String::as_str)
     }
 
-    /// Disks that layouts keep if they contain data, each with the scope that erases it.
+    /// The disks that an installation preserves if they contain data, each with the scope that is needed to erase the disk.
     pub fn kept(&self) -> impl Iterator<Item = (&str, EraseScope)> {
         let mirror = self.mirror.iter().map(|path| (path.as_str(), EraseScope::Foreign));
         mirror.chain(self.data.iter().map(|path| (path.as_str(), EraseScope::All)))

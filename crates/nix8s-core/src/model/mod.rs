@@ -44,7 +44,7 @@ pub use crate::value::*;
 /// Everything that one configuration describes.
 #[derive(Debug, Clone, Serialize)]
 pub struct Fleet {
-    /// Clusters are independent: each has its own plan, lock and state directory.
+    /// The clusters, by name. Each cluster has its own plan, lock and state directory.
     pub clusters: BTreeMap<ClusterName, Arc<Cluster>>,
     /// How the reconcile loop runs.
     pub reconciler: ReconcilerSettings,

@@ -8,12 +8,12 @@ use serde_json::Value;
 
 use crate::digest;
 
-/// Objects that belong together: one of `manifests.resources`, one of `helm.charts`, the pools of `metallb`.
+/// Objects that are applied together: an entry of `manifests.resources` or of `helm.charts`, or the pools of `metallb`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ObjectSet {
-    /// Its path in the cluster's configuration: `manifests.web`, `helm.redis`, `metallb`.
+    /// The name of the set, for example `manifests.web`, `helm.redis` or `metallb`.
     pub name: String,
-    /// Where its objects come from.
+    /// Where the objects come from.
     pub source: ObjectSource,
     /// The namespace of objects that specify none (default: `default`).
     pub namespace: Option<String>,
@@ -23,9 +23,9 @@ pub struct ObjectSet {
     pub prune: bool,
     /// Whether objects whose immutable fields change are deleted and created again (default: false).
     pub replace: bool,
-    /// How long to wait until it is ready; `None`: not at all.
+    /// How long to wait until the objects are ready. `None` means that nix8s does not wait.
     pub wait: Option<Duration>,
-    /// Whether it returns to what was there when an upgrade does not become ready (default: true).
+    /// Whether an upgrade that does not become ready is rolled back (default: true).
     pub rollback: bool,
     /// The set that must be applied first.
     pub after: Option<String>,
@@ -70,7 +70,7 @@ impl CrdPolicy {
 }
 
 impl ObjectSet {
-    /// Objects that nix8s makes for a feature. They are not waited for.
+    /// Creates a set of the objects that nix8s generates for a feature. nix8s does not wait until these objects are ready.
     pub fn of_feature(name: &str, objects: Vec<Value>) -> Self {
         Self {
             name: name.to_owned(),
@@ -131,7 +131,7 @@ pub enum ObjectSource {
     Chart(Chart),
 }
 
-/// One of `helm.charts`.
+/// An entry of `helm.charts`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Chart {
     /// The name of the release.
@@ -140,12 +140,12 @@ pub struct Chart {
     pub chart: String,
     /// The version of the chart.
     pub version: Option<String>,
-    /// The SHA-256 that its archive must have.
+    /// The SHA-256 that the chart's archive must have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
-    /// The address of its repository, if `chart` begins with the name of one.
+    /// The URL of the chart's repository, if `chart` begins with a repository name.
     pub repository: Option<String>,
-    /// Whether nix8s creates its namespace.
+    /// Whether nix8s creates the release's namespace.
     pub create_namespace: bool,
     /// Values that nix8s sets; the user's values override them.
     #[serde(skip_serializing_if = "Option::is_none")]

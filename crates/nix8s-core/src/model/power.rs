@@ -25,11 +25,11 @@ pub struct Bmc {
     pub username: String,
     /// A reference to the password.
     pub password: String,
-    /// Redfish: the file with the certificate that the BMC's certificate must lead to.
+    /// Redfish: the PEM file with the BMC's own certificate, or with the CA that has signed that certificate.
     pub ca: Option<String>,
     /// Redfish: whether any certificate is accepted.
     pub insecure: bool,
-    /// How long the machine may be silent before it counts as hung.
+    /// How long the machine may be unreachable before it counts as hung.
     pub boot_timeout: Duration,
 }
 

@@ -12,15 +12,15 @@ use super::Role;
 /// The settings of the boot server, which all clusters of a configuration share.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Pxe {
-    /// The address at which machines reach it; `None`: that of the interface.
+    /// The address at which machines reach the boot server. `None` means the address of `interface`.
     pub ip: Option<IpAddr>,
-    /// The interface that it listens on; `None`: the one that has the address.
+    /// The interface that the boot server listens on. `None` means the interface that has `ip`.
     pub interface: Option<String>,
-    /// Its DHCP settings.
+    /// The DHCP settings.
     pub dhcp: PxeDhcp,
-    /// Whether it serves TFTP (default: true).
+    /// Whether the boot server serves TFTP (default: true).
     pub tftp: bool,
-    /// The port of its HTTP server (default: 8080).
+    /// The port of the HTTP server (default: 8080).
     pub http_port: u16,
     /// The port at which installers report (default: 8443).
     pub tls_port: u16,
@@ -33,15 +33,15 @@ pub struct Pxe {
 /// DHCP settings of the boot server: `provisioning.pxe.dhcp`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PxeDhcp {
-    /// Whether it assigns addresses.
+    /// Whether the boot server assigns addresses.
     pub mode: DhcpMode,
-    /// The first and the last address that it assigns.
+    /// The first and the last address that the boot server assigns.
     pub range: Option<(IpAddr, IpAddr)>,
-    /// The network of these addresses; `None`: that of the interface.
+    /// The subnet of the assigned addresses. `None` means the subnet of the interface.
     pub subnet: Option<IpNet>,
-    /// The gateway that it announces.
+    /// The gateway that is announced to DHCP clients.
     pub gateway: Option<IpAddr>,
-    /// The name servers that it announces.
+    /// The name servers that are announced to DHCP clients.
     pub dns: Vec<IpAddr>,
     /// How long a lease lasts (default: 1h).
     pub lease: Duration,
@@ -69,7 +69,7 @@ pub struct Discovery {
     pub auto_approve: bool,
     /// How long a machine is remembered after its last answer (default: 1h).
     pub ttl: Duration,
-    /// How the boot server finds out whether they are still there.
+    /// How the boot server checks that discovered machines are still reachable.
     pub heartbeat: Heartbeat,
     /// Rules that choose a template by hardware; the first match wins.
     pub rules: Vec<DiscoveryRule>,
@@ -77,19 +77,19 @@ pub struct Discovery {
     pub role: Option<Role>,
 }
 
-/// How the boot server finds out whether discovered machines are still there: `provisioning.pxe.discovery.heartbeat`.
+/// How the boot server checks that discovered machines are still reachable: `provisioning.pxe.discovery.heartbeat`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Heartbeat {
-    /// How often they are asked (default: 1m).
+    /// The interval between checks (default: 1m).
     pub interval: Duration,
     /// How long after its last answer a machine is reported as gone (default: 5m).
     pub timeout: Duration,
 }
 
-/// One of `provisioning.pxe.discovery.rules`.
+/// An entry of `provisioning.pxe.discovery.rules`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct DiscoveryRule {
-    /// Conditions on the hardware, as written: `memoryGb` to `>= 128`.
+    /// The conditions on the hardware, as configured: for example, the key `memoryGb` with the value `>= 128`.
     pub matches: BTreeMap<String, String>,
     /// The template to use.
     pub assign: String,

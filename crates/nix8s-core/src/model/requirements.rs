@@ -1,4 +1,4 @@
-//! What the configuration alone says about the hardware that a machine must have.
+//! The hardware requirements of a machine that follow from the configuration alone.
 
 use schemars::JsonSchema;
 use serde::Deserialize;

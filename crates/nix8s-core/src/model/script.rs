@@ -15,7 +15,7 @@ use super::MachineName;
 pub struct Bootstrap {
     /// The bootstrap phases, by order and name.
     pub phases: Vec<Phase>,
-    /// Scripts in the order in which they run by default: those that others depend on come first.
+    /// The scripts in their default order, in which each script comes after its dependencies.
     pub scripts: Vec<Script>,
     /// The user's reconcilers, by name.
     pub reconcilers: BTreeMap<String, UserReconciler>,
@@ -39,7 +39,7 @@ impl Default for Bootstrap {
 pub mod phase_name {
     /// Secrets are generated.
     pub const PRE: &str = "pre";
-    /// Only for scripts: no step of nix8s belongs to it.
+    /// A phase for user scripts only, without built-in steps.
     pub const DISCOVERY: &str = "discovery";
     /// Machines are created and installed.
     pub const PROVISIONING: &str = "provisioning";
@@ -47,7 +47,7 @@ pub mod phase_name {
     pub const KUBERNETES: &str = "kubernetes";
     /// The platform is installed.
     pub const COZYSTACK: &str = "cozystack";
-    /// Only for scripts: no step of nix8s belongs to it.
+    /// A phase for user scripts only, without built-in steps.
     pub const POST: &str = "post";
 }
 
@@ -61,14 +61,15 @@ pub const BUILT_IN: &[(&str, u32)] = &[
     (phase_name::POST, 1000),
 ];
 
-/// The phase of scripts that name none.
+/// The phase of scripts that do not specify a phase.
 pub const PHASE_DEFAULT: &str = phase_name::POST;
 
-/// A reconciler that users' own may depend on, and that never has anything to do: extensions are part of systems.
+/// The name of a built-in reconciler that user-defined reconcilers may depend on. It never has any work, because extensions are
+/// part of the NixOS systems.
 pub const EXTENSION: &str = "extension";
 
-/// The pseudo-phase after all phases, for `bootstrap.activationScripts`. Its name is the path of a key, so no
-/// phase can have it.
+/// The pseudo-phase after all phases, for `bootstrap.activationScripts`. The name contains a dot, so it cannot collide with a real
+/// phase.
 pub const LAST: (&str, u32) = ("bootstrap.activationScripts", u32::MAX);
 
 /// A bootstrap phase.
@@ -78,27 +79,26 @@ pub struct Phase {
     pub name: String,
     /// No step of a phase starts before all phases with lower orders are finished.
     pub order: u32,
-    /// Its scripts run only if this command exits with 0.
+    /// A command that must exit with 0 for the phase's scripts to run.
     pub condition: Option<Body>,
-    /// Whether it is built in.
+    /// Whether the phase is built in.
     pub is_built_in: bool,
 }
 
 /// A script that the user has configured.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Script {
-    /// Its name: unique among the scripts of a machine.
+    /// The name of the script, which is unique among the scripts of a machine.
     pub name: String,
-    /// When it runs.
+    /// When the script runs.
     pub when: Moment,
     /// Once for the cluster, or once for each machine.
     pub scope: Scope,
-    /// The machines that it runs for; `None`: all of them.
+    /// The machines that the script runs for. `None` means all machines.
     pub nodes: Option<BTreeSet<MachineName>>,
-    /// For a script of the cluster: the machine that `NODE` names, and on which it runs if its place is a
-    /// machine.
+    /// For a cluster-scoped script, the machine that `NODE` names. With `where: node`, the script runs on this machine.
     pub on: Option<MachineName>,
-    /// Where it runs.
+    /// Where the script runs.
     #[serde(rename = "where")]
     pub place: RunsOn,
     /// The command or the text of the script.
@@ -106,17 +106,17 @@ pub struct Script {
     /// The settings of an external provisioner. They may have passwords and references to secrets.
     #[serde(skip)]
     pub settings: Option<serde_json::Value>,
-    /// Scripts that must run before it.
+    /// The scripts that must run before this script.
     pub deps: BTreeSet<String>,
-    /// It runs only if this command exits with 0.
+    /// A command that must exit with 0 for the script to run.
     pub condition: Option<Body>,
-    /// How long it may run.
+    /// How long the script may run.
     pub timeout: Duration,
-    /// Whether a failure blocks the steps after it.
+    /// Whether a failure blocks the following steps.
     pub on_failure: OnFailure,
-    /// Whether it runs again after it has succeeded.
+    /// Whether the script runs again after it has succeeded.
     pub repeat: Repeat,
-    /// Digest of its content and that of its dependencies: a change makes it another script.
+    /// The digest of the script and of its dependencies. A script with a changed digest counts as a new script.
     pub digest: String,
 }
 
@@ -145,15 +145,15 @@ pub enum Moment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Transition {
-    /// It is installed, or adopted.
+    /// The machine is installed or adopted.
     Provision,
-    /// It joins the cluster.
+    /// The machine joins the cluster.
     Join,
-    /// Its pods are evicted.
+    /// The machine's pods are evicted.
     Drain,
-    /// Its system is updated.
+    /// The machine's system is updated.
     Update,
-    /// It has left the cluster.
+    /// The machine has left the cluster.
     Delete,
 }
 
@@ -224,18 +224,18 @@ pub enum Repeat {
     EachApply,
 }
 
-/// A reconciler of the user's: an executable that `nix8s run` starts.
+/// A user-defined reconciler: an executable that `nix8s run` starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct UserReconciler {
-    /// Whether it is started.
+    /// Whether the reconciler is started.
     pub enable: bool,
     /// Reconcilers, built-in or the user's, that must have succeeded once before this one starts.
     pub after: Vec<String>,
     /// The program with its arguments.
     pub run: Vec<String>,
-    /// How often it is started; `None`: see [`UserReconciler::is_long_running`].
+    /// How often the reconciler is started. For `None`, see [`UserReconciler::is_long_running`].
     pub interval: Option<Duration>,
-    /// Files and directories that trigger it when they change.
+    /// The files and directories whose changes trigger the reconciler.
     pub watch_paths: Vec<String>,
 }
 
@@ -259,21 +259,21 @@ impl Bootstrap {
 }
 
 impl Script {
-    /// Whether it runs for this machine.
+    /// Whether the script runs for this machine.
     pub fn concerns(&self, machine: &MachineName) -> bool {
         self.nodes.as_ref().is_none_or(|nodes| nodes.contains(machine))
     }
 }
 
 impl UserReconciler {
-    /// Whether it runs until it is stopped, instead of being started periodically.
+    /// Whether the reconciler runs until it is stopped, instead of being started periodically.
     pub fn is_long_running(&self) -> bool {
         self.interval.is_none() && self.watch_paths.is_empty()
     }
 }
 
 impl Transition {
-    /// Its name in `when`.
+    /// The name of the transition in `when`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Provision => "provision",

@@ -11,11 +11,11 @@ use crate::redacted::Redacted;
 /// Where a cluster's secrets are stored: `secrets`.
 #[derive(Debug, Clone, Serialize)]
 pub struct SecretSettings {
-    /// What encrypts the file, or another source of secrets (default: age).
+    /// The provider that encrypts and stores the secrets (default: age).
     pub provider: SecretProvider,
-    /// The encrypted file, relative to the directory of the configuration (default: secrets/CLUSTER.yaml).
+    /// The encrypted file, relative to the project directory (default: secrets/CLUSTER.yaml).
     pub file: String,
-    /// The recipients that can decrypt it; if empty, those in `.sops.yaml`.
+    /// The recipients that can decrypt the file. If the list is empty, the recipients come from `.sops.yaml`.
     pub recipients: Vec<String>,
     /// The server token, if it is in the configuration, which causes a warning.
     pub token: Option<Redacted>,
@@ -88,7 +88,7 @@ pub enum SecretProvider {
 }
 
 impl SecretProvider {
-    /// Its name in the configuration.
+    /// The name of the provider in the configuration.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Age => "age",

@@ -21,8 +21,8 @@ pub struct ReconcilerSettings {
 /// How much runs at once: `reconciler.concurrency`.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Concurrency {
-    /// How many machines are observed at once. This limits sockets on this computer: OpenSSH's MaxStartups is
-    /// a limit for each machine.
+    /// How many machines are observed at once. This limits the sockets on this computer. OpenSSH's MaxStartups does not matter
+    /// here, because it applies to each machine separately.
     pub observe: usize,
     /// How many systems are built at once.
     pub build: usize,
@@ -42,11 +42,11 @@ pub struct Policy {
     pub interrupt: bool,
     /// Whether members may be removed.
     pub remove: bool,
-    /// Without effect, and still shown: a machine is erased only when it is named.
+    /// Has no effect, but still appears in output. A machine is erased only if the user names the machine.
     pub erase: bool,
     /// How many machines one run may interrupt or remove. `None`: half of the workers, or 5 if that is more.
     pub max_affected: Option<u32>,
-    /// Whether a machine that only fails to answer may be power-cycled.
+    /// Whether a machine may be power-cycled only because it is unreachable.
     #[serde(default)]
     pub power_cycle: bool,
 }

@@ -62,11 +62,11 @@ impl TerraformProgram {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TerraformFiles {
-    /// The user's own, in this directory (`dir`).
+    /// The user's own files, in the directory `dir`.
     Own {
         /// The directory, as it is configured.
         dir: String,
-        /// A digest of the files in it; `None` if they were not read.
+        /// A digest of the files in the directory. `None` if the files were not read.
         digest: Option<String>,
     },
     /// Files that nix8s writes for a provider.

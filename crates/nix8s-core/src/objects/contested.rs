@@ -12,7 +12,7 @@ use super::release::ReleaseId;
 use super::seen::FieldChange;
 use super::seen::ObjectChange;
 
-/// A controller may write a field twice while it starts.
+/// How many repairs make a field contested. A controller may write a field twice while it starts.
 const REPAIRS_MAX: u32 = 3;
 
 /// How long a repair counts. After that time nix8s tries again, because the other controller may be gone.
@@ -21,14 +21,14 @@ const MEMORY: SignedDuration = SignedDuration::from_hours(1);
 /// The key under which the repairs of a whole release are counted.
 const RELEASE: &str = "release";
 
-/// How often and when each field was last repaired, for one content of a set.
+/// The number of repairs and the time of the last repair of each field, for one version of an object set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repairs {
     digest: String,
     fields: BTreeMap<String, (u32, Timestamp)>,
 }
 
-/// The changed fields with their keys. Edits with kubectl are always undone.
+/// Lists the changed fields with their keys in [`Repairs`]. Edits with kubectl are left out, so that they are always reverted.
 fn list_fields(changes: &[ObjectChange]) -> impl Iterator<Item = (String, &ObjectId, &FieldChange)> {
     let fields = changes.iter().flat_map(|change| change.fields.iter().map(|field| (&change.object, field)));
     fields
@@ -42,7 +42,7 @@ impl Repairs {
         self.digest.is_empty()
     }
 
-    /// Counts changes that were applied. The changes of a new content are no repairs.
+    /// Counts applied changes as repairs, unless the set itself has changed and has a new `digest`.
     pub fn record_changes(&mut self, digest: &str, changes: &[ObjectChange], now: Timestamp) {
         // The inventory has to fit into a Secret.
         self.count_repairs(digest, list_fields(changes).take(100).map(|(key, ..)| key), now);
@@ -70,7 +70,7 @@ impl Repairs {
         repairs.is_some_and(|(count, at)| *count >= REPAIRS_MAX && now.duration_since(*at) < MEMORY)
     }
 
-    /// A message if another program's revision of the release is not replaced again.
+    /// Returns a message if nix8s has stopped upgrading the release because another program keeps upgrading it.
     pub fn explain_contested_release(
         &self,
         digest: &str,
@@ -86,7 +86,7 @@ impl Repairs {
         })
     }
 
-    /// A message for each field that is not repaired again.
+    /// Returns a message for each field that nix8s has stopped repairing.
     pub fn explain_contested_fields(
         &self,
         digest: &str,

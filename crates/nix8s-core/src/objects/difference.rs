@@ -95,8 +95,8 @@ const HIDDEN: &str = "(hidden)";
 /// The annotation in which kubectl stores the whole manifest, including the data of Secrets.
 const OF_KUBECTL: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The fields that applying `wanted` changes, with the program that set each, for display. `after` is the
-/// object afterwards. Of the data of Secrets only the keys are shown.
+/// Lists the fields that change when `wanted` is applied, each with the program that set the field, for display. `after` is the
+/// resulting object. For the data of a Secret, only the keys are shown.
 pub fn list_field_changes(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
     describe_changes(live, after, former::list_leftover_fields(live, wanted))
 }

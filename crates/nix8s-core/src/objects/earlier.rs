@@ -1,4 +1,4 @@
-//! An object as nix8s last applied it, read from the object itself: to return to it when an upgrade fails.
+//! Reconstructs what nix8s last applied from the live object, so that a failed upgrade can be rolled back.
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -13,16 +13,16 @@ use super::owner::FieldManager;
 /// An object before an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EarlierObject {
-    /// Its identity.
+    /// The identity of the object.
     #[serde(flatten)]
     pub id: ObjectId,
-    /// What was applied; `None`: there was no such object.
+    /// The object as it was last applied. `None` if the object did not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<Value>,
 }
 
-/// The fields that nix8s has applied to an object and still owns, with their values: applying the result changes nothing.
-/// `None` if it owns none.
+/// Extracts the fields that nix8s has applied to an object and still owns, with their values. Applying the result changes nothing.
+/// Returns `None` if nix8s owns no fields.
 pub fn extract_applied_fields(live: &Value) -> Option<Value> {
     let entries = live["metadata"]["managedFields"].as_array()?;
     let find_entry = |manager: FieldManager| {
@@ -43,11 +43,11 @@ pub fn extract_applied_fields(live: &Value) -> Option<Value> {
     Some(object)
 }
 
-/// The part of a value that a set of fields names.
+/// Extracts the part of a value that a `fieldsV1` set covers.
 fn extract_fields(fields: &Value, live: &Value) -> Value {
     let names = fields.as_object().filter(|names| !names.is_empty());
     let Some(names) = names else {
-        // It is owned as a whole.
+        // An empty set means that the value is owned as a whole.
         return live.clone();
     };
     match live {

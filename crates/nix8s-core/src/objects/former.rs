@@ -1,7 +1,8 @@
-//! Objects that were installed by another program: nix8s takes over the fields that it set, so that those
-//! which are no longer configured are removed.
+//! Transfers the ownership of fields between field managers. When nix8s adopts an object that another program has installed, nix8s
+//! takes over that program's fields, so that fields which are no longer configured are removed.
 //!
-//! The API server keeps a field as long as it has an owner. Without this, Helm and kubectl would own theirs forever.
+//! The API server keeps a field as long as the field has an owner. Without the transfer, Helm and kubectl would own their fields
+//! forever.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +20,8 @@ fn is_former(entry: &Value) -> bool {
     entry["manager"].as_str().is_some_and(|name| INSTALLERS.contains(&name)) && entry["subresource"].is_null()
 }
 
-/// The owners of an object's fields (`metadata.managedFields`) after nix8s has taken over from the program
-/// that installed it; `None` if no such program owns any.
+/// Returns an object's `metadata.managedFields` after nix8s has taken over the fields of the program that installed the object.
+/// Returns `None` if no such program owns any fields.
 pub fn transfer_to_nix8s(live: &Value) -> Option<Vec<Value>> {
     transfer_fields(live, is_former, FIELD_MANAGER, "Apply")
 }
@@ -30,8 +31,8 @@ pub fn transfer_to_helm(live: &Value) -> Option<Vec<Value>> {
     transfer_fields(live, |entry| entry["manager"] == FIELD_MANAGER, FieldManager::Helm.as_str(), "Apply")
 }
 
-/// The owners of an object's fields after a handover. Flux and Argo CD take over the fields of this manager, whereas they could never
-/// remove a field that nix8s still owns.
+/// The owners of an object's fields after a handover. Flux and Argo CD take over the fields of the manager
+/// `kubectl-client-side-apply`, whereas they could never remove a field that nix8s still owns.
 pub fn transfer_to_kubectl(live: &Value) -> Option<Vec<Value>> {
     transfer_fields(live, |entry| entry["manager"] == FIELD_MANAGER, "kubectl-client-side-apply", "Update")
 }

@@ -1,4 +1,4 @@
-//! Values that change each time a chart is rendered: random passwords, certificates, digests of these.
+//! Values that change each time a chart is rendered: random passwords, certificates, and their digests.
 //!
 //! An upgrade keeps random values, because data may depend on them. Values that are only partly random follow the configuration.
 

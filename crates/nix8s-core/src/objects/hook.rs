@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Whether a chart is installed or upgraded: some hooks are only for one of them.
+/// Whether a chart is being installed or upgraded. Some hooks run for only one of these operations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum During {
     /// The chart was never applied as a whole.
@@ -11,14 +11,14 @@ pub enum During {
     Upgrade,
 }
 
-/// When a hook of a chart runs, with its weight. It runs once for each content.
+/// When a hook of a chart runs, with the hook's weight. A hook runs once, and again when its content changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hook {
-    /// Before all other objects of its chart, which wait until it has finished.
+    /// Before all other objects of the chart, which wait until the hook has finished.
     Before(i64),
     /// After all other objects.
     After(i64),
-    /// Never: it is for the other occasion, or for tests, removals or rollbacks by Helm.
+    /// Never, because the hook is for the other operation (install or upgrade), or for Helm's tests, uninstalls or rollbacks.
     Never,
 }
 

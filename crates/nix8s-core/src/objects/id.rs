@@ -33,12 +33,12 @@ impl ObjectKind {
         self.api_version.rsplit('/').next().unwrap_or_default()
     }
 
-    /// Whether a program in the cluster has added this kind: its group is a domain outside k8s.io.
+    /// Whether this is a third-party kind: its API group is a domain outside k8s.io.
     pub fn is_added(&self) -> bool {
         self.group().contains('.') && !self.group().ends_with(".k8s.io")
     }
 
-    /// Whether it is the kind of custom resource definitions.
+    /// Whether this kind is CustomResourceDefinition.
     pub fn is_definition(&self) -> bool {
         self.is("apiextensions.k8s.io", "CustomResourceDefinition")
     }
@@ -60,7 +60,7 @@ impl ObjectKind {
         }
     }
 
-    /// Whether it is this kind, in any version.
+    /// Whether this kind has the given group and name, in any API version.
     pub fn is(&self, group: &str, kind: &str) -> bool {
         self.group() == group && self.kind == kind
     }
@@ -70,9 +70,9 @@ impl ObjectKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
-    /// They belong to a namespace.
+    /// The objects belong to a namespace.
     Namespaced,
-    /// They belong to the cluster as a whole.
+    /// The objects are cluster-scoped.
     Cluster,
 }
 
@@ -95,15 +95,15 @@ pub type ObjectKey<'i> = (&'i str, &'i str, Option<&'i str>, &'i str);
 /// Why a value is not a Kubernetes object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoObject {
-    /// It lacks a field that identifies it.
+    /// The value lacks an identifying field.
     #[error("an object has no {0}")]
     Lacks(&'static str),
     /// An object whose kind is known lacks another field that identifies it.
     #[error("{kind} {name} has no {lacks}")]
     Named {
-        /// Its kind.
+        /// The kind of the object.
         kind: String,
-        /// Its name.
+        /// The name of the object.
         name: String,
         /// The missing field.
         lacks: &'static str,
@@ -111,23 +111,24 @@ pub enum NoObject {
 }
 
 impl ObjectId {
-    /// Whether deleting the object also deletes other objects or data: only the user does that.
+    /// Whether deleting the object also deletes other objects or data. Only the user may delete such an object.
     pub fn is_precious(&self) -> bool {
         let kind = &self.kind;
         kind.is("", "Namespace")
             || kind.is("", "PersistentVolumeClaim")
             || kind.is("", "PersistentVolume")
             || kind.is_definition()
-            // Cozystack uninstalls itself with it.
+            // Deleting the Package uninstalls Cozystack.
             || kind.is("cozystack.io", "Package")
-            // Every volume of LINSTOR needs it.
+            // Every LINSTOR volume depends on the LinstorCluster.
             || kind.is("piraeus.io", "LinstorCluster")
     }
 
     /// Reads the identity of an object.
     ///
     /// # Errors
-    /// If it has no kind, no version or no name. With `generateName` each attempt would create another object.
+    /// If the object has no kind, API version or name. `generateName` is not enough, because each attempt would create another
+    /// object.
     pub fn of(object: &Value) -> Result<Self, NoObject> {
         let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let kind = text(&object["kind"]).ok_or(NoObject::Lacks("kind"))?;
@@ -148,7 +149,7 @@ impl ObjectId {
         self.key() == other.key()
     }
 
-    /// The parts of its identity that are the same in every version of its API.
+    /// The parts of the identity that are the same in every API version.
     pub fn key(&self) -> ObjectKey<'_> {
         (self.kind.group(), &self.kind.kind, self.namespace.as_deref(), &self.name)
     }

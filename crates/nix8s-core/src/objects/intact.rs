@@ -25,7 +25,7 @@ pub fn find_current_outline<'i>(settings: &ObjectSet, inventory: &'i Inventory) 
     (outline.selection == selection && !awaits_crd).then_some(outline)
 }
 
-/// What the metadata of a cluster's objects says about its charts.
+/// The metadata of a cluster's objects and Helm releases, which shows whether charts have drifted.
 #[derive(Debug, Default)]
 pub struct ClusterMetadata {
     /// The digest of the fields that nix8s or Helm owns, for each object that exists.

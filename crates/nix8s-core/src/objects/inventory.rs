@@ -19,7 +19,7 @@ use super::release::ReleaseId;
 /// The namespace of inventories.
 pub const INVENTORY_NAMESPACE: &str = "kube-system";
 
-/// The prefix of an inventory's name; the name of its set follows.
+/// The prefix of an inventory's name, which is followed by the name of the set.
 pub const PREFIX: &str = "nix8s.objects.";
 
 /// The objects of a set that nix8s has applied or was about to apply.
@@ -29,15 +29,15 @@ pub struct Inventory {
     pub objects: Vec<Applied>,
     /// Whether the whole set was applied and, if nix8s waits for that, became ready.
     pub settled: bool,
-    /// Whether objects that are no longer in the set are deleted: used when the set is no longer configured.
+    /// The set's `prune` setting, which is needed after the set has been removed from the configuration.
     pub prune: bool,
     /// Whether the whole set was ever applied.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub installed: bool,
-    /// The set that is applied first, and deleted last.
+    /// The set that is applied before this set, and deleted after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// What its objects were before an upgrade that is not ready yet.
+    /// The state of the objects before an upgrade that has not become ready yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierObject>,
     /// The Helm release of a chart. The charts that earlier versions of nix8s installed have no release.
@@ -85,8 +85,7 @@ pub struct Applied {
     /// The identity of the object.
     #[serde(flatten)]
     pub id: ObjectId,
-    /// Digests of the wanted object, and of the fields that nix8s owned afterwards; `None` if it was not
-    /// recorded that the object was applied.
+    /// The digests of the desired object, and of the fields that nix8s owned after applying it. `None` if no apply was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digests: Option<(String, String)>,
     /// Whether the live object may have values from an encrypted file or from a secret, which plans must not show.
@@ -112,8 +111,8 @@ impl Inventory {
         self.objects.iter().map(|applied| (applied.id.key(), applied)).collect()
     }
 
-    /// Forgets the content of objects that are about to be written. If the run is killed, the next one cannot know which content
-    /// they have, and compares them.
+    /// Clears the content digests of objects that are about to be written. If the run is killed, the next run cannot know the
+    /// content of these objects, and compares them in full.
     pub fn doubt<'i>(&mut self, ids: impl Iterator<Item = &'i ObjectId>) {
         let keys: BTreeSet<ObjectKey<'_>> = ids.map(ObjectId::key).collect();
         for applied in &mut self.objects {

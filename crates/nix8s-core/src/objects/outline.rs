@@ -25,7 +25,7 @@ pub struct ChartOutline {
 
 /// Computes [`ChartOutline::selection`].
 pub fn digest_selection<'i>(settings: &ObjectSet, ids: impl Iterator<Item = &'i ObjectId>) -> String {
-    // A new setting does not compile until someone has decided whether the setting changes a chart's objects.
+    // The pattern names every field, so that whoever adds a setting must decide whether it changes a chart's objects.
     let ObjectSet {
         namespace,
         force_conflicts,

@@ -12,7 +12,7 @@ use crate::digest;
 /// The field manager of nix8s.
 pub const FIELD_MANAGER: &str = "nix8s";
 
-/// The name under which an object is applied.
+/// The field manager with which nix8s applies an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldManager {
     /// For manifests, and for the CRDs and the namespace of a chart.
@@ -53,7 +53,7 @@ fn is_managed(entry: &Value) -> bool {
 
 /// A digest of the fields that nix8s, or else Helm, has applied to an object and still owns; `None` if neither owns a field.
 ///
-/// A program that changes or removes a field takes it from its owners. So as long as this digest is the same
+/// A program that changes or removes a field takes the ownership from the previous owners. So as long as this digest is the same
 /// as after nix8s applied the object, no other program has changed these fields.
 pub fn digest_owned_fields(object: &Value) -> Option<String> {
     let is_own = is_applied_by_nix8s(object);
@@ -64,8 +64,8 @@ pub fn digest_owned_fields(object: &Value) -> Option<String> {
     (!fields.is_empty()).then(|| digest::of(fields.as_bytes()))
 }
 
-/// Adds an annotation to an object that has only a name, such as many a ServiceAccount. An API server records no owner for it,
-/// so nix8s could not tell it from one that another program has created, and would never delete it.
+/// Adds an annotation to an object that has only a name, as many ServiceAccounts do. The API server records no field manager for
+/// such an object, so nix8s could not distinguish it from an object of another program, and would never delete it.
 pub fn annotate_empty_object(object: &mut Value) {
     let is_empty = |value: &Value| value.is_null() || value.as_object().is_some_and(Map::is_empty);
     let has_only = |map: &Value, keys: &[&str]| {
@@ -79,14 +79,14 @@ pub fn annotate_empty_object(object: &mut Value) {
     }
 }
 
-/// The last other program that set a field, if there is one.
+/// Finds the field manager other than nix8s that has most recently set a field.
 pub fn find_other_manager(live: &Value, path: &[Part]) -> Option<String> {
     let others = entries(live).filter(|entry| !is_managed(entry) && has(&entry["fieldsV1"], path));
     let last = others.max_by_key(|entry| entry["time"].as_str().unwrap_or_default())?;
     last["manager"].as_str().map(str::to_owned)
 }
 
-/// Whether a set of fields contains this one, or a list or map around it as a whole.
+/// Whether a `fieldsV1` set contains the field at `path`, or owns an enclosing list or map as a whole.
 fn has(fields: &Value, path: &[Part]) -> bool {
     let mut at = fields;
     for part in path {
@@ -175,8 +175,8 @@ pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
     }
 }
 
-/// Removes the number of replicas from an object that will be applied, if an autoscaler has set it. A number
-/// that the user set with kubectl is not kept.
+/// Removes `spec.replicas` from an object that will be applied, if an autoscaler has set the field. A replica count that the user
+/// has set with kubectl is overwritten.
 pub fn leave_to_autoscaler(object: &mut Value, live: &Value) {
     let scales = |entry: &Value| {
         let by_hand = entry["manager"].as_str().is_none_or(|manager| manager.starts_with("kubectl"));

@@ -1,10 +1,10 @@
 //! Why the pods of a workload do not run.
 //!
-//! The sentences stay the same while a kubelet tries again and again, so that a run can tell how long a cause has lasted.
+//! The messages stay the same while the kubelet retries, so that a run can measure how long a problem has lasted.
 
 use serde_json::Value;
 
-/// The labels of the pods of a Deployment, Job or the like, as a selector.
+/// Formats the label selector for the pods of a workload, such as a Deployment or a Job.
 pub fn format_pod_selector(workload: &Value) -> Option<String> {
     let labels =
         workload["spec"]["selector"]["matchLabels"].as_object().filter(|labels| !labels.is_empty())?;
@@ -12,7 +12,7 @@ pub fn format_pod_selector(workload: &Value) -> Option<String> {
     Some(labels.iter().filter_map(pair).collect::<Vec<_>>().join(","))
 }
 
-/// What is wrong with the newest of these pods that has a problem.
+/// Describes the problem of the newest pod that has a problem.
 pub fn find_pod_problem(pods: &[Value]) -> Option<String> {
     let staying = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     let troubled = staying.filter_map(|pod| Some((&pod["metadata"], diagnose_pod(&pod["status"])?)));

@@ -5,10 +5,10 @@ use serde_json::Value;
 use crate::syntax::parse::kubernetes::ParseError;
 use crate::syntax::parse::kubernetes::parse_documents;
 
-/// Every object in a string.
+/// Parses all objects in a YAML or JSON text.
 ///
 /// # Errors
-/// When it is not valid YAML.
+/// If the text is not valid YAML.
 pub fn parse_objects(text: &str) -> Result<Vec<Value>, ParseError> {
     // Concatenated files keep their byte-order marks.
     let documents = parse_documents(&text.replace("\n\u{feff}", "\n"))?;
@@ -17,7 +17,7 @@ pub fn parse_objects(text: &str) -> Result<Vec<Value>, ParseError> {
     Ok(objects)
 }
 
-/// Adds an object, or the objects of a list; an empty document is none.
+/// Appends the object in a document, or the items of a list, to `objects`. An empty document adds nothing.
 pub fn add_objects(document: Value, objects: &mut Vec<Value>) {
     match document {
         Value::Null => {}

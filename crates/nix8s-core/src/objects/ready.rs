@@ -10,12 +10,12 @@ pub fn has_status(kind: &ObjectKind) -> bool {
     matches!(kind.group(), "apps" | "batch" | "apiextensions.k8s.io") || kind.is_added()
 }
 
-/// Whether Kubernetes deletes an object by itself once it has finished: its absence is then no difference.
+/// Whether Kubernetes deletes the object once it has finished. The absence of such an object does not count as drift.
 pub fn is_deleted_when_finished(object: &Value) -> bool {
     object["kind"] == "Job" && object["spec"]["ttlSecondsAfterFinished"].is_number()
 }
 
-/// The kinds that a custom resource definition asks the API server to serve; none for any other object.
+/// Lists the kinds that a CRD defines, one for each served version. The list is empty for any other object.
 pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
     let spec = &live["spec"];
     let versions = spec["versions"].as_array().filter(|_| id.kind.is_definition()).into_iter().flatten();
@@ -26,15 +26,15 @@ pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
     versions.filter(|version| version["served"] == true).filter_map(kind).collect()
 }
 
-/// Whether a Job or a Pod has failed for good.
+/// Whether a Job or a Pod has failed permanently.
 pub fn has_failed(id: &ObjectId, live: &Value) -> bool {
     let status = &live["status"];
     (id.kind.is("batch", "Job") && is_condition_true(status, "Failed"))
         || (id.kind.is("", "Pod") && status["phase"] == "Failed")
 }
 
-/// Why an object is not ready, for display; `None` if it is. An object whose kind has no status is ready as
-/// soon as it exists.
+/// Returns the reason why an object is not ready, for display, or `None` if the object is ready. An object whose kind has no
+/// status is ready as soon as it exists.
 pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
     let status = &live["status"];
     let observed = status["observedGeneration"].as_i64();
@@ -44,7 +44,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
     let number = |value: &Value| value.as_i64().unwrap_or_default();
     let enough = |has: i64, wants: i64| (has < wants).then(|| format!("{has} of {wants} pods are ready"));
     match (id.kind.group(), id.kind.kind.as_str()) {
-        // Their pods change when the user says so.
+        // A paused Deployment and an OnDelete DaemonSet update their pods only when the user acts, so the update is not awaited.
         ("apps", "Deployment") if live["spec"]["paused"] == true => None,
         ("apps", "DaemonSet") if live["spec"]["updateStrategy"]["type"] == "OnDelete" => {
             enough(number(&status["numberAvailable"]), number(&status["desiredNumberScheduled"]))
@@ -64,7 +64,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
         ("apps", "StatefulSet") => {
             let wants = live["spec"]["replicas"].as_i64().unwrap_or(1);
             let update = &live["spec"]["updateStrategy"];
-            // Old pods are ready until the update reaches them. Those below the partition stay as they are.
+            // Old pods count as ready until the update reaches them. Pods with an ordinal below the partition are not updated.
             let updates =
                 status["currentRevision"] != status["updateRevision"] && update["type"] != "OnDelete";
             let new = wants - number(&update["rollingUpdate"]["partition"]).min(wants);

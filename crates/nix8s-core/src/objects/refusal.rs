@@ -4,7 +4,7 @@
 const IMMUTABLE: &[&str] = &[
     " is immutable",
     "may not change these fields",
-    // The API server has filled in settings of the former strategy, which no owner can remove.
+    // The API server has added defaults for the previous strategy, and no field manager can remove these defaults.
     "may not be specified when strategy `type` is 'Recreate'",
     "may not be changed",
     "may not change once set",
@@ -13,12 +13,12 @@ const IMMUTABLE: &[&str] = &[
     "Forbidden: updates to parameters are forbidden",
 ];
 
-/// Whether an object was refused because a field of the existing one cannot change: it could be replaced.
+/// Whether an error says that a field is immutable. Deleting and recreating the object would work.
 pub fn is_immutable(message: &str) -> bool {
     IMMUTABLE.iter().any(|words| message.contains(words))
 }
 
-/// Parts of the error messages for API servers, or webhooks that they ask, that cannot answer now.
+/// Parts of the error messages that appear when the API server or an admission webhook is temporarily unavailable.
 const PASSING: &[&str] = &[
     "failed calling webhook",
     "etcdserver: ",
@@ -33,7 +33,7 @@ pub fn is_transient(message: &str) -> bool {
     PASSING.iter().any(|words| message.contains(words))
 }
 
-/// Whether it is unknown what applying an object would change, because a webhook with side effects refuses dry runs.
+/// Whether an error says that a webhook with side effects refuses dry runs. The diff of the object is then unknown.
 pub fn is_untried(message: &str) -> bool {
     message.contains("does not support dry run")
 }

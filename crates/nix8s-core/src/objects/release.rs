@@ -70,14 +70,15 @@ impl Revision {
     pub fn parse_hooks(&self) -> Result<Vec<Value>, ParseError> {
         let manifests =
             self.0["hooks"].as_array().into_iter().flatten().filter_map(|hook| hook["manifest"].as_str());
-        // Helm's decoder ends every line, which matters to a block scalar in the last line.
+        // Helm's decoder adds a newline to the last line, which changes the value of a block scalar that ends there.
         Ok(manifests
             .map(|text| parse_objects(&format!("{}\n", text.trim_end())))
             .collect::<Result<Vec<_>, _>>()?
             .concat())
     }
 
-    /// The files of a chart that has the name, version and default values of this revision's chart, and renders to these YAML documents.
+    /// Builds the files of a chart that renders exactly these YAML documents, and has the name, version and default values of this
+    /// revision's chart.
     pub fn build_frozen_chart(&self, documents: impl Iterator<Item = String>) -> BTreeMap<String, String> {
         // Helm stores a chart next to its manifest, in at most 1 MiB, but it does not store subcharts.
         const SUBCHART: &str = "charts/nix8s-rendered";
@@ -111,9 +112,9 @@ pub enum ReleaseNeed {
     Nothing,
     /// A new revision.
     Deployment(During),
-    /// The last revision was interrupted.
+    /// The last revision was interrupted, and must be marked as failed.
     Unlocking,
-    /// Another program is changing the release.
+    /// Another program is changing the release, so nix8s waits.
     Patience,
 }
 

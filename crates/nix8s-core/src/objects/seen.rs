@@ -65,7 +65,7 @@ pub struct FieldChange {
 pub struct SetSeen {
     /// Digest of the wanted objects; `None` if the set is no longer configured or its objects could not be determined.
     pub digest: Option<String>,
-    /// The changes that applying it would make.
+    /// The changes that applying the set would make.
     pub changes: Vec<ObjectChange>,
     /// Objects that were applied for this set and are no longer in any set.
     pub gone: Vec<ObjectId>,
@@ -73,7 +73,7 @@ pub struct SetSeen {
     pub prune: bool,
     /// Whether the whole set was applied and, if nix8s waits for that, became ready.
     pub settled: bool,
-    /// Why it cannot be applied until the user changes something.
+    /// The problems that the user must fix before the set can be applied.
     pub problems: Vec<String>,
     /// Kinds and namespaces that must exist first, and may appear without any action by the user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -6,7 +6,7 @@ use super::During;
 use super::Hook;
 use super::ObjectKind;
 
-/// The stages in which objects are applied: those that others need come first.
+/// The stages in which objects are applied. Objects that other objects depend on come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     /// Custom resource definitions, namespaces and cluster roles.

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::id::ObjectId;
 
-/// The problem of a Secret with a value that YAML has read as a number or the like: `0123` would become 83.
+/// Returns an error message if a value in a Secret's `stringData` is not a string. For example, YAML reads `0123` as 83.
 pub fn find_unquoted_value(object: &Value) -> Option<String> {
     let texts = object["stringData"].as_object().filter(|_| object["kind"] == "Secret")?;
     let (key, _) = texts.iter().find(|(_, value)| !value.is_string() && !value.is_null())?;

@@ -1,4 +1,4 @@
-//! Members of etcd: which of them vote and are healthy, and whether they keep a majority.
+//! The members of etcd: which members vote and are healthy, and whether they keep quorum.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -11,13 +11,13 @@ use crate::model::MachineName;
 /// An etcd member, as another member reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdMember {
-    /// Its id, in hexadecimal as etcdctl prints it.
+    /// The member's id, in hexadecimal as etcdctl prints it.
     pub id: String,
-    /// The name of its machine; empty if its etcd has never started.
+    /// The name of the member's machine. Empty if the member has never started.
     pub name: String,
-    /// Whether it answers and belongs to a majority.
+    /// Whether the member answers and is part of a quorum.
     pub healthy: bool,
-    /// Whether it has no vote yet: it has just joined and is copying the data.
+    /// Whether the member is a learner: it has just joined, is still copying the data, and has no vote yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub learner: bool,
 }
@@ -35,7 +35,7 @@ pub struct EtcdData {
 }
 
 impl Probe {
-    /// Whether the etcd of this machine reports a majority of healthy members.
+    /// Whether this machine's etcd reports enough healthy voters for a quorum.
     pub fn sees_quorum(&self) -> bool {
         let members = self.etcd.as_deref().unwrap_or_default();
         !members.is_empty()
@@ -44,14 +44,15 @@ impl Probe {
 }
 
 impl Observed {
-    /// What machines report about the members of etcd, if these have a majority.
+    /// Lists the etcd members as each machine reports them, for the machines whose etcd has quorum.
     pub fn working_etcd(&self) -> impl Iterator<Item = &[EtcdMember]> {
         let probes = self.machines.values().filter_map(|machine| machine.probe.as_ref());
         probes.filter(|probe| probe.sees_quorum()).filter_map(|probe| probe.etcd.as_deref())
     }
 
-    /// Whether a control plane has lost its etcd data, at least in part, while the other members work and still count
-    /// it. It does not come back by itself: etcd stops at once, and k3s refuses to join while a member has its name.
+    /// Whether a control plane has lost some or all of its etcd data, while the other members have quorum and still list it as a
+    /// member. Such a control plane does not recover by itself: etcd exits at once, and k3s refuses to join while a member has the
+    /// same name.
     pub fn has_lost_data(&self, name: &MachineName) -> bool {
         let probe = self.machines.get(name).and_then(|machine| machine.probe.as_ref());
         let node = self.api.known().and_then(|api| api.nodes.get(name));
@@ -62,28 +63,28 @@ impl Observed {
     }
 }
 
-/// Members with a vote: the majority is counted among these.
+/// Lists the voting members, which are the members that count towards the quorum.
 pub fn list_voters(members: &[EtcdMember]) -> impl Iterator<Item = &EtcdMember> {
     members.iter().filter(|member| !member.learner)
 }
 
-/// How many votes make a majority.
+/// The number of votes that a quorum needs.
 pub fn compute_majority(members: &[EtcdMember]) -> usize {
     list_voters(members).count() / 2 + 1
 }
 
-/// What the restart of a member means for etcd.
+/// The outage of etcd that the restart of a member causes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
-    /// The others are a majority, or the member has no vote to lose.
+    /// The other members keep quorum, or the member is not a healthy voter anyway.
     None,
-    /// One or two members vote, so etcd does not answer until the member is back: the user has to agree.
+    /// etcd has only one or two voters, so it is unavailable until the member is back. The user must approve this outage.
     Short,
-    /// Too few others are healthy: the member must not restart.
+    /// Too few other members are healthy for a quorum, so the member must not restart.
     MajorityLost,
 }
 
-/// What a restart of this member means, if so many `others` vote.
+/// Predicts the outage that a restart of this member causes, if `others` other voters are available.
 pub fn predict_outage(members: &[EtcdMember], name: &MachineName, others: usize) -> Outage {
     if !is_healthy_voter(members, name) || others >= compute_majority(members) {
         return Outage::None;
@@ -91,7 +92,7 @@ pub fn predict_outage(members: &[EtcdMember], name: &MachineName, others: usize)
     if list_voters(members).count() < 3 { Outage::Short } else { Outage::MajorityLost }
 }
 
-/// Whether a member must not restart, as these members see each other.
+/// Whether the restart of a member would cost an etcd with three or more voters its quorum.
 pub fn is_needed_for_quorum(members: &[EtcdMember], name: &MachineName) -> bool {
     let others = list_voters(members).filter(|m| m.healthy && m.name != name.as_str()).count();
     predict_outage(members, name, others) == Outage::MajorityLost

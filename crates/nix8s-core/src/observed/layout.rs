@@ -1,4 +1,4 @@
-//! Which changes only an installation can make: another disk layout, or another system disk.
+//! Detects the changes that need a reinstallation: a different disk layout, or a different system disk.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +8,29 @@ use crate::hardware::Disk;
 use crate::hardware::DiskContent;
 use crate::model::Disks;
 
-/// A configuration key whose value an installed machine cannot get with a new system.
+/// A changed configuration key that cannot take effect without a reinstallation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OtherLayout<'a> {
     /// The key.
     pub key: &'a str,
-    /// Its value in the configuration.
+    /// The configured value.
     pub wanted: &'a str,
     /// The value that the machine was installed with.
     pub is: &'a str,
 }
 
 impl Probe {
-    /// What prevents the machine from getting this system without an installation.
+    /// Finds a change of the disks that prevents the machine from switching to this system without a reinstallation.
     pub fn other_layout<'a>(&'a self, wanted: &'a System, disks: &'a Disks) -> Option<OtherLayout<'a>> {
         let (wanted, is) = (wanted.layout.as_ref()?, self.running.as_ref()?.layout.as_ref()?);
         (wanted != is).then(|| changed_key(wanted, is)).flatten().or_else(|| self.other_disk(disks))
     }
 
-    /// The machine has the configured system disk, and its system is on another one. GRUB would be written to the
-    /// configured disk, whatever is on it.
+    /// Detects that the configured system disk exists, but the system is installed on a different disk. An update would write GRUB
+    /// to the configured disk, whatever that disk contains.
     fn other_disk<'a>(&'a self, configured: &'a Disks) -> Option<OtherLayout<'a>> {
-        // Both disks of a mirror have the system, also while one of them is being replaced.
-        // A rule only counts during an installation.
+        // Mirrors are exempt, because both disks hold the system, even while one disk is being replaced. Disk rules are exempt,
+        // because a rule applies only during an installation.
         let wanted = configured
             .main
             .as_deref()
@@ -47,7 +47,7 @@ impl Probe {
     }
 }
 
-/// The first key with another value.
+/// Finds the first key whose value differs between two layouts.
 fn changed_key<'a>(
     wanted: &'a BTreeMap<String, String>,
     is: &'a BTreeMap<String, String>,

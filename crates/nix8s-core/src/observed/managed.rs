@@ -1,5 +1,4 @@
-//! Annotations of nix8s on Node objects: whether it cordoned them, and which labels, annotations and taints
-//! it manages.
+//! The annotations in which nix8s records that it has cordoned a Node, and which labels, annotations and taints it manages.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -31,7 +30,7 @@ pub struct Managed {
 }
 
 impl Managed {
-    /// Reads it from a Node's annotations; empty if it is missing or unreadable.
+    /// Reads the record from a Node's annotations. The result is empty if the record is missing or unreadable.
     pub fn of(annotations: &BTreeMap<String, String>) -> Self {
         annotations
             .get(MANAGED_ANNOTATION)

@@ -8,7 +8,7 @@ use serde::Serialize;
 /// A volume with an up-to-date copy on the machine that reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
-    /// The name of its DRBD resource; LINSTOR takes that of the PersistentVolume.
+    /// The name of the DRBD resource. LINSTOR uses the name of the PersistentVolume.
     pub name: String,
     /// The nodes that have, or should have, the other copies.
     pub others: BTreeMap<String, CopyState>,
@@ -22,6 +22,6 @@ pub enum CopyState {
     Missing,
     /// The copy is catching up on the writes that it has missed.
     Syncing,
-    /// It has everything that was written.
+    /// The copy has all writes.
     UpToDate,
 }

@@ -27,9 +27,9 @@ const ROOMY_BYTES: u64 = 30_000_000_000;
 /// A machine that nix8s can install.
 #[derive(Debug, Clone)]
 pub struct Candidate {
-    /// Its address, with the prefix length of its network.
+    /// The machine's address, with the prefix length of its network.
     pub address: IpNet,
-    /// Everything that it has reported.
+    /// The machine's probe.
     pub probe: Probe,
     equipment: Arc<Equipment>,
     interface: String,
@@ -75,7 +75,7 @@ impl Candidate {
     /// If the machine is in use, or nix8s cannot derive a working configuration for it.
     pub fn new(ip: IpAddr, probe: Probe) -> Result<Self, Unfit> {
         match &probe.mark {
-            // Someone has booted the installer on purpose. `apply` still erases such a disk only by name.
+            // Someone has booted the installer on purpose. `apply` still erases a marked disk only if the user names the machine.
             _ if probe.os == Os::Installer => {}
             Some(mark) => {
                 return Err(Unfit::OtherCluster {

@@ -28,13 +28,13 @@ const VIP_MARGIN: usize = 4;
 /// A new machine with the user's choices.
 #[derive(Debug, Clone)]
 pub struct NewMember<'a> {
-    /// Its key in `members`.
+    /// The machine's key in `members`.
     pub name: MemberName,
-    /// Its role.
+    /// The machine's role.
     pub role: Role,
     /// The machine.
     pub candidate: &'a Candidate,
-    /// Its system disk.
+    /// The machine's system disk.
     pub disk: &'a Disk,
 }
 
@@ -53,7 +53,7 @@ impl NewMember<'_> {
 /// A new cluster.
 #[derive(Debug, Clone)]
 pub struct NewCluster<'a> {
-    /// Its name.
+    /// The name of the cluster.
     pub name: ClusterName,
     /// The release of nixpkgs.
     pub nixpkgs: &'a str,
@@ -61,7 +61,7 @@ pub struct NewCluster<'a> {
     pub version: &'a str,
     /// The virtual IP address, if there are several control planes.
     pub vip: Option<IpAddr>,
-    /// Its machines.
+    /// The machines of the cluster.
     pub members: Vec<NewMember<'a>>,
 }
 

@@ -8,8 +8,8 @@ use crate::model::Machine;
 use crate::observed::Os;
 use crate::observed::Probe;
 
-/// Whether a machine that was never installed needs an approval to be erased, and shows no sign of belonging to a cluster.
-/// Any other machine must be named, and so must data disks.
+/// Whether `apply` may offer to erase a machine: the machine was never installed, has data on its disks, and shows no sign of
+/// belonging to a cluster. The user must name any other machine with `--erase`, and data disks as well.
 pub fn may_offer_erasure(cluster: &Cluster, machine: &Machine, probe: &Probe) -> bool {
     let contains = |path: &str, content: DiskContent| {
         probe.hardware.disks.iter().any(|disk| disk.has_path(path) && disk.content == content)

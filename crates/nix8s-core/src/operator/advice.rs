@@ -1,4 +1,5 @@
-//! Messages name commands and flags of nix8s. In the status of an object, these are replaced with what works for that object.
+//! Rewrites messages for the status of the operator's objects: replaces the commands and flags of nix8s with their equivalents for
+//! these objects.
 
 use std::sync::LazyLock;
 
@@ -11,7 +12,7 @@ use super::RETRY;
 /// How a command begins in a message.
 const COMMAND: &str = "`nix8s ";
 
-/// Advice about flags, and the annotations and fields that do the same.
+/// Patterns for advice about flags, each with the equivalent annotation or field.
 const FLAGS: [(&str, &str); 4] = [
     (r" \(or `--erase all-new`\)", ""),
     (r"`--erase ([^`:]+):(foreign|all)`", "`nix8s.io/approve=erase-$2/$1`"),
@@ -28,7 +29,7 @@ fn without_flags(message: &str) -> String {
     ALL.iter().fold(message.to_owned(), |text, (flag, other)| flag.replace_all(&text, *other).into_owned())
 }
 
-/// A message with its commands, which are between backticks, as they are for this object.
+/// Replaces the commands and flags in a message, which are between backticks, with their equivalents for this object.
 pub fn rewrite_for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
     let object = kind.row().kind.to_lowercase();
     let replaced = |part: &str| match part.split_once('`') {
@@ -45,7 +46,7 @@ pub fn rewrite_for_object(message: &str, kind: Kind, Metadata { name, namespace,
     parts.next().into_iter().map(str::to_owned).chain(parts.map(replaced)).collect()
 }
 
-/// Advice about `nix8s restore` and `nix8s recover`, and the fields of `spec.procedure` that do the same.
+/// Patterns for advice about `nix8s restore` and `nix8s recover`, each with the equivalent field of `spec.procedure`.
 const REQUEST_FIELDS: [(&str, &str); 8] = [
     (r"for good: `nix8s (restore|recover) [^`]+`", "for good, list them in `lost`"),
     (r"`nix8s restore [^ `]+ --from ([^ `]+)[^`]*`", "`action: Restore, backup: $1`"),

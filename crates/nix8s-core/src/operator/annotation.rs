@@ -1,4 +1,4 @@
-//! Approval by an annotation that names what is approved, and for which machine: `nix8s.io/approve: remove/w3`.
+//! Approvals by annotation. Each word of the annotation names an action and a machine: `nix8s.io/approve: remove/w3`.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,17 +17,18 @@ use crate::observed::Probe;
 use crate::plan::Reason;
 use crate::plan::Wait;
 
-/// The annotation: words with spaces or commas between them.
+/// The annotation with the approvals, which are words separated by spaces or commas.
 pub const ANNOTATION: &str = "nix8s.io/approve";
 
-/// The beginning of the word that approves taking a cluster down.
+/// The prefix of the word that approves destroying a cluster.
 const DESTROY: &str = "destroy/";
 
-/// How often what each word names had happened when the word appeared. An approval is for one time: it is used when that
-/// has happened again.
+/// For each approval word, how often the approved action had happened when the word was added. An approval is valid once: it is
+/// used up when the action happens again.
 pub type Before = BTreeMap<String, u32>;
 
-/// The annotation without the words that are used. `before` is kept with the state of the cluster, and follows the annotation.
+/// Returns the annotation without the approvals that are used up. `before` is stored with the cluster's state, and is updated to
+/// match the annotation.
 pub fn remove_used_words(
     annotations: &BTreeMap<String, String>,
     before: &mut Before,
@@ -42,17 +43,17 @@ pub fn remove_used_words(
     BTreeMap::from([(ANNOTATION.to_owned(), open.join(","))])
 }
 
-/// Whether what an approval names has happened since it is there.
+/// Whether an approval is used up: the approved action has happened since the word was added.
 pub fn is_used(word: &str, before: u32, history: &History) -> bool {
     count_occurrences(word, history) > before
 }
 
-/// How often what a word names has happened.
+/// Counts how often the action that a word approves has happened.
 fn count_occurrences(word: &str, history: &History) -> u32 {
     let Some((what, name)) = word.split_once('/') else { return 0 };
     let transition = match what {
         "remove" | "lost" => Transition::Delete,
-        // Work that interrupts comes again and again.
+        // Interruptions recur, so their approval is never used up.
         "interrupt" => return 0,
         _ => Transition::Provision,
     };
@@ -60,7 +61,7 @@ fn count_occurrences(word: &str, history: &History) -> u32 {
     machine.and_then(|machine| machine.transitions.get(&transition)).map_or(0, |happened| happened.count)
 }
 
-/// Adds what the annotation approves to a approval; returns the words that are no approvals.
+/// Adds the approvals in the annotation to `approval`, and returns the words that are not valid approvals.
 pub fn grant_approvals(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
     let mut unknown = Vec::new();
     for word in list_words(annotations)
@@ -95,7 +96,8 @@ pub fn is_unused(probe: &Probe, status: &MachineStatus) -> bool {
     is_released && !probe.kubelet && !probe.datastore && !probe.distribution_state
 }
 
-/// Approves what NICO and NIO did without asking: updates, removals, and the first installation of an unused machine.
+/// Approves the actions that the NICO and NIO operators took without asking: updates, removals, and the first installation of an
+/// unused machine.
 pub fn grant_unattended(
     approval: &mut Approval,
     cluster: &Cluster,
@@ -114,8 +116,8 @@ pub fn grant_unattended(
     }
 }
 
-/// The word that a deleted cluster with machines waits for. Objects are also deleted with their namespace or their definition, and by
-/// tools that prune.
+/// Returns the approval word that is still missing before a deleted cluster with machines is destroyed. Deletion alone is not
+/// enough, because objects are also deleted with their namespace or CRD, and by tools that prune.
 pub fn find_missing_destroy_approval(cluster: &KubernetesCluster) -> Option<String> {
     let (status, word) = (&cluster.status, format!("{DESTROY}{}", cluster.metadata.name));
     let has_machines = !(status.selected_control_plane_machines.is_empty()
@@ -124,7 +126,7 @@ pub fn find_missing_destroy_approval(cluster: &KubernetesCluster) -> Option<Stri
     (cluster.is_leaving() && has_machines && !is_approved).then_some(word)
 }
 
-/// Machines that the annotation declares to be gone for good: `lost/w3`. Nothing on them is touched.
+/// Lists the machines that the annotation declares permanently lost (`lost/w3`). nix8s changes nothing on these machines.
 pub fn list_lost_machines(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
     list_words(annotations).filter_map(parse_lost_machine).collect()
 }
@@ -152,7 +154,7 @@ fn parse_approval(word: &str) -> Option<(Risk, MachineName, Option<EraseScope>)>
     Some((risk, name.parse().ok()?, scope))
 }
 
-/// The word that would approve what this wait waits for, if an annotation can do that.
+/// Finds the approval word that would resolve this wait, if an annotation can resolve it.
 pub fn find_approval_word(wait: &Wait) -> Option<String> {
     let word = match wait.reason.as_ref()? {
         Reason::InterruptionNeedsApproval { name }

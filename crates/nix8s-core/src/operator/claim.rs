@@ -1,4 +1,4 @@
-//! Which machines does each cluster get? Decided for all clusters at once, so that no machine is in two of them.
+//! Assigns machines to clusters. All clusters are decided at once, so that no machine ends up in two clusters.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use super::machine::Selector;
 /// The machines of one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Claim {
-    /// Control planes, the first one first.
+    /// The machines that are chosen as control planes, beginning with the first server.
     pub control_planes: Chosen,
     /// The machines that are chosen as workers.
     pub workers: Chosen,
@@ -20,16 +20,16 @@ pub struct Claim {
 /// The machines for one role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Chosen {
-    /// Their names, the longest chosen first.
+    /// The names of the machines, in the order in which they were chosen.
     pub machines: Vec<String>,
-    /// How many there are to be.
+    /// The desired number of machines.
     pub wanted: usize,
-    /// Why there are fewer than that.
+    /// The reasons why there are fewer machines than desired.
     pub lacks: Vec<String>,
 }
 
 impl Claim {
-    /// The machines that a cluster has, whatever else is wanted.
+    /// Creates the claim that keeps a cluster's current machines, regardless of its spec.
     pub fn unchanged(status: &KubernetesClusterStatus) -> Self {
         let of = |machines: &[String]| Chosen {
             machines: machines.to_vec(),
@@ -46,21 +46,21 @@ impl Claim {
     }
 }
 
-/// What is wanted for one role.
+/// The machines that a spec requests for one role.
 struct Wanted<'a> {
     named: &'a [String],
     selector: Option<&'a Selector>,
     count: usize,
-    /// Those that were chosen before, the oldest first.
+    /// The machines that were chosen before, oldest first.
     before: &'a [String],
     /// The machines that have the other role.
     others: BTreeSet<&'a String>,
-    /// Whether fewer than wanted are of no use: a control plane does not begin with half of its members.
+    /// Whether the request is all or nothing. A control plane must not start with only half of its members.
     together: bool,
 }
 
-/// Chooses machines for every cluster of a namespace; older clusters come first. `busy` are machines that a
-/// NixosConfiguration of its own names.
+/// Chooses machines for every cluster of a namespace, with priority for older clusters. `busy` lists the machines that a
+/// standalone NixosConfiguration refers to.
 pub fn assign_machines(
     clusters: &[&KubernetesCluster],
     machines: &BTreeMap<String, Machine>,
@@ -68,7 +68,7 @@ pub fn assign_machines(
 ) -> BTreeMap<String, Claim> {
     let mut order = clusters.to_vec();
     order.sort_by_key(|cluster| (cluster.metadata.creation_timestamp, &cluster.metadata.name));
-    // What a cluster has, no other gets, whatever that names or selects.
+    // A cluster keeps its current machines, even if another cluster names or selects them.
     let mut owners: BTreeMap<String, String> = BTreeMap::new();
     for cluster in &order {
         let status = &cluster.status;
@@ -114,7 +114,7 @@ pub fn assign_machines(
     claims
 }
 
-/// What is known when a cluster chooses.
+/// The machines and their owners at the time when a cluster chooses its machines.
 struct View<'a> {
     cluster: &'a str,
     machines: &'a BTreeMap<String, Machine>,
@@ -149,7 +149,8 @@ impl View<'_> {
             .then(|| format!("{name} does not answer: see the conditions of its Machine"))
     }
 
-    /// Whether a machine is or was in the cluster: it has not left yet, or the cluster's object was restored without its status.
+    /// Whether a machine is a recent member of the cluster: the machine has not left yet, or the KubernetesCluster was restored
+    /// without its status.
     fn has_lately(&self, machine: &Machine) -> bool {
         [&machine.status.claimed_by, &machine.status.installed_for]
             .iter()
@@ -182,14 +183,14 @@ fn choose_by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     }
     chosen.wanted = seen.len();
     if wanted.together && !chosen.lacks.is_empty() {
-        // None leaves before its replacement is there.
+        // No control plane leaves before its replacement is available.
         chosen.machines = wanted.before.to_vec();
     }
     chosen
 }
 
 fn choose_by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
-    // Those that came last leave first, and those whose Machine is being deleted.
+    // Machines whose object is being deleted leave in any case. Among the others, the newest members leave first.
     let is_deleted = |name: &String| view.machines.get(name).is_some_and(Machine::is_leaving);
     let stay = |name: &&String| {
         !wanted.others.contains(name)

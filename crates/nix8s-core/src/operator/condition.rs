@@ -1,5 +1,5 @@
-//! Conditions, as Kubernetes defines them (`metav1.Condition`) and Cluster API uses them: always with a reason, with the
-//! generation that they are about, and `Unknown` from the first observation on.
+//! Conditions, as Kubernetes defines them (`metav1.Condition`) and Cluster API uses them: each condition has a reason and an
+//! observed generation, and is present from the start, as `Unknown` until its status is known.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -49,21 +49,21 @@ impl From<bool> for Truth {
     }
 }
 
-/// A condition before it has a time.
+/// A condition without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// What it is about.
+    /// The type of the condition.
     pub kind: &'static str,
-    /// Whether that is the case.
+    /// The status of the condition.
     pub status: Truth,
-    /// Why, in one word.
+    /// The reason, as one CamelCase word.
     pub reason: &'static str,
-    /// Why, in a sentence; may be empty.
+    /// The message for users, which may be empty.
     pub message: String,
 }
 
 impl Finding {
-    /// What is the case, and why.
+    /// Creates a finding from the type, status, reason and message of a condition.
     pub fn new(
         kind: &'static str,
         status: impl Into<Truth>,
@@ -74,8 +74,8 @@ impl Finding {
     }
 }
 
-/// The conditions after these findings: a time changes only with the status, so that nothing is written while nothing
-/// happens. Conditions of others stay.
+/// Merges findings into the existing conditions. A transition time changes only with the status, so that an idle operator writes
+/// nothing. The conditions of other controllers are kept.
 pub fn update_conditions(
     before: &[Condition],
     findings: Vec<Finding>,
@@ -103,12 +103,12 @@ pub fn update_conditions(
     after
 }
 
-/// A time as Kubernetes writes it: whole seconds.
+/// Truncates a time to whole seconds, as Kubernetes stores it.
 pub fn truncate_to_seconds(at: Timestamp) -> Timestamp {
     Timestamp::from_second(at.as_second()).unwrap_or(at)
 }
 
-/// Cuts a message to what a condition may hold.
+/// Truncates a message that is too long for a condition.
 fn truncate_message(message: String) -> String {
     const LENGTH_MAX: usize = 2000;
     match message.char_indices().nth(LENGTH_MAX) {

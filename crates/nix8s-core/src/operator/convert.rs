@@ -1,4 +1,4 @@
-//! Resources in, the configuration that the command line plans with out.
+//! Converts custom resources to the same configuration document that the command line uses.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,14 +24,14 @@ use crate::syntax::Diagnostic;
 use crate::syntax::Severity;
 use crate::syntax::json::merge_into;
 
-/// A value that cannot be used, and its field.
+/// An invalid value in a custom resource, with the path of its field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Refusal {
-    /// The object, if it is another one than the converted: `Machine cp1`.
+    /// The object with the field, such as `Machine cp1`. `None` means the object that is being converted.
     pub object: Option<String>,
     /// The field, such as `spec.ipAddress`.
     pub path: String,
-    /// What is wrong with it.
+    /// What is wrong with the value.
     pub message: String,
 }
 
@@ -44,15 +44,15 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Where the private keys of machines are, in the directory of the configuration. Everything else in it is deleted, so it has a name
-/// that repositories do not use.
+/// The subdirectory of the project directory that holds the private keys of machines. All other files in this subdirectory are
+/// deleted, so it has a name that repositories do not use.
 pub const KEYS: &str = "nix8s.keys";
 
-/// Converts a cluster to the document that nix8s.yaml would hold. `base` is the configuration that its flake has, if it
-/// has one.
+/// Converts a cluster to the document that nix8s.yaml would hold. `base` is the configuration from the cluster's flake, if there
+/// is one.
 ///
 /// # Errors
-/// Every value that cannot be used.
+/// Returns every invalid value.
 pub fn build_cluster_document(
     cluster: &KubernetesCluster,
     claim: &Claim,
@@ -76,7 +76,7 @@ pub fn build_cluster_document(
     }
     merge_into(&mut document, Value::Object(written));
     merge_into(&mut document, json!({ "clusters": { name.as_str(): settings } }));
-    // The resources decide which machines the cluster has: others that the configuration describes are left out.
+    // The resources decide which machines the cluster has. Other members in the configuration are left out.
     let described =
         document["clusters"][name].as_object_mut().and_then(|settings| settings.remove("members"));
     let described = described.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
@@ -86,7 +86,7 @@ pub fn build_cluster_document(
     for (role, chosen) in roles {
         for name in &chosen.machines {
             let Some(machine) = machines.get(name) else {
-                // How it was reached is in the state of the cluster, which is enough to take it down.
+                // A deleted cluster does not need the object: the cluster's state still has the machine's SSH settings.
                 if !cluster.is_leaving() {
                     let message = "this machine is still in the cluster, but its Machine object is gone: create the object again. \
                                    To remove the machine, delete the object afterwards";
@@ -101,7 +101,7 @@ pub fn build_cluster_document(
             let key = key_of(name);
             let mut whole = described.get(&key).cloned().unwrap_or_default();
             merge_into(&mut whole, member.into());
-            // A repository says itself what its machines are installed on.
+            // A repository chooses the disks of its machines itself.
             if let Some(member) = whole.as_object_mut().filter(|_| is_own) {
                 set_default_disk(member, machine);
             }
@@ -119,7 +119,7 @@ pub fn build_cluster_document(
     validate_document(document, name)
 }
 
-/// The key under which a configuration has a machine, or else the machine's name.
+/// Finds the key of a machine in a configuration's `members`. Falls back to the machine's name.
 fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> String {
     let is_it = |(key, member): &(&String, &Value)| match member["name"].as_str() {
         Some(name) => name == machine,
@@ -129,17 +129,17 @@ fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> Str
     other.map_or(machine, |(key, _)| key).to_owned()
 }
 
-/// Removes where the secrets are kept from the settings of a cluster: the operator has its own file and key.
+/// Removes `secrets.file` and `secrets.provider` from a cluster's settings, because the operator has its own file and key.
 pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
     if let Some(secrets) = settings.get_mut("secrets").and_then(Value::as_object_mut) {
         secrets.retain(|key, _| !["file", "provider"].contains(&key.as_str()));
     }
 }
 
-/// The document, if it is in order.
+/// Adds the operator's defaults to a document, and returns the document if it is valid.
 pub(super) fn validate_document(mut document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
     leave_secrets_to_operator(&mut document["clusters"][name]);
-    // No user is there to be asked, as on the command line: interruptions wait for the annotation, unless `policy` allows them.
+    // The operator cannot prompt a user, so interruptions wait for the approval annotation, unless `policy` allows them.
     let mut with_defaults = json!({ "policy": { "interrupt": false } });
     merge_into(&mut with_defaults, document);
     let document = with_defaults;
@@ -155,8 +155,8 @@ pub(super) fn validate_document(mut document: Value, name: &str) -> Result<Value
     if refusals.is_empty() { Ok(document) } else { Err(refusals) }
 }
 
-/// The document of machines that only are looked at: a cluster called [`INVENTORY`] in which none has a role. Machines
-/// with values that cannot be used are left out, and returned with these.
+/// Builds the document with which machines are only observed: a cluster named [`INVENTORY`], in which no machine has a role.
+/// Machines with invalid values are left out, and are returned with their errors.
 pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<String, Vec<Refusal>>) {
     let (mut members, mut left_out) = (Map::new(), BTreeMap::new());
     let mut taken: BTreeMap<String, &String> = BTreeMap::new();
@@ -178,7 +178,7 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
         let has_settings = !configuration.is_empty();
         let mut member = build_member(name, &MachineSpec { configuration, ..machine.spec.clone() });
         member.insert("role".to_owned(), "none".into());
-        // A mistake in one machine must not keep the others from being looked at.
+        // A mistake in one machine must not prevent the observation of the other machines.
         if refusals.is_empty() && has_settings {
             refusals.extend(
                 validate_document(build_inventory_document(&json!({ name: member })), INVENTORY)
@@ -200,7 +200,7 @@ fn build_inventory_document(members: &Value) -> Value {
     json!({ "clusters": { INVENTORY: { "members": members } }, "provisioning": { "manual": {} } })
 }
 
-/// The name of the cluster that holds all machines of a namespace, to look at them.
+/// The name of the pseudo-cluster through which all machines of a namespace are observed.
 pub const INVENTORY: &str = "inventory";
 
 /// The file `cluster.nix` for a flake: names and addresses by role, as the NICO operator's flakes read them.
@@ -222,7 +222,7 @@ pub fn render_cluster_nix(
         "controlPlane": all(&claim.control_planes.machines),
         "workers": all(&claim.workers.machines),
     });
-    // An address in another network is only the example of a template.
+    // A committed virtual IP in another network is just the example value of a template.
     let first = value["controlPlane"][0]["ip"].as_str().and_then(|ip| ip.parse::<Ipv4Addr>().ok());
     if let Some(vip) =
         committed_vip.filter(|vip| first.is_some_and(|ip| ip.octets()[..3] == vip.octets()[..3]))
@@ -256,7 +256,7 @@ pub fn release_members(document: &mut Value, cluster: &str) {
 }
 
 impl Refusal {
-    /// About a field of the converted object.
+    /// Creates a refusal for a field of the object that is being converted.
     pub fn own(path: impl Into<String>, message: impl Into<String>) -> Self {
         Self { object: None, path: path.into(), message: message.into() }
     }
@@ -269,7 +269,7 @@ pub(super) fn check_form(form: &Form, text: &str, path: &str, refusals: &mut Vec
     }
 }
 
-/// The values of a machine that cannot be used.
+/// Lists the invalid values in a Machine's spec.
 pub(super) fn check_machine_spec(name: &str, spec: &MachineSpec) -> Vec<Refusal> {
     let mut refusals = Vec::new();
     check_form(&form::LABEL, name, "metadata.name", &mut refusals);
@@ -289,7 +289,7 @@ pub(super) fn check_machine_spec(name: &str, spec: &MachineSpec) -> Vec<Refusal>
         .collect()
 }
 
-/// A machine as a member.
+/// Converts a Machine's spec to an entry of `members`.
 pub(super) fn build_member(name: &str, spec: &MachineSpec) -> Map<String, Value> {
     let mut member = Value::Object(spec.configuration.clone());
     merge_into(&mut member, json!({ "name": name }));
@@ -307,7 +307,7 @@ pub(super) fn build_member(name: &str, spec: &MachineSpec) -> Map<String, Value>
     }
     let is_root = spec.ssh_user.as_deref().is_none_or(|user| user == "root");
     if !is_root && member["ssh"].get("sudo").is_none() {
-        // Nothing can ask a person for a password.
+        // The operator cannot prompt for a password.
         merge_into(&mut member, json!({ "ssh": { "sudo": "passwordless" } }));
     }
     if spec.ssh_key_secret_ref.is_some() {
@@ -328,13 +328,12 @@ pub(super) fn build_member(name: &str, spec: &MachineSpec) -> Map<String, Value>
     }
 }
 
-/// The file with the password of a machine, next to those with the keys: names of machines have no dots.
+/// The name of the file with a machine's password. It cannot collide with a key file, because machine names have no dots.
 pub fn format_password_file_name(machine: &str) -> String {
     format!("{machine}.password")
 }
 
-/// Says which disk the system goes to, if nothing else does: the one that was found for that when the machine first
-/// answered.
+/// Sets the system disk of a member without disk settings to the disk that was chosen when the machine first answered.
 pub(super) fn set_default_disk(member: &mut Map<String, Value>, machine: &Machine) {
     let says = ["install", "disko", "node"].iter().any(|key| member.contains_key(*key));
     if let Some(disk) = machine.status.hardware_facts.get(SYSTEM_DISK).filter(|_| !says) {
@@ -342,10 +341,10 @@ pub(super) fn set_default_disk(member: &mut Map<String, Value>, machine: &Machin
     }
 }
 
-/// The fact that names the disk for the system.
+/// The key in `status.hardwareFacts` that names the system disk.
 pub const SYSTEM_DISK: &str = "systemDisk";
 
-/// A problem of the document as one of the field that it comes from.
+/// Converts a diagnostic of the document to a refusal for the resource field that the value came from.
 fn convert_to_refusal(problem: &Diagnostic, cluster: &str) -> Refusal {
     const FIELDS: &[(&str, &str)] = &[
         ("ip", "spec.ipAddress"),

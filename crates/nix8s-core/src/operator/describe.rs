@@ -1,4 +1,4 @@
-//! A cluster of a configuration as resources, for `nix8s state push`. [`super::convert`] is the way back.
+//! Converts a configured cluster to custom resources, for `nix8s state push`. [`super::convert`] does the reverse.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -20,25 +20,26 @@ use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
 
-/// Where a cluster goes, and what the operator needs besides its configuration.
+/// Where a cluster is pushed to, and the data that the operator needs in addition to the configuration.
 #[derive(Debug, Clone, Copy)]
 pub struct Destination<'a> {
-    /// The namespace of its resources.
+    /// The namespace of the resources.
     pub namespace: &'a str,
-    /// The fields of a KubernetesCluster that name the repository with the configuration; `None`: the resources contain it.
+    /// The fields of a KubernetesCluster that name the repository with the configuration. `None` if the configuration is embedded
+    /// in the resources.
     pub repository: Option<&'a Value>,
-    /// The SSH host keys of its machines.
+    /// The SSH host keys of the cluster's machines.
     pub host_keys: &'a BTreeMap<MachineName, String>,
 }
 
 /// The resources that describe a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Described {
-    /// Its machines.
+    /// The Machine objects.
     pub machines: Vec<Value>,
-    /// The cluster itself, which names them.
+    /// The KubernetesCluster object, which lists the machines by name.
     pub cluster: Value,
-    /// The status that the cluster begins with: it has these machines already.
+    /// The initial status of the KubernetesCluster, which records that the cluster already has these machines.
     pub status: Value,
 }
 
@@ -47,7 +48,7 @@ pub struct Described {
 pub enum Unfit {
     /// These keys name files, and there is no repository.
     Files(Vec<String>),
-    /// The operator would refuse it or change it, for these reasons.
+    /// The operator would refuse or change the cluster, for these reasons.
     Differs(Vec<String>),
 }
 
@@ -56,10 +57,10 @@ pub fn format_key_secret_name(cluster: &Cluster) -> String {
     format!("{}-ssh-key", cluster.name)
 }
 
-/// Describes a cluster by resources; `document` is the configuration as it was written.
+/// Builds the resources that describe a cluster. `document` is the configuration as the user wrote it.
 ///
 /// # Errors
-/// When the operator would not have the same cluster.
+/// If the operator would not derive the same cluster from the resources.
 pub fn build_resources(
     document: &Value,
     cluster: &Cluster,
@@ -103,7 +104,8 @@ fn extract_configuration(document: &Value, name: &str) -> Result<Value, Unfit> {
     if files.is_empty() { Ok(configuration) } else { Err(Unfit::Files(files)) }
 }
 
-/// Removes the files to log in with, because machines accept the deploy key, and finds other keys whose value is a path.
+/// Removes `ssh.keyFile` and `ssh.passwordFile`, because machines accept the deploy key, and adds all other keys with a relative
+/// path to `files`.
 fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
     match value {
         Value::String(text) if text.starts_with("./") || text.starts_with("../") => {
@@ -122,7 +124,7 @@ fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
     }
 }
 
-/// The spec of a Machine: how it is reached, wherever the configuration says that.
+/// Builds the spec of a Machine from the machine's resolved SSH settings.
 fn build_machine_spec(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value {
     let mut spec = json!({ "sshUser": machine.ssh.user, "sshKeySecretRef": { "name": format_key_secret_name(cluster) } });
     let mut ssh = Map::new();
@@ -141,7 +143,8 @@ fn build_machine_spec(cluster: &Cluster, machine: &Machine, to: &Destination<'_>
     spec
 }
 
-/// How the cluster that the operator makes of the resources differs from this one, apart from how it logs in and keeps secrets.
+/// Lists the differences between `cluster` and the cluster that the operator derives from the resources, apart from SSH
+/// credentials and the storage of secrets.
 fn list_differences(described: &Described, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
     let machines =
         described.machines.iter().filter_map(|it| serde_json::from_value::<super::Machine>(it.clone()).ok());

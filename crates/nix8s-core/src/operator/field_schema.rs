@@ -6,12 +6,12 @@ use schemars::json_schema;
 
 use super::condition::Condition;
 
-/// Any map.
+/// The schema of a map with arbitrary keys.
 pub(super) fn describe_any_map(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
-/// Conditions, of which there is one for each type.
+/// The schema of a list of conditions, with one condition for each type.
 pub(super) fn describe_conditions(generator: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",

@@ -159,7 +159,7 @@ impl Phase {
         Self::Deleting,
     ];
 
-    /// Its name.
+    /// The name of the phase.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Provisioning => "Provisioning",

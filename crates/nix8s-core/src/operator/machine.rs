@@ -1,4 +1,4 @@
-//! `Machine`: a computer that the operator may install and keep.
+//! `Machine`: a computer that the operator may install and manage.
 
 use std::collections::BTreeMap;
 
@@ -141,7 +141,7 @@ pub enum Operator {
 }
 
 impl Selector {
-    /// Whether these labels are chosen. An empty selector chooses everything.
+    /// Whether the selector matches these labels. An empty selector matches everything.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         let all = self.match_labels.iter().all(|(key, value)| labels.get(key) == Some(value));
         let holds = |expression: &Expression| {

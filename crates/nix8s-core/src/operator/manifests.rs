@@ -1,4 +1,4 @@
-//! What installs the operator in a cluster: definitions, accounts with as few rights as possible, and the program.
+//! The manifests that install the operator: CRDs, a ServiceAccount with minimal permissions, and the Deployment.
 
 use serde_json::Value;
 use serde_json::json;
@@ -6,20 +6,20 @@ use serde_json::json;
 use super::Kind;
 use super::schema;
 
-/// What differs between installations.
+/// The settings of one installation of the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// The namespace of the operator.
     pub namespace: String,
-    /// Its image.
+    /// The operator's container image.
     pub image: String,
-    /// The namespaces whose resources it looks after.
+    /// The namespaces that the operator watches.
     pub watched: Vec<String>,
-    /// How many instances there are: one works, and the others take over.
+    /// The number of replicas. One replica is the leader, and the others are on standby.
     pub replicas: Value,
-    /// The repository of clusters that name none.
+    /// The default repository for clusters without `spec.gitRepo`.
     pub git_repo: Option<String>,
-    /// Whether the operator trusts first host keys, and needs no approvals.
+    /// Whether the operator trusts SSH host keys on first use, and needs no approvals.
     pub unattended: bool,
 }
 
@@ -32,7 +32,7 @@ pub const HEALTH: u16 = 8080;
 /// The port for metrics.
 pub const METRICS: u16 = 8000;
 
-/// The user in the image: it has no rights there.
+/// The unprivileged user in the image.
 const USER: u32 = 65532;
 
 /// Every object, in the order in which they can be applied.
@@ -79,7 +79,7 @@ pub fn build_role_and_binding(settings: &Settings, namespace: &str) -> [Value; 2
         rule(machines.group, &all, &["get", "list", "watch", "patch"]),
         rule(configurations.group, &[configurations.plural.to_owned()], &["create", "delete"]),
         rule(machines.group, &[status(machines), status(configurations)], &["patch"]),
-        // Secrets with the state of one belong to it.
+        // The Secrets with the state of a NixosConfiguration have an owner reference to that object.
         rule(configurations.group, &[finalizers(configurations)], &["update"]),
         rule(clusters.group, &[clusters.plural.to_owned()], &["get", "list", "watch", "patch"]),
         rule(clusters.group, &[status(clusters), finalizers(clusters)], &["patch", "update"]),
@@ -148,9 +148,9 @@ fn deployment(settings: &Settings) -> Value {
     let labels = json!({ "app.kubernetes.io/name": NAME });
     let pod = json!({
         "serviceAccountName": NAME,
-        // Steps that run are finished first: an installation takes a while.
+        // The operator finishes running steps before it exits, and an installation takes a while.
         "terminationGracePeriodSeconds": 900,
-        // The pod's first process then collects the connections that ssh leaves in the background.
+        // The pause container then reaps the connection processes that ssh leaves in the background.
         "shareProcessNamespace": true,
         // No fsGroup: directories would be setgid, which Nix does not allow in builds.
         "securityContext": {
@@ -167,7 +167,7 @@ fn deployment(settings: &Settings) -> Value {
             "labelSelector": { "matchLabels": labels },
         }],
         "containers": [container],
-        // Everything that has to last is in the API server.
+        // All persistent state is stored in the API server.
         "volumes": [
             { "name": "data", "emptyDir": {} },
             { "name": "nix", "emptyDir": {} },

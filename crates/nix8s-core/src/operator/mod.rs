@@ -1,4 +1,4 @@
-//! The custom resources of `nix8s operator`: what they hold, the configuration that they are, and what is reported on them.
+//! The custom resources of `nix8s operator`: their fields, their conversion to a configuration, and their status.
 //!
 //! Groups, names and fields are those of the NIO and NICO operators, so that resources made for them keep working.
 
@@ -33,28 +33,29 @@ use machine::MachineStatus;
 use nixos_configuration::NixosConfigurationSpec;
 use nixos_configuration::NixosConfigurationStatus;
 
-/// The version of every kind.
+/// The API version of every kind.
 pub const VERSION: &str = "v1alpha1";
 
-/// The field manager of what the operator writes.
+/// The field manager of the operator.
 pub const MANAGER: &str = "nix8s-operator";
 
 /// The finalizer: the object stays until its machines are released.
 pub const FINALIZER: &str = "nix8s.io/machines";
 
-/// The finalizer of a Machine that a cluster has: its object stays until the machine has left.
+/// The finalizer of a Machine that a cluster has claimed. The object stays until the machine has left the cluster.
 pub const CLAIMED: &str = "nix8s.io/cluster";
 
-/// The finalizer that the NICO and NIO operators left on their objects. Those operators no longer run, so this one removes it.
+/// The finalizer that the NICO and NIO operators left on their objects. Those operators no longer run, so nix8s removes the
+/// finalizer.
 const FORMER_FINALIZER: &str = "kopf.zalando.org/KopfFinalizerMarker";
 
-/// The annotation that pauses an object of any kind; its value does not matter.
+/// The annotation that pauses an object of any kind, unless its value is `false`.
 pub const PAUSED: &str = "nix8s.io/paused";
 
 /// The annotation that pauses a cluster while `nix8s operator exec` uses the cluster's state. The value identifies that process.
 pub const EXEC: &str = "nix8s.io/exec";
 
-/// The annotation whose every new value lets what has failed be tried again.
+/// The annotation that retries failed steps each time its value changes.
 pub const RETRY: &str = "nix8s.io/retry";
 
 /// The label with the cluster that a NixosConfiguration belongs to.
@@ -74,14 +75,14 @@ pub enum Kind {
     KubernetesCluster,
 }
 
-/// How a kind is called.
+/// The API group and the names of a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResourceRow {
-    /// Its API group.
+    /// The API group.
     pub group: &'static str,
-    /// Its name.
+    /// The name of the kind.
     pub kind: &'static str,
-    /// Its name in paths.
+    /// The plural name, as in API paths.
     pub plural: &'static str,
 }
 
@@ -89,7 +90,7 @@ impl Kind {
     /// Every kind; machines come first, because the others refer to them.
     pub const ALL: [Self; 3] = [Self::Machine, Self::NixosConfiguration, Self::KubernetesCluster];
 
-    /// How it is called.
+    /// The API group and the names of this kind.
     pub fn row(self) -> ResourceRow {
         match self {
             Self::Machine => ResourceRow { group: "nio.homystack.com", kind: "Machine", plural: "machines" },
@@ -107,64 +108,65 @@ impl Kind {
     }
 }
 
-/// What Kubernetes knows of every object, as far as it matters here.
+/// The fields of an object's `metadata` that the operator uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Metadata {
-    /// Its name.
+    /// The name of the object.
     pub name: String,
-    /// Its namespace.
+    /// The namespace of the object.
     pub namespace: String,
-    /// Tells it from a later object with its name.
+    /// Distinguishes the object from a later object with the same name.
     pub uid: String,
-    /// Counts the changes of its spec.
+    /// The generation, which increases with each change of the spec.
     pub generation: Option<i64>,
-    /// When it was created.
+    /// When the object was created.
     pub creation_timestamp: Option<Timestamp>,
-    /// When its deletion was asked for.
+    /// When the deletion of the object was requested.
     pub deletion_timestamp: Option<Timestamp>,
-    /// Its labels, which selectors match.
+    /// The labels, which selectors match.
     pub labels: BTreeMap<String, String>,
-    /// Its annotations, which approve and pause.
+    /// The annotations, which hold approvals and pauses.
     pub annotations: BTreeMap<String, String>,
-    /// What has to be done before it can go.
+    /// The finalizers, which block the deletion of the object.
     pub finalizers: Vec<String>,
 }
 
 impl Metadata {
-    /// The finalizers, including one of nix8s.
+    /// The object's finalizers with the finalizer `own` added.
     pub fn finalizers_with(&self, own: &str) -> Vec<String> {
         let mut finalizers = self.finalizers_without(own);
         finalizers.push(own.to_owned());
         finalizers
     }
 
-    /// The finalizers without one of nix8s. An object that is being deleted also loses that of the former operators.
+    /// The object's finalizers without the finalizer `own`. An object that is being deleted also loses the finalizer of the NICO
+    /// and NIO operators.
     pub fn finalizers_without(&self, own: &str) -> Vec<String> {
         let is_former = |name: &String| self.deletion_timestamp.is_some() && name == FORMER_FINALIZER;
         self.finalizers.iter().filter(|name| *name != own && !is_former(name)).cloned().collect()
     }
 }
 
-/// An object: what is wanted, and its last status.
+/// A custom resource with its spec and its last status.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, bound(deserialize = "S: Deserialize<'de> + Default, T: Deserialize<'de> + Default"))]
 pub struct Resource<S, T> {
-    /// What Kubernetes knows of it.
+    /// The object's metadata.
     pub metadata: Metadata,
-    /// What is wanted.
+    /// The desired state.
     pub spec: S,
-    /// Its last reported status.
+    /// The last reported status.
     pub status: T,
 }
 
 impl<S, T> Resource<S, T> {
-    /// Whether it is being deleted.
+    /// Whether the object is being deleted.
     pub fn is_leaving(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Whether it is paused by an annotation.
+    /// Whether an annotation pauses the object.
     pub fn is_paused(&self) -> bool {
         let annotations = &self.metadata.annotations;
         annotations.get(PAUSED).is_some_and(|value| value != "false") || annotations.contains_key(EXEC)

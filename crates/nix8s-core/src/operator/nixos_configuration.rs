@@ -126,7 +126,7 @@ pub struct NixosConfigurationStatus {
 }
 
 impl NixosConfigurationStatus {
-    /// Notes what the machine has: the commit or the system, and what the object adds to it.
+    /// Records that the machine now runs this spec. `commit` is the applied commit or system.
     pub fn has(&mut self, commit: &str, spec: &NixosConfigurationSpec, now: Timestamp) {
         let files = (!spec.additional_files.is_empty()).then(|| digest(&spec.additional_files));
         let all = Some(digest(&(commit, spec)));

@@ -1,4 +1,4 @@
-//! Finds what a configuration would run, read or write in the operator's pod, which has the Secrets of all clusters.
+//! Finds the settings that would run commands or access files in the operator's pod, which has the Secrets of all clusters.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::model::Provisioner;
 use crate::model::RunsOn;
 use crate::value::Destination;
 
-/// A sentence for each such setting.
+/// Returns an error message for each setting that the operator does not allow.
 pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
     let runs = |name| {
         format!(
@@ -32,7 +32,7 @@ pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
         .collect()
 }
 
-/// Why backups would not outlast the pod, or the cluster's object.
+/// Returns an error message if backups would be lost or unreadable without the operator's pod or the KubernetesCluster.
 fn check_backup_survival(cluster: &Cluster) -> Option<&'static str> {
     let (backup, is_local) = (&cluster.backup, |to: &Destination| matches!(to, Destination::Directory(_)));
     if backup.is_on && (backup.to.is_empty() || backup.to.iter().any(is_local)) {
@@ -44,7 +44,7 @@ fn check_backup_survival(cluster: &Cluster) -> Option<&'static str> {
         .then_some("only the operator could read the backups: add your own age key to secrets.recipients")
 }
 
-/// The names of what runs commands on the computer of nix8s.
+/// Lists the names of the scripts, phases, reconcilers and settings that run commands on the computer that runs nix8s.
 fn list_local_commands(cluster: &Cluster) -> BTreeSet<&str> {
     let Bootstrap { scripts, reconcilers, phases } = &cluster.bootstrap;
     let local = scripts.iter().filter(|script| script.place == RunsOn::Local).map(|script| &script.name);
@@ -65,7 +65,7 @@ fn list_local_commands(cluster: &Cluster) -> BTreeSet<&str> {
     local.chain(conditions).chain(reconcilers.keys()).map(String::as_str).chain(settings).collect()
 }
 
-/// The files and directories of that computer that are read or written.
+/// Lists the configured files and directories that nix8s reads or writes on its own computer.
 fn list_local_paths(cluster: &Cluster) -> BTreeSet<&String> {
     let machines = cluster.machines.values();
     let keys =

@@ -16,7 +16,7 @@ use super::nixos_configuration::NixosConfigurationStatus;
 /// A column of `kubectl get`.
 struct Column(&'static str, &'static str, &'static str);
 
-/// A rule that the API server checks, and what it says otherwise.
+/// A CEL rule that the API server checks, and the error message for a violation.
 struct Rule(&'static str, &'static str);
 
 const MACHINE: &[Rule] =
@@ -49,7 +49,7 @@ const CLUSTER: &[Rule] = &[
     ),
 ];
 
-/// The definition of a kind.
+/// Builds the CRD of a kind.
 pub fn build_crd(kind: Kind) -> Value {
     let (short, columns): (&[&str], &[Column]) = match kind {
         Kind::Machine => (
@@ -163,17 +163,17 @@ fn generate_schema<T: JsonSchema>() -> Value {
     schema
 }
 
-/// Makes a JSON Schema one that the API server takes (a structural schema): one type for each value, no references, no
-/// alternatives of schemas.
+/// Turns a JSON Schema into a structural schema, as the API server requires: one type for each value, no references, and no
+/// `anyOf` or `oneOf`.
 fn make_structural(schema: &mut Value) {
     let Value::Object(map) = schema else { return };
-    // Defaults of Rust; the API server would write them into every object.
+    // These are Rust's default values, which the API server would write into every object.
     map.remove("default");
     if let Some(default) = map.remove("x-default") {
         map.insert("default".to_owned(), default);
     }
     map.remove("title");
-    // Absence says the same as null.
+    // An absent field means the same as null.
     if let Some(Value::Array(types)) = map.get("type") {
         let one = types.iter().find(|name| **name != "null").cloned();
         map.insert("type".to_owned(), one.unwrap_or_default());
@@ -181,7 +181,7 @@ fn make_structural(schema: &mut Value) {
     if let Some(Value::Array(choices)) = map.remove("anyOf") {
         let one = choices.into_iter().find(|choice| choice["type"] != "null");
         map.extend(one.and_then(|one| one.as_object().cloned()).into_iter().flatten().filter(|(key, _)| {
-            // The field says more than its type.
+            // The field's description is more specific than the description of its type.
             key != "description"
         }));
         return make_structural(schema);
@@ -205,7 +205,7 @@ fn make_structural(schema: &mut Value) {
     }
 }
 
-/// Whether a value is a structural schema, as far as that can be checked without an API server.
+/// Collects the violations of the rules for structural schemas, as far as they can be checked without an API server.
 #[cfg(test)]
 fn collect_violations(schema: &serde_json::Map<String, Value>, path: &str, all: &mut Vec<String>) {
     const KNOWN: &[&str] = &[

@@ -1,5 +1,5 @@
-//! A NixosConfiguration that no cluster made: the system of one machine, as a flake of the user's own defines it. nix8s keeps it
-//! like a cluster of one machine outside Kubernetes.
+//! A NixosConfiguration that belongs to no cluster: the system of one machine, defined by the user's own flake. nix8s manages it
+//! as a cluster of one machine without Kubernetes.
 
 use std::collections::BTreeMap;
 
@@ -26,10 +26,10 @@ use super::status::ClusterSeen;
 use crate::lifecycle::Stage;
 use crate::syntax::json::merge_into;
 
-/// The Kubernetes version in the configuration, which needs one. Nothing of it is installed.
+/// A placeholder for the Kubernetes version, which every configuration needs. Kubernetes is not installed.
 pub const VERSION: &str = "1.34";
 
-/// Whether a user wrote a configuration. The others are written by the operator, for people to look at.
+/// Whether a user has created this NixosConfiguration. The operator creates the others, for information only.
 pub fn is_standalone(configuration: &NixosConfiguration) -> bool {
     !configuration.metadata.labels.contains_key(CLUSTER_LABEL)
 }
@@ -68,17 +68,17 @@ pub fn find_flake_output(configuration: &NixosConfiguration) -> Option<String> {
     Some(name.trim_matches(['"', '\'']).to_owned())
 }
 
-/// How the machine is installed; a machine that runs NixOS already gets only another system. So does one whose configuration is
-/// deleted: the system that it keeps then need not say how disks are partitioned.
+/// Chooses the provisioner: nixos-anywhere for `fullInstall`, and otherwise nixos-rebuild, which only switches the system. A
+/// deleted configuration also uses nixos-rebuild, so that the machine's final system needs no disk layout.
 pub fn choose_provisioner(configuration: &NixosConfiguration) -> &'static str {
     let installs = configuration.spec.full_install && !configuration.is_leaving();
     if installs { "nixos-anywhere" } else { "nixos-rebuild" }
 }
 
-/// The content of an additional file; `secret` has the data of the Secret that it names.
+/// Reads the content of an additional file. `secret` is the data of the Secret that the file refers to.
 ///
 /// # Errors
-/// Why there is none.
+/// If the source of the content is missing.
 pub fn read_file_content(
     file: &AdditionalFile,
     machine: Option<&Machine>,
@@ -118,7 +118,7 @@ const REACHING: [&str; 2] = ["ssh", "skip"];
 /// flake, and is `None` if the machine is simulated or keeps its system.
 ///
 /// # Errors
-/// Every value that cannot be used.
+/// Returns every invalid value.
 pub fn build_document(
     configuration: &NixosConfiguration,
     machines: &BTreeMap<String, Machine>,
@@ -172,7 +172,7 @@ pub fn build_document(
     convert::validate_document(document, name)
 }
 
-/// The current status of a configuration. `has` is the commit that the machine has, or its system.
+/// Builds the current status of a configuration. `has` is the commit or the system that the machine runs.
 pub fn build_status(
     configuration: &NixosConfiguration,
     seen: &ClusterSeen,

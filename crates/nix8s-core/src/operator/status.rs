@@ -1,4 +1,5 @@
-//! The status of a cluster, and in `machine` that of a machine: conditions, numbers, and the plan in short.
+//! The status of a cluster: conditions, counts of ready machines, and a summary of the plan. The module `machine` builds the
+//! status of a machine.
 
 mod machine;
 mod procedure;
@@ -37,24 +38,24 @@ pub use machine::build_unchecked_status;
 pub use machine::record_applied_configuration;
 pub use procedure::PROCEDURE_UNFINISHED;
 
-/// What is known of a cluster.
+/// The operator's current knowledge about a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterSeen {
-    /// Values that cannot be used.
+    /// The invalid values in the resources.
     pub refusals: Vec<Refusal>,
     /// The last plan; `None` if there is none yet.
     pub plan: Option<Plan>,
     /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
-    /// Why nothing is done, although the resources are in order.
+    /// The error that stops the operator, although the resources are valid.
     pub trouble: Option<String>,
     /// Whether there is a kubeconfig.
     pub has_kubeconfig: bool,
-    /// Words of the annotation that approve nothing.
+    /// The words in the approval annotation that are not valid approvals.
     pub unknown_approvals: Vec<String>,
-    /// Why it is not known whether the repository has a newer commit.
+    /// The error that prevents checking the repository for a newer commit.
     pub outage: Option<String>,
-    /// Whether the operator's loop for it runs.
+    /// Whether the operator's reconcile loop for this cluster is running.
     pub is_running: bool,
     /// The latest request for a procedure, once the loop has read it.
     pub ticket: Option<Ticket>,
@@ -137,7 +138,7 @@ pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> P
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::find_approval_word).collect();
     approve.sort();
     approve.dedup();
-    // What follows the reason of such a wait is advice for the command line.
+    // In a wait for approval, the text after the reason is advice for the command line, so the approval word replaces it.
     let text = |wait: &Wait| match (annotation::find_approval_word(wait), wait.text.split_once(": ")) {
         (Some(word), Some((why, _))) if wait.cause == Cause::NeedsApproval => {
             format!("{why}: approve {word}")
@@ -181,7 +182,7 @@ fn assess_phase(
     } else if seen.plan.is_none() {
         let is_new = cluster.status.observed_generation != cluster.metadata.generation;
         return match before {
-            // It was Ready with the former configuration. The new one has not been compared yet.
+            // The cluster was Ready with the previous spec, and has not been compared with the new spec yet.
             Some(Phase::Ready) if is_new => Some(Phase::Updating),
             before => before.or(Some(Phase::Provisioning)),
         };
@@ -285,7 +286,7 @@ fn assess_readiness(
     of(Truth::False, reason, message)
 }
 
-/// Why nothing is planned, in one word and in a sentence; `None` if something can be.
+/// Returns the reason and the message of a condition if an error blocks the cluster.
 pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
     if !seen.refusals.is_empty() {
         let all: Vec<String> = seen.refusals.iter().map(ToString::to_string).collect();
@@ -302,7 +303,7 @@ pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)
     })
 }
 
-/// What is done next, or waited for.
+/// Returns the reason and the message of a condition for the missing approvals, the next step or the first wait.
 pub(super) fn describe_progress(plan: &PlanStatus) -> (&'static str, String) {
     if !plan.approve.is_empty() {
         let why = plan.blocked.first().map(|why| format!("Blocked: {why}. ")).unwrap_or_default();
@@ -335,12 +336,12 @@ fn assess_role(
     Finding::new(kind, false, "WaitingForNodes", message)
 }
 
-/// Whether the API can answer: most control planes are ready.
+/// Computes the condition `Available`: the API can answer if enough control planes for a quorum are ready.
 fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
     let Some(control) = status.control_plane.as_ref().filter(|_| seen.plan.is_some()) else {
         return Finding::new("Available", Truth::Unknown, "NotCheckedYet", "");
     };
-    // Those that have not joined have no vote.
+    // Control planes that have not joined yet have no vote.
     let is_new = |stage: &Stage| {
         matches!(stage, Stage::Pending | Stage::Discovered | Stage::Provisioning | Stage::Provisioned)
     };
@@ -370,7 +371,7 @@ fn assess_up_to_date(seen: &ClusterSeen) -> Finding {
     Finding::new("UpToDate", false, "Changing", message)
 }
 
-/// Whether members are getting another system.
+/// Computes the condition `RollingOut`: whether members are switching to a new system.
 fn assess_rollout(seen: &ClusterSeen) -> Finding {
     let Some(plan) = &seen.plan else {
         return Finding::new("RollingOut", Truth::Unknown, "NotCheckedYet", "");
@@ -386,7 +387,7 @@ fn assess_rollout(seen: &ClusterSeen) -> Finding {
     Finding::new("RollingOut", !names.is_empty(), reason, names.join(", "))
 }
 
-/// Whether machines are joining or leaving.
+/// Computes the conditions `ScalingUp` and `ScalingDown`: whether machines are joining or leaving.
 fn assess_scaling(claim: &Claim, seen: &ClusterSeen) -> [Finding; 2] {
     if seen.plan.is_none() {
         return ["ScalingUp", "ScalingDown"]

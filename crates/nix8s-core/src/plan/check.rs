@@ -1,6 +1,6 @@
 //! Checks a finished plan against the rules, independently of the planner: the two share no decisions.
 //!
-//! Runs on every plan, in release builds too. If a rule is broken, nothing runs: it is a bug in nix8s.
+//! The check runs on every plan, in release builds too. A violation is a bug in nix8s, and no step of such a plan runs.
 
 mod copies;
 mod destroying;
@@ -48,7 +48,7 @@ pub struct Violation {
     pub text: String,
 }
 
-/// Every rule that this plan would break; none, unless nix8s has a bug.
+/// Lists the safety rules that this plan would break. The list is empty unless nix8s has a bug.
 pub fn list_violations(
     cluster: &Cluster,
     seen: &Observed,
@@ -138,7 +138,7 @@ impl<'a> Check<'a> {
         self.by_machine.get(name).is_some_and(|effects| effects.iter().any(|e| e.kind() == kind))
     }
 
-    /// Nothing is drained, erased or removed on missing knowledge (rule 1).
+    /// Nothing is drained, erased or removed while a relevant fact is unknown (rule 1).
     fn knowledge(&mut self, step: &Step) {
         let Some(name) = step.effect.machine() else { return };
         let lost = self.seen.history.machines.get(name).is_some_and(|p| p.lost);
@@ -235,7 +235,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Kubernetes that runs on another machine of this cluster means that the cluster exists (rule 3).
+    /// If another machine of this cluster already runs Kubernetes, the cluster exists and must not be initialised (rule 3).
     fn unexplained_members(&mut self, step: &Step, first: &MachineName) {
         for (name, seen) in self.seen.machines.iter().filter(|(name, _)| *name != first) {
             let Some(probe) = &seen.probe else { continue };
@@ -248,7 +248,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// The new system is on a machine before that is drained (rule 6).
+    /// The new system is copied to a machine before the machine is drained (rule 6).
     fn copying(&mut self, step: &Step) {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
         let drained = self.has(machine, EffectKind::Cordon) || self.has(machine, EffectKind::Drain);
@@ -335,7 +335,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Within a version, a control plane with another system waits for workers that could be updated.
+    /// If the Kubernetes version stays the same, a control plane is updated only after all workers that can be updated.
     fn workers_first(&mut self, step: &Step, machine: &MachineName) {
         if self.cluster.upgrade.control_planes_first
             || self.node(machine).is_some_and(|n| n.cordon == Cordon::Managed)
@@ -428,8 +428,8 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// etcd keeps its majority (rule 4). Restarting or defragmenting a member takes a vote away for a moment, but only from a healthy
-    /// voter. A learner has no vote.
+    /// etcd keeps its quorum (rule 4). Restarting or defragmenting a member briefly removes a vote, but only if the member is a
+    /// healthy voter. A learner has no vote.
     fn quorum(&mut self) {
         let Some(members) = self.etcd else { return };
         let members: Vec<&EtcdMember> = members.iter().filter(|m| !m.learner).collect();

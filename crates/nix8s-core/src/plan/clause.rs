@@ -1,4 +1,4 @@
-//! Parts of sentences that have several variants.
+//! Clauses and values that are embedded in the messages of plans.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use crate::model::MachineName;
 use crate::model::format_seconds;
 
 sentences! {
-    /// The evidence that another machine answers than the one that was installed.
+    /// The evidence that the machine at an address is not the machine that was installed.
     Sign
     OtherUuid { name: MachineName, is: String, had: String } "another machine answers: its UUID is {is}, {name} had {had}";
     OtherNetworkCard { mac: MacAddr } "another machine answers: none of its network cards has {mac}";
@@ -64,7 +64,7 @@ impl fmt::Display for Silence {
 /// How long ago something happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Age {
-    /// The time since then.
+    /// The elapsed time, in seconds.
     pub seconds: i64,
 }
 
@@ -74,7 +74,7 @@ impl fmt::Display for Age {
     }
 }
 
-/// A time of which sentences name only the day.
+/// A timestamp that is displayed as a date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Day(pub Timestamp);
 
@@ -98,9 +98,9 @@ impl fmt::Display for DiskSizes {
 /// Some machines by name, and the number of others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Several {
-    /// The first ones.
+    /// The names of the first machines.
     pub named: List,
-    /// How many others.
+    /// The number of machines that are not named.
     pub more: usize,
 }
 

@@ -1,5 +1,4 @@
-//! A plan: steps, their order, and what is blocked. It is so specific that the executor has nothing left to
-//! decide.
+//! A plan: the steps, their order, and the blocked work. A plan is so specific that the executor has nothing left to decide.
 
 pub mod check;
 mod clause;
@@ -36,7 +35,7 @@ pub use wait::*;
 pub struct Plan {
     /// The cluster that the plan is for.
     pub cluster: ClusterName,
-    /// When it was made.
+    /// When the plan was made.
     pub at: Timestamp,
     /// The steps that can run now. Steps with an empty `after` may run at once, limited by their lane.
     pub steps: Vec<Step>,

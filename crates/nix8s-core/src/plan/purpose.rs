@@ -123,7 +123,7 @@ sentences! {
     SecretsAreDelivered "the machine must have the current secrets";
     NoLongerNeeded "every machine has the replacement";
 
-    // What is on the cluster, and on this computer.
+    // Node metadata, the kubeconfig, the platform, objects and scripts.
     NodeMetadata { keys: List } "{keys}";
     NodeMetadataIsNoted "records what nix8s manages";
     KubeconfigMissing "this computer has no kubeconfig yet";

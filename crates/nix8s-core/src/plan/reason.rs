@@ -1,7 +1,7 @@
 //! Why something is not done: every sentence about blocked work, with its cause and what the user can do.
 //!
-//! Planning returns one of these values; tests compare them, JSON contains them, and only this file and
-//! `upkeep_reason.rs` have their wording.
+//! Planning returns a [`Reason`] for all blocked work. Tests compare the variants and JSON output contains them. Only this file
+//! and `upkeep_reason.rs` have their wording.
 
 use std::net::IpAddr;
 
@@ -209,7 +209,7 @@ add_upkeep_reasons! {
         "{name} cannot join: its clock is {minutes} minutes behind, so certificates and tokens are not valid there. Run `timedatectl` on it \
          to see whether it reaches a time server";
 
-    // What is not known.
+    // Missing facts.
     [Unknown] SecretsAreLost { file: String }
         "there are no secrets in {file}, and machines of the cluster use them: restore the file from Git or from a copy";
     [GivenUp] SecretOfFileIsMissing { path: String } "the secret file {path} needs a secret that is not available: run `nix8s secrets check`";
@@ -340,7 +340,7 @@ add_upkeep_reasons! {
         "{name} is updated once it has caught up on the volume {volume}";
     [Pause] IsPausing "pausing between two machines";
 
-    // etcd's majority.
+    // etcd's quorum.
     [Quorum] MembersAreIll { name: MachineName, ill: List }
         "{name} joins once every etcd member is healthy and votes; still waiting for {ill}";
     [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
@@ -357,7 +357,7 @@ add_upkeep_reasons! {
         "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: `nix8s recover {cluster}{flags}` continues \
          with the data of {holder}";
 
-    // What needs the user.
+    // Work that needs approval.
     [NeedsApproval] WorkNeedsApproval { name: MachineName }
         "{name} has pending changes, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
@@ -397,7 +397,7 @@ add_upkeep_reasons! {
         "{name} and every other etcd member would be removed, and the cluster's data with them: keep a control plane (add it to the \
          configuration again, or `nix8s node undelete` it), or remove the whole cluster with `nix8s destroy {cluster}`";
 
-    // What failed.
+    // Failures.
     [BackOff] IsTriedAgain { step: EffectKind, subject: String, message: String, attempt: u32, most: u32 }
         "{step} failed on {subject} (attempt {attempt} of {most}) and will be retried: {message}";
     [BackOff] IsRollingBack { name: MachineName } "{name} is rolling back an unconfirmed switch, and will be updated afterwards";

@@ -70,16 +70,16 @@ pub enum EnforcedBy {
     Machine,
 }
 
-/// A row of the list.
+/// An entry of [`RULES`].
 #[derive(Debug)]
 pub struct RuleRow {
     /// The rule that this row describes.
     pub rule: Rule,
-    /// Its number in the documentation.
+    /// The rule's number in the documentation.
     pub number: u8,
-    /// Its name in reports.
+    /// The rule's name in reports.
     pub name: &'static str,
-    /// Where it is enforced.
+    /// Where the rule is enforced.
     pub held: &'static [EnforcedBy],
 }
 
@@ -116,12 +116,12 @@ pub const RULES: &[RuleRow] = rows! {
 };
 
 impl Rule {
-    /// Whether something may happen that needs this fact.
+    /// Returns `fact`, a precondition that this rule requires. Always returns true if a test has disabled the rule.
     pub(crate) fn allows(self, fact: bool) -> bool {
         !self.forbids(!fact)
     }
 
-    /// The row of this rule.
+    /// The entry of this rule in [`RULES`].
     pub fn row(self) -> &'static RuleRow {
         RULES.iter().find(|row| row.rule == self).expect("a test walks the list")
     }
@@ -129,13 +129,13 @@ impl Rule {
 
 #[cfg(not(feature = "mutation"))]
 impl Rule {
-    /// Names the rule for which something is refused: returns `fact`, unless a test has disabled the rule to
-    /// show that its absence is noticed.
+    /// Returns `fact`, a condition under which this rule forbids an action. Mutation tests disable single rules through this
+    /// function, to show that the tests notice a missing rule.
     pub(crate) const fn forbids(self, fact: bool) -> bool {
         fact
     }
 
-    /// Names the rule for which a reason was found: returns the reason, unless a test has disabled the rule.
+    /// Returns `reason`, a refusal that is based on this rule. Mutation tests can disable the rule, which drops the reason.
     pub(crate) fn refuses<T>(self, reason: Option<T>) -> Option<T> {
         reason
     }
@@ -154,19 +154,18 @@ mod mutation {
         static TAKEN_OUT: Cell<Option<Rule>> = const { Cell::new(None) };
     }
 
-    /// Disables one rule for planning and checking on this thread, or enables all again.
+    /// Disables one rule for planning and checking on this thread. `None` enables all rules again.
     pub fn take_out(rule: Option<Rule>) {
         TAKEN_OUT.set(rule);
     }
 
     impl Rule {
-        /// Names the rule for which something is refused: returns `fact`, unless this rule is disabled on
-        /// this thread.
+        /// Returns `fact`, a condition under which this rule forbids an action, or false if the rule is disabled on this thread.
         pub(crate) fn forbids(self, fact: bool) -> bool {
             fact && TAKEN_OUT.get() != Some(self)
         }
 
-        /// Names the rule for which a reason was found: returns the reason, unless this rule is disabled on this thread.
+        /// Returns `reason`, a refusal that is based on this rule, or `None` if the rule is disabled on this thread.
         pub(crate) fn refuses<T>(self, reason: Option<T>) -> Option<T> {
             reason.filter(|_| self.forbids(true))
         }

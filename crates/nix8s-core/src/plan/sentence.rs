@@ -1,8 +1,8 @@
 //! The format in which the wording of plans is defined: one row for each sentence, with its name, its values
 //! and its text.
 
-/// Makes an enum of rows such as `[Cause] Name { value: Type } "text with {value}";`: tests compare the
-/// variants, programs read them, and their `Display` is the sentence.
+/// Defines an enum from rows such as `[Cause] Name { value: Type } "text with {value}";`. Tests compare the variants, programs
+/// read them as JSON, and `Display` prints the text.
 macro_rules! sentences {
     (
         $(#[$meta:meta])* $enum:ident
@@ -33,12 +33,12 @@ macro_rules! sentences {
     };
 }
 
-/// If rows begin with a cause, adds a function that returns it.
+/// Adds the method `cause` to an enum whose rows begin with a cause.
 macro_rules! causes {
     ($enum:ident $([] $name:ident;)+) => {};
     ($enum:ident $([$cause:ident] $name:ident;)+) => {
         impl $enum {
-            /// The cause, for programs and to decide what resolves it.
+            /// The machine-readable cause, which also determines what resolves the wait.
             pub fn cause(&self) -> Cause {
                 match self {
                     $(Self::$name { .. } => Cause::$cause),+

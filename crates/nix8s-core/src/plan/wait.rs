@@ -1,4 +1,4 @@
-//! What is blocked, why, and what it waits for. Everything that nix8s does not do is reported.
+//! Blocked work, and the reason for it. nix8s reports every configured change that it does not make.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -29,7 +29,7 @@ pub struct Wait {
 }
 
 impl Wait {
-    /// Reports that something is not done for this reason.
+    /// Creates a wait from a reason.
     pub fn new(machine: Option<MachineName>, reason: Reason, until: Option<Timestamp>) -> Self {
         Self { machine, cause: reason.cause(), text: reason.to_string(), until, reason: Some(reason) }
     }
@@ -48,7 +48,7 @@ impl Wait {
             || self.machine.as_ref().is_some_and(is_starting)
     }
 
-    /// Reports that an unfinished procedure blocks the whole cluster.
+    /// Creates the wait with which an unfinished procedure blocks the whole cluster.
     pub fn for_unfinished(record: &ProcedureRecord) -> Self {
         let (procedure, cluster) = (record.noun(), record.cluster.to_string());
         Self::new(
@@ -60,7 +60,7 @@ impl Wait {
 }
 
 impl Reason {
-    /// Why something is not done although nothing else prevents it: policy forbids it without asking.
+    /// Creates the reason for work that is blocked only because the policy requires an approval for this risk.
     pub fn denied(name: &MachineName, risk: Risk) -> Self {
         let name = name.clone();
         match risk {

@@ -77,8 +77,8 @@ pub fn plan_delivery(
     Ok(ProcedurePlan { postponed: survey.unavailable.clone(), ..sequence.into_plan() })
 }
 
-/// If the datastore has the new server token already, the missing token files may be the very reason for the refusal. Writing these
-/// files restarts nothing, and lets the servers start again.
+/// Plans to write only the token files, if the datastore already has the new server token. The outdated files may be the very
+/// reason for `refusal`. Writing the files restarts nothing, and lets the servers start again.
 fn plan_token_repair(cluster: &Cluster, survey: &Survey, refusal: Refusal) -> Result<ProcedurePlan, Refusal> {
     let is_restoring = survey.find_unfinished(cluster).is_some_and(|record| record.backup.is_some());
     let Some(holder) = survey.members().find(|member| member.has_replaced_token && !is_restoring) else {

@@ -1,4 +1,4 @@
-//! Plans the four procedures that a user orders: a restore, a recovery, a CA rotation and a secret delivery.
+//! Plans the four procedures that a user can request: a restore, a recovery, a CA rotation and a secret delivery.
 //!
 //! A plan begins by writing a record on the control planes, which blocks all other plans. Each plan is made from what the machines
 //! report, so planning again continues an interrupted procedure.

@@ -57,7 +57,7 @@ pub fn plan_recovery(
     let mut sequence = Sequence::new(cluster, survey, "recover", Some(record));
     sequence.add_beginning();
     if !sequence.is_committed() || !first.probe.sees_quorum() {
-        // The others keep their data until this member has started, because its data may be damaged.
+        // The other members keep their data until the chosen member has started, because the chosen member's data may be damaged.
         sequence.add_action(
             &ProcedureAction::StopEtcd,
             survey.others(name).filter(|other| other.log_end.is_some()),
@@ -71,7 +71,8 @@ pub fn plan_recovery(
     Ok(sequence.into_plan())
 }
 
-/// A restarted cluster has a single member until the procedure has finished, so this is the original cluster.
+/// Whether the machine has quorum in an etcd with several voters. That must be the original cluster, because a restarted cluster
+/// has a single member until the procedure has finished.
 fn has_quorum_with_others(present: &Present) -> bool {
     present.probe.sees_quorum() && list_voters(present.probe.etcd.as_deref().unwrap_or_default()).count() > 1
 }

@@ -28,7 +28,7 @@ use crate::procedure::ProcedureRecord;
 pub struct RestoreRequest<'r> {
     /// The value for `--from` that finds the backup on any computer.
     pub name: &'r str,
-    /// The backup's description of itself.
+    /// The manifest in the backup.
     pub manifest: &'r Manifest,
     /// Whether the backup belongs to another cluster with the same name, and the user has not accepted that.
     pub is_of_another_cluster: bool,
@@ -175,8 +175,8 @@ fn ensure_backup_fits(
     Ok(())
 }
 
-/// The control planes join after the record has ended. A user who repeats a command that was killed then must not lose the writes that
-/// the restored cluster has accepted.
+/// Refuses to repeat a restore whose control planes are still joining, which happens after the record has ended. A user who reruns
+/// a command that was killed at that stage must not lose the writes that the restored cluster has accepted.
 fn ensure_not_just_restored(
     cluster: &Cluster,
     survey: &Survey,
@@ -196,7 +196,7 @@ fn ensure_not_just_restored(
     }
 }
 
-/// The credentials of these workers are newer than the backup, so the workers have to join again.
+/// Finds the workers that have joined after the backup. Their credentials are newer than the backup, so they have to join again.
 fn find_workers_joined_since(cluster: &Cluster, history: &History, at: Timestamp) -> BTreeSet<MachineName> {
     let has_joined_since = |name: &&MachineName| {
         let joins =

@@ -90,7 +90,8 @@ pub fn plan_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<P
     Ok(ProcedurePlan { postponed, ..sequence.into_plan() })
 }
 
-/// k0s trusts only one CA at a time, so all control planes switch together. The new CAs stay staged until every machine uses them.
+/// Plans a CA rotation for k0s, which trusts only one CA at a time, so all control planes switch together. The new CAs stay staged
+/// until every machine uses them.
 fn plan_k0s_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<ProcedurePlan, Refusal> {
     let continued = survey.find_rotation(cluster, Credentials::Authorities(Goal::New))?;
     // After the checkpoint the cluster may be stopped, and a quorum of the control planes is enough to start it.
@@ -132,7 +133,7 @@ fn plan_k0s_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<P
 }
 
 /// Plans to end the record of an unfinished rotation, so that `apply` can repair the cluster. The plan undoes nothing, and the
-/// rotation continues when the user orders it again.
+/// rotation continues when the user requests it again.
 ///
 /// # Errors
 /// If another procedure is unfinished, or the cluster cannot work in its present state.

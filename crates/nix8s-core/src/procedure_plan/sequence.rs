@@ -45,8 +45,8 @@ impl ProcedurePlan {
     }
 }
 
-/// Workers that restart together, even if the configuration sets no limit. Each of them asks a control plane over one SSH
-/// connection, and sshd allows ten sessions per connection by default (`MaxSessions`).
+/// The most workers that restart together, even if the configuration sets no limit. Each worker's step queries a control plane
+/// over one shared SSH connection, and sshd allows ten sessions per connection by default (`MaxSessions`).
 const WORKERS_AT_ONCE_MAX: u32 = 8;
 
 pub struct Sequence<'s> {

@@ -30,7 +30,7 @@ pub struct Present {
     pub machine: Arc<Machine>,
     /// What the machine reports about itself.
     pub probe: Probe,
-    /// The end of its etcd log; `None` if the machine has no data that a cluster could continue with.
+    /// The end of the machine's etcd log. `None` if the machine has no data that a cluster could continue with.
     pub log_end: Option<LogEnd>,
     /// The CAs that the machine trusts.
     pub trust: Option<Trust>,
@@ -59,7 +59,7 @@ impl Present {
     }
 }
 
-/// The answers of a cluster's machines.
+/// The state of a cluster's machines, collected before a procedure is planned.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     /// When the machines were asked.
@@ -119,7 +119,8 @@ impl Survey {
         entries.map(|(name, cause)| (name.clone(), cause.clone())).collect()
     }
 
-    /// A control plane that does not answer may still run, and would continue the old cluster next to the restarted cluster.
+    /// Fails unless every unreachable control plane is declared lost. Such a control plane may still run, and would continue the
+    /// old cluster next to the restarted cluster.
     pub(super) fn ensure_silent_are_lost(
         &self,
         cluster: &Cluster,
@@ -135,7 +136,7 @@ impl Survey {
         Err(Refusal::MayStillRun { causes, command: record.finishing_command() })
     }
 
-    /// A rotation restarts every control plane, so every control plane has to answer.
+    /// Fails unless every control plane answers, because a rotation restarts all control planes.
     pub(super) fn ensure_control_planes_answer(&self, cluster: &Cluster) -> Result<(), Refusal> {
         let causes = self.list_unavailable_control_planes(cluster);
         if causes.is_empty() { Ok(()) } else { Err(Refusal::Unavailable { causes }) }
@@ -170,7 +171,7 @@ impl Survey {
         on: &MachineName,
         rotates: Option<Credentials>,
     ) -> ProcedureRecord {
-        // The time also outranks the records of lost machines, which cannot be read.
+        // With the current time as a lower bound, the number also outranks the records on lost machines, which cannot be read.
         let sequence = self
             .records()
             .map(|record| record.sequence.saturating_add(1))

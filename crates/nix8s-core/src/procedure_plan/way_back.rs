@@ -1,8 +1,8 @@
-//! The way back to the minor release before an upgrade, when a cluster is restored from a backup of that time.
+//! Plans the downgrade to an earlier minor release, when a cluster is restored from a backup that was made before an upgrade.
 //!
-//! Running clusters are never downgraded: etcd and the API server may have written what earlier releases cannot read.
-//! A restored cluster has none of that. So its machines get the systems of the earlier release while Kubernetes is
-//! stopped, and the backup is restored by the programs that made it.
+//! Running clusters are never downgraded, because etcd and the API server may have written data that earlier releases cannot read.
+//! The backup has no such data. So the machines get the systems of the earlier release while Kubernetes is stopped, and the backup
+//! is restored by the same release that made it.
 
 use super::refusal::Refusal;
 use crate::approval::Risk;
@@ -21,12 +21,12 @@ use crate::plan::Step;
 pub struct WayBack {
     /// Builds and copies the systems, while the cluster still runs.
     pub prepare: Vec<Step>,
-    /// Activates them, once Kubernetes is removed from the control planes.
+    /// Activates the systems, once Kubernetes is removed from the control planes.
     pub switch: Vec<Step>,
 }
 
-/// The steps that bring machines back to the configured release. Control planes are switched after the workers, and
-/// `last` at the end: as long as it runs the later release, an interrupted restore can be repeated.
+/// Plans the steps that downgrade machines to the configured release. Workers are listed before control planes, and `last`
+/// switches after all other machines: as long as `last` runs the later release, an interrupted restore can be repeated.
 ///
 /// # Errors
 /// If a member cannot get its system.

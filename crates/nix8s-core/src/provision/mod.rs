@@ -60,41 +60,41 @@ pub const ROWS: &[ProvisionerRow] = &[
 pub struct ProvisionerRow {
     /// The provisioner.
     pub provisioner: Provisioner,
-    /// Its name in the configuration.
+    /// The name of the provisioner in the configuration.
     pub name: &'static str,
-    /// What it is, in one sentence.
+    /// A description of the provisioner, in one sentence.
     pub about: &'static str,
-    /// The tables of its settings, which are below its name in `provisioning`.
+    /// The tables with the keys of `provisioning.<name>`.
     pub settings: &'static [&'static [Key]],
     /// Where the first system comes from.
     pub first_system: FirstSystem,
-    /// What its machines are installed on.
+    /// How the system disk is chosen.
     pub disk: SystemDisk,
-    /// Whether it identifies machines by their MAC addresses.
+    /// Whether the provisioner identifies machines by their MAC addresses.
     pub needs_mac: bool,
-    /// Whether it learns the addresses of its machines, so that `ip: auto` is allowed.
+    /// Whether the provisioner discovers the addresses of its machines, so that `ip: auto` is allowed.
     pub learns_address: bool,
-    /// Whether nix8s has the machines created.
+    /// Whether nix8s creates the machines, through Terraform or Lima.
     pub creates: bool,
-    /// What it waits for if a machine does not answer, and what to do about it.
+    /// The advice that is shown while a new machine does not answer.
     pub expects: &'static str,
 }
 
 /// Where the first system of a machine comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FirstSystem {
-    /// nixos-anywhere installs it.
+    /// nixos-anywhere installs the system.
     Installed,
-    /// The machine has one already, which nix8s adopts.
+    /// The machine already has a system, which nix8s adopts.
     TakenOver,
 }
 
 /// The disk that a system is installed on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SystemDisk {
-    /// The configuration has to name it.
+    /// The configuration must name the disk.
     Named,
-    /// This one, if the configuration names none: virtual machines are alike. `nix/lib/fleet.nix` has the same.
+    /// The default disk, because all virtual machines of the provisioner are alike. `nix/lib/fleet.nix` has the same default.
     Usual(&'static str),
     /// The machine has its system already.
     HasSystem,
@@ -154,17 +154,17 @@ impl Provisioner {
         ROWS.iter().find(|row| row.name == name).map(|row| row.provisioner)
     }
 
-    /// Its row in [`ROWS`].
+    /// The provisioner's row in [`ROWS`].
     pub fn row(self) -> &'static ProvisionerRow {
         ROWS.iter().find(|row| row.provisioner == self).expect("every provisioner has a row")
     }
 
-    /// Its name in the configuration.
+    /// The name of the provisioner in the configuration.
     pub fn as_str(self) -> &'static str {
         self.row().name
     }
 
-    /// Whether nix8s has the machine created.
+    /// Whether nix8s creates the machine, through Terraform or Lima.
     pub fn creates(self) -> bool {
         self.row().creates
     }
@@ -174,7 +174,7 @@ impl Provisioner {
         self.row().first_system == FirstSystem::Installed
     }
 
-    /// Whether it adopts the running NixOS, and erases nothing.
+    /// Whether the provisioner adopts the running NixOS, and erases nothing.
     pub fn takes_over(self) -> bool {
         self.row().first_system == FirstSystem::TakenOver
     }

@@ -35,7 +35,7 @@ const SETTINGS: &[Key] = &[
     key("dhcp", DHCP, "The DHCP server."),
     key("tftp", TFTP, "The TFTP server, for firmware without HTTP boot."),
     key("http", HTTP, "The HTTP server, for kernels and images."),
-    // Servers with much memory test it for minutes before they boot.
+    // Servers with a lot of RAM run memory tests for minutes before they boot.
     key_or("bootTimeout", Kind::Text(&form::MINUTES), "10m", "How long a machine may take to boot before it counts as failed."),
     key("discovery", DISCOVERY, "Machines that boot over the network and are not configured."),
 ];

@@ -1,4 +1,4 @@
-//! Suggestions for what does not match the schema: where a key belongs, and how to write a value.
+//! Suggestions for keys and values that do not match the schema: where a key belongs, and how to write a value.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -13,10 +13,10 @@ use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
-/// Levels below a table in which a key is searched.
+/// How many levels of a table are searched for a misplaced key.
 const DEPTH_MAX: usize = 4;
 
-/// Places in a suggestion. A key that occurs in more places gives no hint about where it belongs.
+/// How many paths a suggestion may list. For a key that occurs at more paths, a suggestion would not help.
 const PLACES_MAX: usize = 3;
 
 /// The placeholder for a name in a suggested path.
@@ -25,12 +25,12 @@ pub const NAME: &str = "NAME";
 /// The paths of each key.
 type Places = BTreeMap<&'static str, Vec<String>>;
 
-/// The right place of a key that is a level too high, such as `ha.vip`.
+/// Finds the right path of a key that is written a level too high, such as `ha.vip`.
 pub fn find_place_below(key: &str, tables: &[&'static [Key]]) -> Option<String> {
     find_paths_below(&tables.iter().flat_map(|table| table.iter()).collect::<Vec<_>>(), key)
 }
 
-/// The right place of a key that is a level too low or in the wrong map, such as `clusters.prod.version`.
+/// Finds the right path of a key that is written a level too low or in the wrong map, such as `clusters.prod.version`.
 pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
     let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
@@ -46,9 +46,9 @@ pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
     })
 }
 
-/// The nearest paths of a key below these keys, unless there are too many.
+/// Finds the shortest paths of the key `wanted` below `keys`. Returns `None` if there are too many paths.
 fn find_paths_below(keys: &[&'static Key], wanted: &str) -> Option<String> {
-    /// Earlier results by the address and length of the table: tables never change, and thousands of keys may be wrong.
+    /// A cache, indexed by the address and length of the table. Tables never change, and thousands of keys may be wrong.
     static KNOWN: Mutex<BTreeMap<(usize, usize), Places>> = Mutex::new(BTreeMap::new());
     let table = (std::ptr::from_ref::<Key>(keys.first()?).addr(), keys.len());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -68,7 +68,7 @@ pub fn list_path_keys<'a>(path: &Path<'a>) -> Vec<&'a str> {
     }
 }
 
-/// The nearest paths of all keys below these.
+/// Maps the name of each key below `keys` to its shortest paths.
 fn index_key_paths(keys: &[&'static Key]) -> Places {
     let inside = |(path, key): &(String, &'static Key)| {
         let own = key.kind.keys().into_iter().map(|below| (format!("{path}.{}", below.name), below));
@@ -126,12 +126,12 @@ const KEYS: &[(&str, &str)] = &[
     ("tlssan", "apiServerAddresses"),
 ];
 
-/// The key of nix8s for a key of another tool.
+/// Translates another tool's key to the matching key of nix8s.
 pub fn translate_key(letters: &str) -> Option<&'static str> {
     KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, managed)| *managed)
 }
 
-/// The word of nix8s for a word of another tool, if it is one of `words`.
+/// Translates another tool's term, such as `master`, to the term of nix8s, if the result is in `words`.
 pub fn translate_word(word: &str, words: &[&'static str]) -> Option<&'static str> {
     let managed = match word.to_ascii_lowercase().as_str() {
         "master" | "controlplane" | "control_plane" | "control plane" | "server" | "controller"

@@ -17,7 +17,7 @@ use crate::setting::secret_key;
 use crate::distribution;
 use crate::provision;
 
-/// A cluster.
+/// The keys of a cluster.
 pub const CLUSTER: Kind = Kind::Table(&[
     &[
         key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution. Support for k0s is experimental."),
@@ -62,7 +62,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
     ],
 ]);
 
-/// A member.
+/// The keys of a cluster's member.
 pub const MEMBER: Kind = Kind::Table(&[
     &[
         key("node", Kind::Either(&[Kind::Text(&form::TEXT), node::INLINE]), "The machine's template: the name of an entry of `nodes`, or an inline template."),

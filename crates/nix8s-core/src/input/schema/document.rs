@@ -22,7 +22,7 @@ pub const DOCUMENT: Kind = Kind::Table(&[&[
     key("acknowledgedWarnings", Kind::List(&Kind::Text(&form::WARNING)), "Warnings that nix8s no longer prints. An entry with a path only covers that key and the keys below it."),
 ]]);
 
-/// Steps that run at once in a lane. More than the machines of any lane would have no effect.
+/// The range of a concurrency limit. A limit above the number of machines has no effect.
 const LANE: Kind = Kind::Int(1, 1000);
 
 /// The keys of `reconciler`: how the loop runs.

@@ -1,4 +1,4 @@
-//! The JSON Schema for editors. It has the rules for single values, not those across keys.
+//! The JSON Schema for editors. It has the rules for single values, but no rules that involve several keys.
 
 use serde_json::Map;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Note;
 
-/// The schema of a document (2020-12).
+/// Builds the JSON Schema (draft 2020-12) of a configuration.
 pub fn build_json_schema() -> Value {
     let mut all = json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -23,14 +23,14 @@ pub fn build_json_schema() -> Value {
     all
 }
 
-/// Whether keys have descriptions. Below a deprecated key they have none; the current key has them.
+/// Whether keys get descriptions. Keys below a deprecated key get none, because they are described below the current key.
 #[derive(Clone, Copy)]
 enum Sentences {
     Given,
     LeftOut,
 }
 
-/// `null` is valid for every key: it removes a setting of the template.
+/// Builds the schema of a kind of value. `null` is valid for every key, because it removes a setting of the template.
 fn build_kind_schema(kind: &Kind, sentences: Sentences) -> Value {
     match kind {
         Kind::Any => json!({}),

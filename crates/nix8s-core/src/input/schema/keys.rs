@@ -13,8 +13,8 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Note;
 
-/// Keys that occur in several places and are described once: the prefix of their paths in the description, the places
-/// (`*` is any name), and the keys.
+/// Tables of keys that occur at several paths but are documented once. Each entry has the path prefix in the documentation, the
+/// real paths (`*` is any name), and the keys.
 const SHARED: &[(&str, &[&str], Kind)] = &[
     ("ssh", &["provisioning.*.ssh", "machine.ssh"], SSH),
     ("lima", &["provisioning.lima", "machine.lima"], Kind::Table(&[provision::lima::MACHINE])),
@@ -37,7 +37,7 @@ const SHARED: &[(&str, &[&str], Kind)] = &[
 /// A key and its path.
 #[derive(Debug)]
 pub struct KeyAtPath {
-    /// In the notation of [`super::validate::list_known_paths`].
+    /// The path of the key, in the notation of [`super::validate::list_known_paths`].
     pub path: String,
     /// The key.
     pub key: &'static Key,
@@ -63,14 +63,14 @@ pub fn list_keys() -> Vec<KeyAtPath> {
     all
 }
 
-/// The names of all keys in a table, also if it is in a list or below names, without deprecated ones.
+/// Lists the names of a table's keys, without deprecated keys. The table may be inside a list or a map with user-defined names.
 pub fn list_keys_below(kind: &'static Kind) -> Vec<&'static str> {
     let insides = kind.insides().into_iter().flat_map(|(_, below)| list_keys_below(below));
     let today = kind.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_)));
     today.map(|key| key.name).chain(insides).collect()
 }
 
-/// The path under which a key is described: its own, or the one of a shared table.
+/// The path under which a key is documented: the key's own path, or its path in a shared table.
 pub fn resolve_documented_path(path: &str) -> String {
     let shared = SHARED.iter().find_map(|(name, places, kind)| {
         let below = places.iter().find_map(|place| strip(path, place))?;

@@ -39,7 +39,7 @@ const NIXOS_OPTIONS: &[(&str, &str)] = &[
     ("users", "users: …"),
 ];
 
-/// Shows how a key with dots, as messages and docs name settings, is written in YAML.
+/// Shows how to write a dotted key as nested YAML. Users copy dotted keys from messages and from the docs.
 pub fn advise_nesting(key: &str) -> String {
     let nested = key.rsplit('.').fold(String::new(), |inner, key| match inner.as_str() {
         "" => format!("{key}: …"),
@@ -115,7 +115,7 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     let near = find_nearest(key, keys().map(|known| known.name));
     let near = near.and_then(|name| keys().find(|known| known.name == name));
     let above = find_key_above(key, path);
-    // A map more likely belongs to another level than to a key here with a similar name and another kind of value.
+    // A key that exists at a higher level is a better guess than a similar key of this level with another kind of value.
     let is_near = near.is_some_and(|near| above.is_none() || is_meant_for(&near.kind, &entry.tree));
     if let Some(near) = near.filter(|_| is_near) {
         return format!("did you mean {}?", near.name);
@@ -129,7 +129,7 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     }
 }
 
-/// Where a key belongs that is given in place of a name: probably a setting that is a level too high or too low.
+/// Suggests the right path for a setting that is written where a name is expected, probably a level too high or too low.
 pub fn advise_on_misplaced_setting(entry: &Entry, below: &Kind, path: &Path<'_>) -> Option<String> {
     if &*entry.key == "<<" {
         return Some(advise_on_merge_key(&entry.tree, path));
@@ -159,7 +159,7 @@ fn suggest_place(key: &str, place: &str) -> String {
     format!("did you mean {place}?")
 }
 
-/// The nearest higher level that has this key.
+/// Finds the path of this key at the nearest higher level that has the key.
 fn find_key_above(key: &str, path: &Path<'_>) -> Option<String> {
     let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
@@ -172,7 +172,7 @@ fn find_key_above(key: &str, path: &Path<'_>) -> Option<String> {
     })
 }
 
-/// For machines under another key than `members`, in a cluster or at the top of the document.
+/// Returns advice for machines that are listed under a key other than `members`, in a cluster or at the top level.
 fn advise_on_machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
     let word: String = normalize_key(&entry.key).collect();
     let cluster = match list_path_keys(path).as_slice() {
@@ -195,7 +195,7 @@ fn advise_on_machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
     ))
 }
 
-/// For names of clusters that are not written as keys: `cluster: { name: prod }`, or `name` in a cluster.
+/// Returns advice for a cluster name that is not written as a key: `cluster: { name: prod }`, or `name` in a cluster.
 fn advise_on_cluster_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
     match (list_path_keys(path).as_slice(), &*entry.key) {
         ([], "cluster") if matches!(entry.tree.value, Value::Map(_)) => {
@@ -214,7 +214,7 @@ fn advise_on_cluster_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
 fn guess_place_from_keys(entry: &Entry, path: &Path<'_>) -> Option<String> {
     let has = |keys: &[&str]| keys.iter().any(|key| entry.tree.get(key).is_some());
     let above = match list_path_keys(path).as_slice() {
-        // Also one level too low: a map after `provisioning:` is easily indented below it.
+        // Also look one level down: a map that follows `provisioning:` is easily indented below that key by mistake.
         [] | [_] if has(&["members", "distribution"]) => "clusters".to_owned(),
         [] if has(&["node", "ip"]) => format!("clusters.{NAME}.members"),
         [] if has(&["role", "install", "extends"]) => "nodes".to_owned(),
@@ -224,7 +224,7 @@ fn guess_place_from_keys(entry: &Entry, path: &Path<'_>) -> Option<String> {
     (form::LABEL.check)(&entry.key).is_ok().then(|| format!("{above}.{}", entry.key))
 }
 
-/// YAML 1.2 has no merge keys. Machines can use templates; other settings have to be written out.
+/// Returns advice for the merge key `<<`, which YAML 1.2 lacks. Machines can use templates; other settings must be written out.
 fn advise_on_merge_key(merged: &Tree, path: &Path<'_>) -> String {
     let why = "YAML 1.2 has no merge keys";
     match list_path_keys(path).as_slice() {

@@ -15,7 +15,7 @@ use crate::provision::lima;
 use super::upkeep::ENCRYPTION;
 use super::upkeep::POWER;
 
-/// A template.
+/// The keys of a template.
 pub const NODE: Kind = Kind::Table(&[
     &[
         key("extends", Kind::Text(&form::TEXT), "The template to inherit from."),
@@ -231,7 +231,7 @@ const STORAGE: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Install these tools."),
 ]]);
 
-/// `ssh`, of machines.
+/// The keys of a machine's `ssh`.
 pub const SSH: Kind = Kind::Table(&[
     // `host` and `hostKey` belong to one machine, so provisioners have no defaults for them.
     &[key("host", Kind::Text(&form::HOST), "The host name or address to connect to. The default is the machine's `network.publicIp`, or \

@@ -26,7 +26,7 @@ pub const MOMENTS: &[&str] = &[
     "phase",
 ];
 
-/// A script.
+/// The keys of a script.
 pub const SCRIPT: &[Key] = &[
     key("name", Kind::Text(&form::PLAIN), "The name of the script, which other scripts can list in `deps`."),
     key("when", Kind::Words(MOMENTS, &[]), "When the script runs."),

@@ -5,7 +5,7 @@ use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_or;
 
-/// `install.encryption`.
+/// The keys of `install.encryption`.
 pub const ENCRYPTION: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Encrypt the disks."),
     key(
@@ -36,7 +36,7 @@ const TANG: Kind = Kind::Table(&[&[
     ),
 ]]);
 
-/// `power`.
+/// The keys of a machine's `power`.
 pub const POWER: Kind = Kind::Table(&[&[
     key(
         "method",
@@ -67,7 +67,7 @@ pub const POWER: Kind = Kind::Table(&[&[
 /// The names of the days, from Monday.
 pub const DAYS: &[&str] = &["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
-/// `maintenance`.
+/// The keys of a cluster's `maintenance`.
 pub const MAINTENANCE: Kind = Kind::Table(&[&[
     key("timeZone", Kind::Text(&form::TIME_ZONE), "The time zone of the windows."),
     key(
@@ -97,7 +97,7 @@ const WINDOW: Kind = Kind::Table(&[&[
     ),
 ]]);
 
-/// `notify`.
+/// The keys of a cluster's `notify`.
 pub const NOTIFY: Kind = Kind::Table(&[&[key(
     "url",
     Kind::Text(&form::WEBHOOK),

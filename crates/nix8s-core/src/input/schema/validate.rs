@@ -205,7 +205,7 @@ pub fn format_alternatives(words: &[&str]) -> String {
     }
 }
 
-/// Describes a kind in words, with its bounds, words and nested kinds.
+/// Describes a kind of value for users, with its bounds, allowed words and nested kinds.
 pub fn describe_kind(kind: &Kind) -> String {
     match kind {
         Kind::Int(least, most) => format!("a whole number from {least} to {most}"),
@@ -219,7 +219,8 @@ pub fn describe_kind(kind: &Kind) -> String {
     }
 }
 
-/// The alternative that a value is meant for: the only one of its type, or the first of these that accepts it.
+/// Finds the alternative that a value is meant for: the only kind with the value's shape, or else the first kind with that shape
+/// that accepts the value.
 pub fn find_intended_kind<'k>(kinds: &'k [Kind], tree: &Tree) -> Option<&'k Kind> {
     let mut alike = kinds.iter().filter(|kind| expected_shape(kind) == shape_of(tree));
     let takes = |kind: &&Kind| match kind {
@@ -301,9 +302,9 @@ pub fn list_known_paths(kind: &'static Kind) -> Vec<String> {
 /// Whether to visit the keys below a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Below {
-    /// Visit them.
+    /// Visit the nested keys.
     Visit,
-    /// Skip them.
+    /// Skip the nested keys.
     Leave,
 }
 

@@ -17,7 +17,7 @@ static WORD: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}|[A-Za-z0-9+/_-]+").expect("tests compile it")
 });
 
-/// Shorter words that differ between two renderings are parts of a time.
+/// The minimum length of a random word. Shorter words that differ between two renderings are parts of a timestamp.
 const RANDOM_MIN: usize = 5;
 
 /// A string in two renderings and in the running release.
@@ -105,20 +105,22 @@ impl<'t> Replacements<'t> {
         self.0.iter().map(|(new, former)| (*new, *former)).filter(|(new, _)| new.len() >= RANDOM_MIN)
     }
 
-    /// If a word is the SHA-256 of a new password, or base64 around a new password, returns that word for the former password.
+    /// If a word is the SHA-256 of a new password, or base64 text that contains a new password, derives the same word from the
+    /// former password.
     fn derive_word(&self, word: &str) -> Option<String> {
         let decoded = decode_word(word).unwrap_or_default();
         self.list_passwords().find_map(|(new, former)| {
             if word.len() == 64 && digest::sha256(new.as_bytes()) == word {
                 return Some(digest::sha256(former.as_bytes()));
             }
-            // The padding is no part of the word, and has to fit afterwards.
+            // The base64 padding is not part of the word, so the replacement must need the same padding.
             (decoded.contains(new) && new.len() % 3 == former.len() % 3)
                 .then(|| STANDARD_NO_PAD.encode(decoded.replace(new, former)))
         })
     }
 
-    /// Whether both values are base64 around the same password, such as `user:password`. The rest of such a value follows the configuration.
+    /// Whether both values are base64 text that contains the password, such as `user:password`. The rest of such a value follows
+    /// the configuration.
     pub fn wraps_password(&self, new: &str, former: &str) -> bool {
         let decoded = decode_word(former).unwrap_or_default();
         self.list_passwords().any(|(_, password)| decoded.contains(password))

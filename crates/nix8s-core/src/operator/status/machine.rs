@@ -1,4 +1,4 @@
-//! The status of a machine: whether it answers, what it reports, and what it has.
+//! The status of a Machine: its reachability, its hardware, and its applied configuration.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -19,21 +19,21 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
 
-/// How long a machine may be silent before it counts as lost: it is asked once a minute, and may miss that once.
+/// How long a machine may fail to answer before it counts as unreachable. It is probed once a minute, and may miss one probe.
 const GRACE: SignedDuration = SignedDuration::from_secs(110);
 
-/// What is known of a machine.
+/// The operator's current knowledge about a machine.
 #[derive(Debug, Clone)]
 pub struct MachineObservation<'a> {
-    /// How it answered this time.
+    /// The latest observation of the machine.
     pub seen: &'a MachineSeen,
-    /// When it last answered, if it did.
+    /// When the machine last answered, if it ever did.
     pub answered: Option<Timestamp>,
-    /// The cluster that has it.
+    /// The cluster that has claimed the machine.
     pub cluster: Option<&'a str>,
-    /// Whether that cluster, or its own NixosConfiguration, has installed it.
+    /// Whether that cluster, or a standalone NixosConfiguration, has installed the machine.
     pub is_installed: bool,
-    /// Whether what installed it has let it go since.
+    /// Whether the cluster or NixosConfiguration that installed the machine has since released it.
     pub is_released: bool,
 }
 
@@ -45,7 +45,7 @@ pub fn build_machine_status(
 ) -> MachineStatus {
     let before = &machine.status;
     let mut status = MachineStatus { claimed_by: observation.cluster.map(str::to_owned), ..before.clone() };
-    // The mark on its disk decides, not this object. Of a machine that does not answer, nothing new is known.
+    // The identity mark on the disk takes precedence over the status. Without a probe, these fields keep their values.
     if let Some(probe) = &observation.seen.probe {
         let installation = probe.mark.as_ref().map(|mark| &mark.installation);
         let is_released = observation.is_released || installation == before.released_installation.as_ref();
@@ -80,7 +80,7 @@ pub fn build_machine_status(
         Reach::Refused | Reach::Locked | Reach::TimedOut | Reach::Unknown => {
             let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < GRACE);
             if is_recent && before.discoverable {
-                // Nothing is reported until it has been silent for a while.
+                // The conditions stay unchanged until the grace period has ended.
                 return MachineStatus { conditions: before.conditions.clone(), ..status };
             }
             finding(Truth::Unknown, "NoAnswer", "The machine does not answer over SSH.")
@@ -94,7 +94,7 @@ pub fn build_machine_status(
     status
 }
 
-/// The status of a machine that has not been asked yet. What an earlier instance found stays.
+/// Builds the status of a machine that has not been probed yet. The findings of an earlier operator instance are kept.
 pub fn build_unchecked_status(machine: &Machine, now: Timestamp) -> MachineStatus {
     let mut status = machine.status.clone();
     if status.conditions.is_empty() {
@@ -107,7 +107,7 @@ pub fn build_unchecked_status(machine: &Machine, now: Timestamp) -> MachineStatu
 /// The condition that says whether a machine answers.
 pub const REACHABLE: &str = "Reachable";
 
-/// Sets when a machine got what it has.
+/// Records the configuration and the commit that a machine runs, and the time of the change.
 pub fn record_applied_configuration(
     status: &mut MachineStatus,
     configuration: &str,
@@ -123,10 +123,10 @@ pub fn record_applied_configuration(
     }
 }
 
-/// The smallest disk that a system is installed on without being asked to.
+/// The minimum size of a disk that is automatically chosen as the system disk.
 const SYSTEM_MIN: u64 = 30_000_000_000;
 
-/// What the machine reports, under the names that NIO used. The disk for the system is chosen once, and stays.
+/// Builds `status.hardwareFacts` from a probe, with the keys that NIO used. The system disk is chosen once, and never changes.
 fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<String, Value> {
     let (name, id) = match &probe.os {
         Os::Foreign(name) => (name.clone(), "other"),

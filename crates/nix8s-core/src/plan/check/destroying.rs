@@ -1,5 +1,5 @@
-//! Checks for `nix8s destroy`: there is no majority and there are no workers to protect, but the machines
-//! must belong to the cluster.
+//! Checks for `nix8s destroy`. Quorum and the availability of workers no longer matter, but the machines must belong to the
+//! cluster.
 
 use super::Check;
 use crate::effect::Effect;
@@ -8,7 +8,7 @@ use crate::plan::Step;
 use crate::plan::rule::Rule;
 
 impl Check<'_> {
-    /// Rules 1 and 8, for `nix8s destroy`.
+    /// Checks that only machines with the cluster's identity mark are cleaned (rule 1), and that workers come first (rule 8).
     pub(super) fn destroying(&mut self, steps: &[Step]) {
         for step in steps {
             let Effect::Clean { machine, orphan: false } = &step.effect else {

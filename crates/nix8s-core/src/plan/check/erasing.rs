@@ -14,7 +14,7 @@ use crate::plan::Step;
 use crate::plan::rule::Rule;
 
 impl Check<'_> {
-    /// Rule 2: a virtual machine is destroyed only if it was named, and is no member.
+    /// A virtual machine is destroyed only if the user has named it with `--erase` (rule 2), and if it is not a member (rule 9).
     pub(super) fn destroying_vm(&mut self, step: &Step) {
         let gone: Vec<Option<&MachineName>> = match &step.effect {
             Effect::DeleteMachine { machine } => vec![Some(machine)],
@@ -47,7 +47,7 @@ impl Check<'_> {
         }
     }
 
-    /// Whether a machine is replaced whose creation failed: nix8s ordered it, and never installed it.
+    /// Whether a change replaces a machine whose creation has failed: nix8s has requested the machine, but never installed it.
     fn is_retry(&self, change: &ResourceChange) -> bool {
         let is_blank = |name: &MachineName| {
             let history = self.seen.history.machines.get(name);

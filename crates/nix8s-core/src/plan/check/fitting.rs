@@ -12,11 +12,11 @@ use crate::observed::Os;
 use crate::plan::Step;
 use crate::plan::rule::Rule;
 
-/// No installer boots from memory with less than this, in bytes.
+/// The memory, in bytes, below which no installer boots with kexec.
 const KEXEC_MEMORY_MIN: u64 = 1 << 30;
 
 impl Check<'_> {
-    /// Reports an installation whose system plainly contradicts the machine. The planner knows finer cases.
+    /// Reports an installation whose system clearly does not fit the hardware. The planner also detects subtler cases.
     pub(super) fn fitting(&mut self, step: &Step) {
         let Effect::Install { machine: name, hardware, kexec, .. } = &step.effect else { return };
         let (Some(machine), Some(probe)) = (self.cluster.machines.get(name), self.probe(name)) else {

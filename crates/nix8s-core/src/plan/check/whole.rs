@@ -12,7 +12,7 @@ use crate::observed::EtcdMember;
 use crate::observed::Observed;
 use crate::plan::Plan;
 
-/// Machines that the plan drains, cleans or takes something running away from.
+/// Lists the machines that the plan cordons, drains, reboots, cleans or removes from etcd, or whose components it upgrades.
 pub(super) fn list_disrupted_machines<'a>(
     by_machine: &BTreeMap<&'a MachineName, Vec<&'a Effect>>,
 ) -> BTreeSet<&'a MachineName> {
@@ -29,7 +29,7 @@ pub(super) fn list_disrupted_machines<'a>(
     by_machine.iter().filter(|(_, effects)| effects.iter().any(takes)).map(|(name, _)| *name).collect()
 }
 
-/// Members that Terraform changes, and may restart for that.
+/// Lists the members that Terraform updates, which may restart them.
 pub(super) fn list_changed_by_terraform<'a>(
     plan: &'a Plan,
     seen: &'a Observed,

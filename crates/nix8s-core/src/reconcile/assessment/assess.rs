@@ -42,8 +42,8 @@ impl<'a> Facts<'a> {
         MachineView { facts, class, held, situation }
     }
 
-    /// How a new system is activated: by the action that the user asked for, else by the configured one. If
-    /// every change reboots the machine anyway, a switch does the same as `boot`.
+    /// Chooses how a new system is activated: with the action that the user has requested, or else with the configured action.
+    /// With `upgrade.reboot: always`, `boot` is the same as a switch.
     fn action(&self, machine: Option<&Machine>, history: &MachineHistory) -> Action {
         let asked = history.rebuild_by.filter(|_| history.rebuild);
         let action = asked.or_else(|| machine.map(|m| m.action)).unwrap_or_default();
@@ -57,8 +57,7 @@ impl<'a> Facts<'a> {
         let wanted = view.wanted?;
         let asked =
             view.history.held.as_ref().filter(|held| held.system == wanted.path).map(|held| held.action);
-        // It boots into the new system, does not run it yet, and may not be rebooted: only a reboot could
-        // activate it.
+        // The new system is already the boot default, but only a reboot can activate it, and `upgrade.reboot` is `never`.
         let is_left_at_that = self.cluster.upgrade.reboot == Reboot::Never
             && !view.history.rebuild
             && !view.has_unconfirmed_switch()
@@ -67,8 +66,8 @@ impl<'a> Facts<'a> {
         asked.or(is_left_at_that.then_some(Action::Boot))
     }
 
-    /// The class follows from what differs, unless the user asked for more (a rebuild, or a reboot after
-    /// every switch) or for less.
+    /// Classifies the machine's change by the parts that differ. A requested rebuild or `upgrade.reboot: always` raises the class,
+    /// and the action `boot` lowers it.
     fn class(&self, view: &MachineFacts<'_>, running: &System, wanted: &System) -> Class {
         if view.other_layout().is_some() {
             return Class::Same;

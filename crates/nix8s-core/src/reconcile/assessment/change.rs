@@ -8,7 +8,7 @@ use crate::model::Parts;
 use crate::model::Reboot;
 use crate::observed::System;
 
-/// What a change of system requires.
+/// How disruptive the change from one system to another is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// Both systems are the same.

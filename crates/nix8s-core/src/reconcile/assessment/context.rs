@@ -1,5 +1,5 @@
-//! What every reconciler reads: the machines, which of them may be interrupted, and which phase is not
-//! finished. The last stage of planning before the steps.
+//! The input of every reconciler: the assessed machines, the machines that may be interrupted, and the unfinished phase. This is
+//! the last stage of planning before the steps are made.
 
 use std::ops::Deref;
 

@@ -1,5 +1,4 @@
-//! The input of planning, and what follows from it without assessing single machines: the first stage of
-//! planning.
+//! The first stage of planning: the input, and the facts that follow from it without assessing single machines.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -37,10 +36,10 @@ pub struct Facts<'a> {
     pub foresee: bool,
     /// What the API server reports, if it answered.
     pub api: Option<&'a ApiSeen>,
-    /// Why the configuration describes another cluster than the running one: no system of it may be activated
-    /// on any machine.
+    /// Set if the configuration changes a setting that is fixed for the life of the cluster. No system of such a configuration may
+    /// be activated on any machine.
     pub other_cluster: Option<Reason>,
-    /// The control planes among the Nodes: there are few, and they are needed for every worker.
+    /// The Nodes of the control planes. They are listed once here, because the assessment of every worker needs them.
     pub control_plane_nodes: Vec<(&'a MachineName, &'a NodeSeen)>,
 }
 
@@ -72,12 +71,12 @@ impl<'a> Facts<'a> {
         self.seen.history.first_server.as_ref().unwrap_or(&self.cluster.ha.first_server)
     }
 
-    /// Whether a machine may be worked on at all (`--node`).
+    /// Whether this run may change the machine: `--node` names the machine, or was not given.
     pub fn is_named(&self, name: &MachineName) -> bool {
         self.approval.nodes.as_ref().is_none_or(|nodes| nodes.contains(name))
     }
 
-    /// How much of a machine may be erased although it contained something: the approval names it and is not
+    /// The scope that the user has approved for erasing a machine. `None` if no approval names the machine, or if the approval is
     /// used up.
     pub fn erase_scope(&self, name: &MachineName) -> Option<EraseScope> {
         let used = self.seen.history.installed.contains(name);
@@ -91,15 +90,14 @@ impl<'a> Facts<'a> {
         (at > self.now && !self.foresee).then_some(at)
     }
 
-    /// When something is checked again that may change with time or from outside.
+    /// The time of the next regular observation.
     pub fn next_observation(&self) -> Timestamp {
         self.now + self.cluster.reconciler.interval
     }
 }
 
-/// The delay after the `count`th consecutive failure: 5 s, doubling up to 5 min, varied by up to a fifth so
-/// that machines that failed together are not retried together. The variation depends on the name, not on
-/// chance: the same input gives the same plan.
+/// The delay after the `count`th consecutive failure: 5 s, doubling up to 5 min, plus up to 20% of jitter so that machines that
+/// failed together are not retried together. The jitter is derived from the name, so that the same input gives the same plan.
 pub fn compute_backoff(count: u32, name: &str) -> SignedDuration {
     let base = 5_000_i64.saturating_mul(1 << count.saturating_sub(1).min(10)).min(300_000);
     let spread = name.bytes().fold(0_u64, |sum, b| sum.wrapping_mul(31).wrapping_add(u64::from(b))) % 21;

@@ -13,14 +13,14 @@ use crate::model::MachineName;
 use crate::plan::Reason;
 use crate::secret::user_files::digest_machine;
 
-/// Consecutive failures after which a step is not retried automatically. With the back-off this takes about
-/// 40 minutes: longer than any reboot or network repair that needs no attention.
+/// The number of consecutive failures after which a step is no longer retried automatically. With the backoff, these attempts take
+/// more than half an hour: longer than any reboot or network repair that needs no attention.
 pub const ATTEMPTS_MAX: u32 = 12;
 
-/// Why something is not done now, and until when if time alone resolves it.
+/// The reason why a step has to wait, and the end of the wait if time alone resolves it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why it is not done.
+    /// Why the step has to wait.
     pub reason: Reason,
     /// When planning again can help; `None` if time alone does not resolve it.
     pub until: Option<Timestamp>,
@@ -39,12 +39,12 @@ impl From<Reason> for Refusal {
     }
 }
 
-/// Whether a step that failed like this is not retried automatically.
+/// Whether nix8s has stopped retrying a step after these failures.
 pub fn is_given_up(failures: &Failures) -> bool {
     failures.class == FailureClass::Permanent || failures.count >= ATTEMPTS_MAX
 }
 
-/// Why a step of this kind has to wait on this machine, if it has to.
+/// Finds the reason, if any, why a step of this kind has to wait on this machine.
 pub fn find_blocker(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKind) -> Option<Refusal> {
     if cx.foresee {
         return None;

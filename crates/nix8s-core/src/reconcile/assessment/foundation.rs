@@ -15,8 +15,8 @@ use crate::observed::NodeSeen;
 use crate::observed::Observed;
 use crate::plan::Reason;
 
-/// Why the configuration describes another cluster than the running one, if it does. The systems of members
-/// show what the cluster was created with.
+/// Returns a reason if the configuration changes a setting that is fixed for the life of the running cluster. The systems of the
+/// members show the settings that the cluster was created with.
 pub fn check_same_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     if cluster.has_own_kubernetes() {
         // Only the flake knows these settings.
@@ -104,8 +104,8 @@ fn find_changed_foundation(cluster: &Cluster, seen: &Observed) -> Option<Reason>
     Some(Reason::FoundationDiffers { cluster: cluster.name.to_string(), key, wanted, is })
 }
 
-/// Two pod networks on one machine intercept each other's packets, and running pods keep their addresses. So
-/// a pod network can only be installed if there was none before, or if it is the installed one.
+/// Two pod networks on one machine intercept each other's packets, and running pods keep their addresses. So nix8s installs a pod
+/// network only if the cluster has none yet, or already has the same pod network.
 fn find_changed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     let wanted = &cluster.network.cni;
     if let Some(is) = find_removed_pod_network(cluster, seen) {
@@ -131,7 +131,7 @@ fn find_changed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<Reason
     Some(Reason::FoundationDiffers { cluster, key, wanted, is })
 }
 
-/// The pod network that nix8s has installed and that works, if it is not configured any more.
+/// Finds a working pod network that nix8s has installed, but that is no longer configured.
 fn find_removed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
     let api = seen.api.known().filter(|api| api.nodes.values().any(|node| node.ready))?;
     let is_configured = |set: &String| cluster.objects.iter().any(|other| other.name == *set);
@@ -153,7 +153,8 @@ fn list_foundations(seen: &Observed) -> impl Iterator<Item = (&MachineName, &Fou
     })
 }
 
-/// Whether a machine belongs to the running cluster. Costs more than comparing settings, which are nearly always as wanted.
+/// Whether a machine belongs to the running cluster. Callers compare the settings first, which is cheaper and rarely finds a
+/// difference.
 fn is_member(cluster: &Cluster, seen: &Observed, name: &MachineName) -> bool {
     let joined = || seen.history.machines.get(name).is_some_and(|history| history.joined.is_some());
     let is_node = || seen.api.known().is_some_and(|api| api.nodes.contains_key(name));

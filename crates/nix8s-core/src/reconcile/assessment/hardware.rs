@@ -7,7 +7,7 @@ use crate::fit::find_misfits;
 use crate::plan::MisfitList;
 use crate::plan::Reason;
 
-/// Why the machine would not come back from an installation, if it would not (rule 19).
+/// Finds a reason why the machine would not boot or be reachable after an installation (rule 19).
 pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let machine = view.machine.filter(|machine| machine.install && machine.provisioner.is_by_anywhere())?;
     let name = view.name.clone();

@@ -16,8 +16,8 @@ use crate::plan::Reason;
 use crate::plan::rule::Rule;
 use crate::secret::user_files::digest_machine;
 
-/// Whether a machine is ready to join with the system that it runs. One with a running kubelet joins as it is
-/// and is updated as a member. The system of one that is rolling back does not count.
+/// Whether a machine is ready to join with its current system. A machine with a running kubelet joins as it is, and is updated
+/// afterwards. A machine that is rolling back is not ready.
 pub fn is_ready_to_join(view: &MachineView<'_>) -> bool {
     if view.has_unconfirmed_switch() {
         return false;
@@ -45,7 +45,7 @@ pub fn may_register(view: &MachineView<'_>) -> bool {
 /// Why a machine may not join yet: its version is newer than that of a control plane, which will be upgraded.
 pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let lowest = cx.lowest_control_plane()?;
-    // The version that it runs counts, too: the wanted one may be unknown at the moment.
+    // The running version counts too, because the desired version may be unknown at the moment.
     let versions = [view.wanted, view.running()].into_iter().flatten();
     let wanted = versions.filter_map(|system| system.version.as_ref()).max()?;
     // API servers of one minor release are compatible, and a control plane that is being removed does not get
@@ -88,8 +88,8 @@ pub fn check_version_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
     })
 }
 
-/// Whether a machine without a Node runs a newer version than a control plane, and the wanted system has one that may
-/// join. That happens if it got its system while no API server answered, in the middle of an upgrade.
+/// Whether a machine without a Node runs a newer version than a control plane, although its desired system has a version that may
+/// join. That happens if the machine got its system in the middle of an upgrade, while no API server answered.
 pub fn is_newer_than_cluster(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let Some(lowest) = cx.lowest_control_plane().filter(|_| view.node_absent()) else { return false };
     let version = |system: Option<&System>| system.and_then(|system| system.version.clone());
@@ -97,7 +97,7 @@ pub fn is_newer_than_cluster(cx: &Machines<'_>, view: &MachineView<'_>) -> bool 
         && version(view.wanted).is_some_and(|wanted| wanted <= *lowest)
 }
 
-/// The next control plane to join, if one can.
+/// Finds the next control plane that can join, and the member through which it joins.
 pub fn find_next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &'c MachineView<'a>)> {
     cx.api?;
     let joining = cx.views.values().find(|v| {
@@ -116,9 +116,8 @@ pub fn find_next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'
     Rule::EtcdQuorum.allows(ready).then_some((joining, via))
 }
 
-/// Members of etcd that must be dealt with before a machine can join: voters that are not healthy, and
-/// another member that is joining, because etcd accepts only one learner at a time. A member without a name
-/// is left from an earlier attempt, by this machine or another one: joining removes it first.
+/// Lists the etcd members that block a join: unhealthy voters, and any other learner, because etcd accepts only one learner at a
+/// time. A learner without a name is left over from an earlier join attempt, and does not block: the join removes it first.
 pub fn list_blocking_members<'m>(
     members: &'m [EtcdMember],
     joining: &MachineName,

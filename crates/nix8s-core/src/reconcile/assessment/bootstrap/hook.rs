@@ -23,13 +23,13 @@ use crate::model::Transition;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 
-/// A hook that has to run, and the occasion.
+/// A hook that is due, and the event that it runs for.
 pub struct Due<'a> {
     /// The hook.
     pub script: &'a Script,
-    /// The machine that it runs for; `None` for the cluster.
+    /// The machine that the hook runs for. `None` for a cluster-scoped hook.
     pub machine: Option<&'a MachineName>,
-    /// Identifies the occasion.
+    /// Identifies the event, so that the hook runs only once for it.
     pub key: String,
 }
 
@@ -41,7 +41,8 @@ fn find_started_transition(kind: EffectKind) -> Option<Transition> {
     })
 }
 
-/// The moments at which a failed hook blocks an effect: before the effect, and after the previous transitions.
+/// Lists the triggers whose failed hooks block an effect: the hooks before the effect, and the hooks after the previous
+/// transitions.
 fn list_blocking_moments(kind: EffectKind) -> &'static [Moment] {
     use Moment::After;
     use Moment::Before;
@@ -95,7 +96,7 @@ fn list_blocking_moments(kind: EffectKind) -> &'static [Moment] {
     }
 }
 
-/// Adds the hooks of a machine to the steps of a chain on it.
+/// Inserts a machine's hooks into a chain of steps on that machine.
 pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect> {
     if cx.cluster.bootstrap.scripts.is_empty() {
         return links;
@@ -132,8 +133,7 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
         let comes_later = matches!(effect, Effect::Switch { action: Action::Boot, .. });
         all.push((effect, reason));
         let over = match kind {
-            // A machine that was just installed has to boot first: the steps after that are planned when it
-            // answers.
+            // An installation has no entry here: the machine has to boot first, so the later steps are planned when it answers.
             EffectKind::Init | EffectKind::Join => Some(Transition::Join),
             EffectKind::Drain => Some(Transition::Drain),
             EffectKind::Switch if !comes_later => Some(Transition::Update),
@@ -150,8 +150,7 @@ fn append_hooks(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
     links.extend(due.into_iter().map(|due| plan_script(due.script, due.machine, &due.key)));
 }
 
-/// How often a transition of a machine was completed. Draining again before the first drain led to anything
-/// counts as one.
+/// Counts how often a machine has completed a transition. Repeated drains count as one until a drain has led to a change.
 fn count_transitions(view: &MachineView<'_>, transition: Transition) -> u32 {
     match transition {
         Transition::Drain => view.history.drains,
@@ -179,12 +178,12 @@ fn format_next_transition_key(
     }
 }
 
-/// The scripts for a moment.
+/// Lists the scripts with this trigger.
 pub fn list_hooks<'a>(cx: &Machines<'a>, moment: Moment) -> impl Iterator<Item = &'a Script> {
     cx.cluster.bootstrap.scripts.iter().filter(move |script| script.when == moment)
 }
 
-/// Hooks before a transition of a machine: first those of the cluster.
+/// Lists the hooks that are due before a transition of a machine, with the cluster-scoped hooks first.
 fn list_hooks_before<'a>(
     cx: &Machines<'a>,
     view: &MachineView<'a>,
@@ -228,7 +227,7 @@ fn list_hooks_after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: T
     due.map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
 }
 
-/// Transitions of machines that stay: hooks after them are obsolete once the machine is being removed.
+/// The transitions whose `post-` hooks are obsolete once the machine is being removed.
 const STAYING: [Transition; 3] = [Transition::Provision, Transition::Join, Transition::Update];
 
 /// Whether a hook is obsolete because the machine is being removed.
@@ -237,7 +236,7 @@ fn is_overtaken(view: &MachineView<'_>, moment: &Moment) -> bool {
     leaves && matches!(moment, Moment::After(transition) if STAYING.contains(transition))
 }
 
-/// Hooks of a machine after completed transitions that an earlier run did not get to.
+/// Lists a machine's `post-` hooks for completed transitions that an earlier run has not started.
 pub fn list_overdue_hooks<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
     let mut due = Vec::new();
     for transition in STAYING {
@@ -266,13 +265,12 @@ pub fn was_configured_at(cx: &Machines<'_>, script: &Script, happened: Timestamp
     cx.seen.history.hooks.get(&script.name).is_some_and(|since| *since <= happened)
 }
 
-/// Identifies the occasion for hooks of the cluster before a transition: they run once for each round of
-/// changes.
+/// The key for cluster-scoped `pre-` hooks, which run once for each round of changes.
 fn format_round_key(cx: &Machines<'_>) -> String {
     cx.seen.history.undertakings.to_string()
 }
 
-/// Why an effect is blocked on a machine: a hook before it failed whose failure blocks the next steps.
+/// Returns the reason to wait if a failed hook with `onFailure: stop` blocks this effect on the machine.
 pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
     let view = cx.of(machine)?;
     let (script, about) = find_failed_hook(cx, view, list_blocking_moments(kind))?;
@@ -281,7 +279,7 @@ pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: Effe
     Some(explain_failure(cx, script, about, failed))
 }
 
-/// The failed hook after an update, if there is one: what fails on one machine is likely to fail on the next.
+/// Finds a failed `post-update` hook. A hook that fails on one machine is likely to fail on the next machine.
 pub fn find_failed_update_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
     find_failed_hook(cx, view, &[Moment::After(Transition::Update)]).map(|(script, _)| script)
 }
@@ -291,7 +289,7 @@ pub fn find_failed_switch_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) ->
     find_failed_hook(cx, view, list_blocking_moments(EffectKind::Switch)).map(|(script, _)| script)
 }
 
-/// A hook for one of these moments that failed for this machine or for the cluster.
+/// Finds a hook with one of these triggers that has failed for this machine or for the cluster.
 pub fn find_failed_hook<'a>(
     cx: &Machines<'a>,
     view: &MachineView<'a>,

@@ -1,7 +1,7 @@
 //! The user's scripts (`bootstrap`): which are due, which failed, and what they block.
 //!
-//! Hooks run around transitions of machines. Scripts of phases run once everything else in their phase is done, and
-//! no later phase is started before that.
+//! Hooks run before and after transitions of machines. The scripts of a phase run once all other steps of the phase are done, and
+//! no later phase starts until these scripts have finished.
 
 pub mod hook;
 
@@ -38,12 +38,13 @@ pub fn plan_script(script: &Script, machine: Option<&MachineName>, key: &str) ->
     (effect, reason)
 }
 
-/// Whether it ran for this key, whatever the result.
+/// Whether a script has run for this key, whatever the result.
 pub fn is_done(history: Option<&ScriptHistory>, key: &str) -> bool {
     history.and_then(|history| history.done.as_ref()).is_some_and(|done| done.key == key)
 }
 
-/// Its failure for this key, which the user has to resolve: it is never retried automatically.
+/// Finds a script's blocking failure for this key. The user must resolve the failure, because scripts are never retried
+/// automatically.
 pub fn find_failure<'a>(
     history: Option<&'a ScriptHistory>,
     script: &Script,
@@ -64,7 +65,7 @@ pub fn has_failed(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     })
 }
 
-/// The reason to report for such a failure.
+/// Builds the reason that reports a failed script.
 pub fn explain_failure(
     cx: &Machines<'_>,
     script: &Script,
@@ -83,8 +84,7 @@ pub fn explain_failure(
     }
 }
 
-/// Whether a script can run for this machine: nix8s manages the machine, and it answers if the script runs
-/// there.
+/// Whether a script can run for this machine: nix8s manages the machine, and the machine answers if the script has `where: node`.
 pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bool {
     let left_alone = matches!(view.situation, Situation::Skip | Situation::Paused | Situation::Away)
         || view.machine.is_some_and(|m| m.skip);

@@ -1,5 +1,5 @@
-//! What needs the user's approval: many machines at once, a changed role, a machine that was declared lost
-//! and answers.
+//! Finds the disruptions that need the user's approval or attention: too many machines at once, a changed role, or a machine that
+//! was declared lost but still answers.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candida
 pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let (view, name) = (c.view, c.view.name.clone());
     if view.history.lost && cx.is_data_gone() {
-        // Nothing is removed: it is only forgotten.
+        // There is nothing to remove, so nix8s only forgets the machine.
         return None;
     }
     let joins_again = view.situation == Situation::WithoutData;

@@ -1,4 +1,4 @@
-//! What can still be interrupted without breaking etcd's majority or the limit for workers (rules 4 and 5).
+//! Tracks how many more machines can be interrupted without losing etcd's quorum or exceeding `maxUnavailable` (rules 4 and 5).
 
 use std::collections::BTreeSet;
 
@@ -37,14 +37,14 @@ pub(super) struct Budget {
 impl Budget {
     pub(super) fn of(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Self {
         let worker = |v: &&MachineView<'_>| {
-            // Only a shutdown has cordoned such a node, which still has to get its place in the budget.
+            // A node that only a shutdown has cordoned does not count as down: it still has to get a slot in the budget.
             let awaits_turn =
                 v.is_our_cordon() && candidates.iter().any(|c| c.view.name == v.name && !c.begun);
             let is_down = v.role_now() == Some(Role::Worker) && v.is_down() && !awaits_turn;
             !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_member(v, Role::Worker))
         };
-        // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if
-        // its system is the wanted one.
+        // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if it runs the desired
+        // system.
         let busy = cx.views.values().filter(|v| {
             (v.is_our_cordon() || v.has_unconfirmed_switch()) && v.role_now() == Some(Role::ControlPlane)
         });
@@ -116,7 +116,7 @@ impl Budget {
     }
 }
 
-/// Machines that a sentence lists by name; the rest is counted.
+/// How many machines a message lists by name. Further machines are only counted.
 const NAMED_MAX: usize = 3;
 
 /// Whether a machine was a member in this role and will return: it is being reinstalled or is joining again.
@@ -137,7 +137,7 @@ fn is_returning_member(view: &MachineView<'_>, role: Role) -> bool {
         && view.machine.is_some_and(|machine| machine.role == role)
 }
 
-/// Whether etcd keeps its majority without this control plane.
+/// Returns the reason to wait if etcd cannot spare this control plane.
 fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option<Reason> {
     let name = view.name.clone();
     if cx.is_data_gone() {
@@ -167,12 +167,12 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
             false => Reason::RestartedComesBack { name, other },
         });
     }
-    // A member that never started blocks nothing: a failed attempt to join leaves it behind permanently.
+    // A learner that has never started blocks nothing, because a failed join leaves such a member behind permanently.
     if let Some(learner) = members.iter().find(|m| m.learner && !m.name.is_empty()) {
         return Some(Reason::LearnerComesFirst { name, learner: learner.name.clone() });
     }
-    // A healthy member that is removed is not replaced: the rest must be a majority both of the remaining
-    // members and of all current ones, because the removal itself needs a majority.
+    // A removed member does not come back, so the other healthy members must be a quorum both after the removal and before it,
+    // because the removal itself needs a quorum.
     if Rule::LeaveBeforeDelete.forbids(kind == Disruption::Leave && cx.via(Some(view.name)).is_none()) {
         let leaves = |m: &EtcdMember| {
             cx.views.values().any(|v| m.name == v.name.as_str() && v.situation == Situation::Leave)
@@ -180,8 +180,7 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
         let cluster = cx.cluster.name.to_string();
         return Some(match members.iter().all(leaves) {
             true => Reason::EveryMemberLeaves { name, cluster },
-            // The control plane that would remove it may itself need the change that has to wait for the
-            // removal.
+            // The control plane that would remove this member may itself need the change that has to wait for the removal.
             false => Reason::NoControlPlaneToRemoveIt { name },
         });
     }
@@ -193,7 +192,8 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
     check_api_outage(cx, view.name, Reason::OutageOfMembers { name, voters })
 }
 
-/// Whether the only machine with the cluster's data may be interrupted for a while; it may never be removed.
+/// Returns the reason to wait for the only machine with the cluster's data. That machine may be interrupted with approval, but is
+/// never removed.
 fn check_only_copy(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Option<Reason> {
     match kind == Disruption::Leave {
         true => Some(Reason::IsOnlyCopy { name, cluster: cx.cluster.name.to_string() }),
@@ -201,7 +201,7 @@ fn check_only_copy(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Op
     }
 }
 
-/// Whether the API may be unavailable for a while.
+/// Returns `reason` unless the user has approved a temporary outage of the API.
 fn check_api_outage(cx: &Machines<'_>, name: &MachineName, reason: Reason) -> Option<Reason> {
     (!cx.approval.allows_on(name, Risk::Interrupts)).then_some(reason)
 }

@@ -14,7 +14,7 @@ use crate::observed::Volume;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
-/// Why a machine keeps running because of its copies.
+/// Returns the reason to wait if replicated volumes need the copies on this machine.
 pub(super) fn check_volume_copies(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
@@ -36,8 +36,8 @@ pub(super) fn check_volume_copies(
     })
 }
 
-/// Machines that this run has interrupted, each with a volume on which it has not caught up: their update is not finished. Only the
-/// machines with the other copies know that.
+/// Lists the machines that this run has interrupted and whose volume copies have not caught up yet, each with one such volume.
+/// Their updates are not finished. Only the machines with the other copies report this state.
 pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a MachineName, &'a str> {
     let affected = &cx.seen.history.affected;
     let mut all = BTreeMap::new();
@@ -54,7 +54,7 @@ pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a Machi
 fn check_volume(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -> bool) -> Option<Reason> {
     let (name, of) = (c.view.name.clone(), volume.name.clone());
     let Some(first) = volume.others.keys().next() else {
-        // A user with a single copy accepts that it is away for the time of an update.
+        // A user who keeps a single copy accepts that the volume is unavailable during an update.
         let is_lost = Rule::VolumeCopies.forbids(c.kind == Disruption::Leave);
         return is_lost.then_some(Reason::HasOnlyCopyOfVolume { name, volume: of });
     };
@@ -62,7 +62,7 @@ fn check_volume(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -
     if Rule::VolumeCopies.forbids(!volume.others.iter().any(stays)) {
         return Some(Reason::HasLastCopyOfVolume { name, volume: of, other: first.clone() });
     }
-    // Not needed for safety, but another copy is better finished before this one is interrupted.
+    // This wait is not needed for safety, but a syncing copy should catch up before this machine's copy is interrupted.
     let syncs = volume.others.iter().find(|(_, state)| !c.begun && **state == CopyState::Syncing);
     syncs.map(|(other, _)| Reason::CopyIsSyncing { name, volume: of, other: other.clone() })
 }

@@ -1,7 +1,7 @@
 //! Decides which machines may be interrupted now, and why the others wait.
 //!
-//! Updates, upgrades and removals are decided in one place, because they share limited resources: etcd's
-//! majority, available workers, copies of volumes, and the user's approval.
+//! Updates, upgrades and removals are decided in one place, because they share limited resources: etcd's quorum, available
+//! workers, copies of volumes, and the user's approval.
 
 mod approval;
 mod budget;
@@ -32,38 +32,38 @@ use order::Order;
 /// The machines that may be interrupted now.
 #[derive(Debug, Default)]
 pub struct Disruptions<'a> {
-    /// What may be done to each of these machines.
+    /// The machines that may be interrupted, each with its disruption.
     pub granted: BTreeMap<&'a MachineName, Disruption>,
-    /// Why others wait, and until when if time alone resolves it.
+    /// The machines that must wait, each with the reason.
     pub refused: BTreeMap<&'a MachineName, Refusal>,
     /// How many machines would be affected, if that exceeds the limit (rule 17).
     pub over_limit: Option<u32>,
-    /// Updated machines that still have to catch up on a volume, with its name.
+    /// The updated machines that still have to catch up on a volume, each with the name of the volume.
     pub behind: BTreeMap<&'a MachineName, &'a str>,
 }
 
 /// Why a machine is interrupted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Disruption {
-    /// It is removed: it is no longer configured, marked for deletion, or about to be erased or to get
-    /// another role.
+    /// The machine leaves the cluster: it is no longer configured, is marked for deletion, or is about to be erased or to change
+    /// its role.
     Leave,
-    /// Its certificates expire soon.
+    /// The machine's certificates expire soon.
     Renew,
-    /// A secret file of its units has changed.
+    /// A secret file has changed, so systemd units on the machine must restart.
     Units,
     /// An upgrade by kubeadm was not finished.
     Components,
-    /// It gets another Kubernetes version.
+    /// The machine gets a different Kubernetes version.
     Version,
-    /// It gets another system of the same version.
+    /// The machine gets a new system with the same Kubernetes version.
     System(Class),
     /// The user has requested a reboot.
     Reboot,
 }
 
 impl Disruption {
-    /// Whether its pods keep running meanwhile.
+    /// Whether the machine's pods keep running during the disruption.
     fn leaves_pods(self) -> bool {
         matches!(self, Self::Renew | Self::Units | Self::System(Class::InPlace))
     }
@@ -73,7 +73,7 @@ impl Disruption {
         matches!((task, self), (Task::Reboot, Self::Reboot) | (Task::Rollback, Self::System(_)))
     }
 
-    /// Whether it does not need the wanted system.
+    /// Whether the disruption works without the desired system.
     fn needs_no_system(self) -> bool {
         matches!(self, Self::Leave | Self::Renew | Self::Units | Self::Components | Self::Reboot)
     }
@@ -83,7 +83,7 @@ struct Candidate<'c, 'a> {
     view: &'c MachineView<'a>,
     kind: Disruption,
     control_plane: bool,
-    /// Whether it started earlier: the node has the cordon of nix8s.
+    /// Whether the disruption has already begun: nix8s has cordoned the node.
     begun: bool,
 }
 
@@ -147,7 +147,8 @@ fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     }
 }
 
-/// An update that is refused halfway is uncordoned. A removal cannot be taken back, and a lost machine has nothing to interrupt.
+/// Makes a disruption wait for the maintenance window. A node whose update is stopped halfway is uncordoned. Removals that have
+/// begun are exempt because they cannot be undone, and lost machines because they have nothing to interrupt.
 fn await_window(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     let is_exempt = c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.node_absent());
     let window = unattended::await_window(cx, c.view).filter(|_| !is_exempt)?;
@@ -169,8 +170,8 @@ fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -
             disruptions.refused.insert(view.name, reason.into());
             continue;
         }
-        // The cordon of a shutdown has reserved no place in a rollout, so the node is uncordoned first. A node that is to be removed
-        // keeps that cordon, and waits for its turn.
+        // A cordon from a shutdown reserves no slot in a rollout, so the node is uncordoned first. A node that will be removed
+        // keeps the cordon, and waits for its turn.
         let is_from_shutdown = has_cordon_of_shutdown(cx, view);
         if is_from_shutdown && kind != Disruption::Leave {
             continue;
@@ -195,7 +196,7 @@ fn has_cordon_of_shutdown(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
         && view.node_seen().is_some_and(|node| node.ready)
 }
 
-/// Why a machine has to be interrupted, if it has to be.
+/// Finds the disruption that a machine needs, if any.
 fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     let answers = matches!(view.reach, Reach::Answered);
     if view.has_unconfirmed_switch() {
@@ -204,7 +205,7 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     match view.situation {
         Situation::Leave if answers || view.history.lost => Some(Disruption::Leave),
         Situation::LeaveToErase => Some(Disruption::Leave),
-        // Its disk may be mounted late.
+        // The disk with the data may be mounted late, so the machine gets time to recover.
         Situation::WithoutData => {
             (super::restarts::compute_recovery_deadline(view, cx.now) <= cx.now).then_some(Disruption::Leave)
         }

@@ -19,10 +19,10 @@ pub(super) struct Order<'a> {
     control_plane_to_upgrade: Option<&'a MachineName>,
     /// A control plane that may roll back to an earlier version.
     control_plane_in_doubt: Option<&'a MachineName>,
-    /// A worker that could be updated within its version, now or after a rollback.
+    /// A worker that could be updated without a version change, now or after a rollback.
     worker_to_update: Option<&'a MachineName>,
-    /// A control plane that could be updated within its version; not the first server, unless it is the only
-    /// one.
+    /// A control plane that could be updated without a version change. This is the first server only if no other control plane
+    /// needs an update.
     control_plane_to_update: Option<&'a MachineName>,
     /// The first server, if it upgrades the cluster's configuration before the others follow.
     first_to_upgrade: Option<&'a MachineName>,
@@ -48,8 +48,8 @@ impl<'a> Order<'a> {
         let carries = cx.cluster.distribution.row().upgrades_components;
         let first_to_upgrade =
             |c: &&Candidate<'_, 'a>| c.view.name == first && c.kind == Disruption::Version && able(c);
-        // A machine that is rolling back is a candidate only afterwards, and will be updated then: the system
-        // that it runs now does not count.
+        // A machine that is rolling back becomes a candidate only after the rollback, and will be updated then. Its current system
+        // does not count.
         let unconfirmed = || {
             cx.views.values().find(|v| {
                 let worker =

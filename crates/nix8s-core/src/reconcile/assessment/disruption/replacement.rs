@@ -10,7 +10,7 @@ use crate::plan::Reason;
 use crate::plan::rule::Rule;
 use crate::reconcile::assessment::situation::find_other_member;
 
-/// The replacement that a removal waits for. Members that the user marked with `node delete` do not wait.
+/// Makes a removal wait until the replacement has joined. Members that the user has marked with `node delete` do not wait.
 pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.delete;
     if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_there(c.view) {
@@ -26,19 +26,19 @@ pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
         .then(|| Reason::LeavesWhenReplaced { name: c.view.name.clone(), next: next.name.clone() })
 }
 
-/// Whether it is a healthy member.
+/// Whether the machine's node is Ready.
 fn is_there(view: &MachineView<'_>) -> bool {
     view.node_seen().is_some_and(|node| node.ready)
 }
 
-/// Whether the configuration has it in this role.
+/// Whether the machine is configured with this role, and is neither skipped nor leaving.
 fn is_wanted(view: &MachineView<'_>, role: Role) -> bool {
     view.machine.is_some_and(|machine| machine.role == role && !machine.skip)
         && !matches!(view.situation, Situation::Leave | Situation::Away)
 }
 
-/// Whether it is not a member yet and can join before the others are removed. A machine that answers as
-/// another member of this cluster cannot.
+/// Whether the machine is not a member yet, and can join before the old members are removed. A machine whose hardware is still
+/// another member of this cluster cannot join.
 fn can_join_as_replacement(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let is_coming = matches!(
         view.situation,
@@ -50,7 +50,7 @@ fn can_join_as_replacement(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
             | Situation::Silent
             | Situation::NeedsErase
     );
-    // It uses the hardware of a member that has left since.
+    // The machine reuses the hardware of a member that has already left.
     let is_freed = || view.situation == Situation::Unmanaged && find_other_member(view, cx).is_none();
     (is_coming || is_freed()) && view.node_absent()
 }

@@ -47,7 +47,7 @@ fn is_leaving(view: &MachineView<'_>) -> bool {
     matches!(view.situation, Situation::Away | Situation::Leave)
 }
 
-/// In a forecast, all machines of one rank may be interrupted together.
+/// In a forecast, defers all machines after the first rank. The machines of one rank are interrupted together.
 pub(super) fn defer_later_ranks(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
@@ -58,8 +58,7 @@ pub(super) fn defer_later_ranks(
     (cx.foresee && rank != first).then(|| Reason::IsForeseenLater { name: c.view.name.clone() }.into())
 }
 
-/// A machine is interrupted only after everything that can be prepared has been done, so that others do not
-/// wait for it.
+/// Makes a machine wait until all its preparations are done, so that it does not hold a slot that other machines could use.
 pub(super) fn await_preparation(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     if cx.foresee {
         return None;
@@ -74,7 +73,7 @@ pub(super) fn await_preparation(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
         }
     };
     let mut refusals = kinds.iter().filter_map(|kind| find_blocker(cx, Some(name), *kind));
-    // Work that has started keeps its turn while it is retried, and loses it when it is given up.
+    // A disruption that has begun keeps its turn while a step is retried, and loses its turn when nix8s gives the step up.
     if let Some(refusal) = refusals.find(|refusal| !c.begun || refusal.cause() == Cause::GivenUp) {
         return Some(refusal);
     }
@@ -83,8 +82,8 @@ pub(super) fn await_preparation(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
     Rule::CopyBeforeDrain.forbids(!there).then(|| Reason::IsNotCopied { name: name.clone() }.into())
 }
 
-/// Whether switching to the wanted system was given up: what fails on one machine is likely to fail on the
-/// next.
+/// Whether nix8s has given up switching to the desired system. A switch that fails on one machine is likely to fail on the next
+/// machine.
 fn gave_up_switching(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let gave_up = |kind| {
         find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
@@ -92,7 +91,7 @@ fn gave_up_switching(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     view.class != Class::Same && (gave_up(EffectKind::Switch) || gave_up(EffectKind::UpgradeComponents))
 }
 
-/// Whether a script after its update failed that must block the next steps.
+/// Whether a `post-update` hook with `onFailure: stop` has failed for the machine.
 fn failed_update(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     !cx.foresee && crate::reconcile::assessment::bootstrap::hook::find_failed_update_hook(cx, view).is_some()
 }
@@ -119,7 +118,7 @@ pub(super) fn check_wanted_system(
     if let Some(reason) = crate::reconcile::assessment::release::check_etcd_upgrade(cx, c.view) {
         return Some(reason);
     }
-    // Its Node may not report yet that the machine has rolled back.
+    // The Node may not report the rollback yet, so the version comes from the running system.
     let runs = c.view.running().and_then(|system| system.version.as_ref());
     if let (Some(runs), Some(wanted)) = (runs, wanted)
         && wanted.minor > runs.minor + 1
@@ -146,12 +145,12 @@ pub(super) fn await_other_units(
     Some(Reason::ComesAfterChecks { name: c.view.name.clone(), other: (*other).clone() })
 }
 
-/// Machines that run a new system which has not passed its health checks yet. They block the next ones: among
-/// workers, as many as may be down at once; among control planes, one.
+/// The machines that run a new system which has not passed its health checks yet. The rollout waits while one control plane, or
+/// `maxUnavailable` machines, are in this state.
 pub(super) struct Unproven<'a> {
     /// Machines whose system has not passed its health checks.
     waiting: Vec<&'a MachineName>,
-    /// Those of them that are control planes.
+    /// The control planes among `waiting`.
     control_planes: Vec<&'a MachineName>,
     /// A machine whose units have failed with a changed secret.
     failed_units: Option<&'a MachineName>,
@@ -162,14 +161,14 @@ impl<'a> Unproven<'a> {
         let waits_for_gates = |v: &&MachineView<'a>| {
             let proven = match v.running() {
                 Some(runs) => v.history.good.as_ref() == Some(&runs.path),
-                // A healthy machine may fail occasionally, which says nothing about the system that others
-                // get.
+                // A healthy machine may occasionally be unreachable, which says nothing about the new system of the other
+                // machines.
                 None => v.history.good.is_some() && !v.history.untried && v.history.updating.is_none(),
             };
             let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
             let bad = v.running().is_some_and(|r| v.history.bad.contains_key(&r.path));
-            // Another computer may have been killed during the switch, and the machine may still roll back.
-            // The quorum budget already counts an unhealthy member as down.
+            // nix8s on another computer may have been killed during the switch, and the machine may still roll back. The quorum
+            // budget already counts an unhealthy member as down.
             let may_be_switching = v.probe.is_none()
                 && cx.member(v.name).is_some_and(|member| member.healthy)
                 && v.history.updating.is_none()
@@ -214,7 +213,7 @@ impl<'a> Unproven<'a> {
             let who = self.waiting.iter().filter(other).find(renewed)?;
             return Rule::RollHalts.refuses(Some(Reason::ComesAfterRenewal { name, other: (*who).clone() }));
         }
-        // A machine whose own system is unproven may get another one: it does not wait for itself.
+        // A machine does not wait for itself: it may get a new system while its current system is unproven.
         let others = self.waiting.iter().filter(other).count() as u32;
         let too_many = others >= cx.cluster.upgrade.workers_max();
         let control_plane = self.control_planes.iter().find(other);
@@ -223,7 +222,7 @@ impl<'a> Unproven<'a> {
     }
 }
 
-/// The pause between one machine and the next, in which faults can show.
+/// Makes a machine wait for `upgrade.pause` after the previous machine, so that faults have time to appear.
 pub(super) fn await_pause(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     if c.begun || cx.foresee {
         return None;
