@@ -52,7 +52,8 @@ pub struct Here {
     pub directories: Vec<String>,
 }
 
-/// Checks everything except the needs of systems, which [`evaluate_needs`] adds. A failed check is a fact too.
+/// Checks everything except the systems' hardware requirements, which [`evaluate_needs`] adds. A failed check is returned as a
+/// fact, not as an error.
 pub async fn gather_facts(world: &World, history: History, here: Here) -> Facts {
     let Here { programs, node_programs, nixpkgs, download_failure, state, directories } = here;
     let name = &world.cluster.name;

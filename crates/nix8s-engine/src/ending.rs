@@ -53,7 +53,7 @@ pub enum Ending {
 }
 
 impl Ending {
-    /// Its name in events, reports and JSON.
+    /// The name of the ending in events, reports and JSON.
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Converged => "converged",

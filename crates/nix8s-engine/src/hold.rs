@@ -33,12 +33,12 @@ pub enum HoldError {
     OtherVersion {
         /// The first such machine.
         machine: MachineName,
-        /// Its present version.
+        /// The version that the machine runs now.
         runs: Box<Version>,
-        /// Its version in the earlier run.
+        /// The machine's version in the earlier run.
         earlier: Box<Version>,
     },
-    /// Without the description, the version is unknown.
+    /// The system's description could not be read, so its Kubernetes version is unknown.
     #[error("the earlier system of {0} could not be read: {1}")]
     Unreadable(MachineName, String),
     /// No machine could confirm that the Kubernetes version stays the same.

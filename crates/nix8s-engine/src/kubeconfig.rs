@@ -1,4 +1,4 @@
-//! Kubeconfigs: makes one from a control plane work from this computer, and merges it into the user's own.
+//! Rewrites a control plane's kubeconfig for use on this computer, and merges it into the user's own kubeconfig.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -15,13 +15,13 @@ use serde_json::json;
 /// Why a string cannot be used as a kubeconfig.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotUsable {
-    /// It is not YAML, or not a kubeconfig.
+    /// The text is not YAML, or not a kubeconfig.
     #[error("it is not a kubeconfig: {0}")]
     NotAKubeconfig(String),
     /// A field is missing.
     #[error("it has no {0}")]
     Lacks(&'static str),
-    /// Writing it again would change its content.
+    /// Serialising the parsed kubeconfig again would change its content.
     #[error("it contains something that nix8s could not preserve")]
     NotTheSame,
 }
@@ -35,7 +35,8 @@ pub fn choose_server_url(cluster: &Cluster, via: &Machine) -> Option<String> {
     }
 }
 
-/// Every address that [`choose_server_url`] can return for this cluster: a kubeconfig with any other address is not for it.
+/// Every address that [`choose_server_url`] can return for this cluster. A kubeconfig with any other address is not for this
+/// cluster.
 pub fn list_server_urls(cluster: &Cluster) -> BTreeSet<String> {
     cluster.managed_control_planes().filter_map(|machine| choose_server_url(cluster, machine)).collect()
 }
@@ -49,11 +50,11 @@ pub fn list_api_urls(cluster: &Cluster) -> BTreeSet<String> {
         .collect()
 }
 
-/// The current context of a control plane's kubeconfig, with an address that is reachable from here; cluster,
-/// user and context get this name.
+/// Reduces a control plane's kubeconfig to its current context, and sets the address to `server`. The cluster, the user and the
+/// context are all named `name`.
 ///
 /// # Errors
-/// When it is not a kubeconfig, or a field is missing.
+/// When the text is not a kubeconfig, or a field is missing.
 pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<String, NotUsable> {
     let found = read(fetched)?;
     let context = found["current-context"].as_str().ok_or(NotUsable::Lacks("current-context"))?;
@@ -75,10 +76,10 @@ pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<Str
     }))
 }
 
-/// A kubeconfig of [`rewrite_for_client`] with another user. `login` has the fields of a kubeconfig's `user`.
+/// Replaces the user in a kubeconfig from [`rewrite_for_client`]. `login` has the fields of a kubeconfig's `user`.
 ///
 /// # Errors
-/// When it is not a kubeconfig.
+/// When `admin` is not a kubeconfig.
 pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, NotUsable> {
     let mut found = read(admin)?;
     let cluster = found["clusters"][0]["name"].as_str().ok_or(NotUsable::Lacks("such cluster"))?.to_owned();
@@ -89,7 +90,7 @@ pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, No
     write(&found)
 }
 
-/// The user's kubeconfig with the entries of `managed`: they replace entries of the same names, or are appended. The
+/// Merges the entries of `managed` into the user's kubeconfig: they replace entries of the same names, or are appended. The user's
 /// current context is kept, if there is one.
 ///
 /// # Errors
@@ -124,8 +125,8 @@ pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, NotUsable> {
     write(&all)
 }
 
-/// The user's kubeconfig without the entries of `managed`; `None` if it does not hold all of them unchanged: an entry with
-/// the same name and other content is not managed by nix8s.
+/// Removes the entries of `managed` from the user's kubeconfig. Returns `None` unless all of them are there unchanged: an entry
+/// with the same name and other content is not managed by nix8s.
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something else.
@@ -151,8 +152,8 @@ pub fn remove_entries(theirs: &str, managed: &str) -> Result<Option<String>, Not
     write(&all).map(Some)
 }
 
-/// Whether merging would replace entries of another cluster with the same name. Entries are those of this cluster if they
-/// have one of its addresses, or are in `kept`, the kubeconfig that was fetched before.
+/// Whether merging would replace entries of another cluster with the same name. Entries belong to this cluster if they have one of
+/// its addresses, or are in `kept`, the kubeconfig that was fetched before.
 pub fn would_replace_another(theirs: &str, cluster: &Cluster, kept: &str) -> bool {
     let Ok(all) = read(theirs) else { return false };
     let name = cluster.name.as_str();
@@ -171,7 +172,7 @@ pub fn has_cluster(theirs: &str, cluster: &Cluster) -> bool {
 /// The address of a kubeconfig's current cluster.
 ///
 /// # Errors
-/// When it is not a kubeconfig, or has no address.
+/// When the text is not a kubeconfig, or has no address.
 pub fn server_in(text: &str) -> Result<String, NotUsable> {
     let found = read(text)?;
     let lacks = || NotUsable::Lacks("server");
@@ -203,12 +204,12 @@ fn read(text: &str) -> Result<Value, NotUsable> {
     if value.is_object() || value.is_null() { Ok(value) } else { Err(wrong("it is not a map".to_owned())) }
 }
 
-/// Only the first line of a parser's message is shown: the text that it quotes below may be a key.
+/// Shortens a parser's message to its first line, because the input that the message quotes below may contain a key.
 fn first_line(message: &str) -> String {
     message.lines().next().unwrap_or_default().to_owned()
 }
 
-/// Keys and certificates are on one line, as kubectl writes them: scripts cut them out.
+/// Serialises a kubeconfig. Keys and certificates stay on one line, as kubectl writes them, because scripts extract them by line.
 fn write(value: &Value) -> Result<String, NotUsable> {
     let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
     let text = serde_saphyr::to_string_with_options(value, options).map_err(|_| NotUsable::NotTheSame)?;

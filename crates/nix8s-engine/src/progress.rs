@@ -15,7 +15,7 @@ use nix8s_core::plan::Wait;
 
 use crate::ending::Ending;
 
-/// One message.
+/// A progress message of a run.
 #[derive(Debug, Clone)]
 pub enum Progress {
     /// An observation takes a while.
@@ -41,13 +41,13 @@ pub enum Progress {
         /// What the step is doing at the moment. The step updates this value while it runs.
         phase: StepPhase,
     },
-    /// A running step is blocked, and was not before, or by something else.
+    /// A running step has become blocked, or its obstacle has changed.
     StepHeld {
         /// When it was reported.
         at: Timestamp,
         /// The step.
         step: Arc<Step>,
-        /// What blocks it, for display.
+        /// The obstacle, for display.
         why: String,
     },
     /// A step is still running. This message is repeated every minute.
@@ -93,7 +93,7 @@ pub enum Progress {
         /// The time of the next observation.
         until: Timestamp,
     },
-    /// A loop that never ends by itself pauses, where `apply` would have ended.
+    /// The loop of `nix8s run` pauses at the point where `apply` would have ended.
     Rested {
         /// The ending that `apply` would have had.
         ending: Ending,
@@ -107,7 +107,7 @@ pub enum Progress {
     },
     /// The run ended.
     Ended {
-        /// How it ended.
+        /// How the run ended.
         ending: Ending,
     },
 }

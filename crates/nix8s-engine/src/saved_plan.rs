@@ -53,8 +53,8 @@ async fn digest_sets(
     Ok(saved_plan::digest_sources(sets.iter().map(Arc::as_ref), inventories, salt.as_ref()))
 }
 
-/// A failed download does not make a plan outdated, so it is tried again. The run's own steps change the inventories, so only
-/// the first observation of a run is passed as `first`.
+/// Digests the current manifests and charts, with retries, because a failed download does not make a plan outdated. The run's own
+/// steps change the inventories, so only the first observation of a run is passed as `first`.
 async fn digest_current_sources(
     world: &World,
     first: Option<&Observed>,

@@ -6,9 +6,8 @@ use crate::redacted::Redacted;
 
 /// Starts an agent that runs as long as its stdin is open, and prints its process id.
 ///
-/// The agent exits when the program that it was given has ended, whatever happened to nix8s: `cat` ends when
-/// no process is left that could write to it. A signal on the parent's death would not work: on Debian the
-/// agent is set-group-id, and the kernel then clears such a request.
+/// The agent exits when its child, `cat`, exits, and `cat` exits when the last writer closes its stdin, even if nix8s was killed.
+/// A parent-death signal would not work: on Debian the agent is set-group-id, so the kernel clears that setting.
 pub fn build_start_argv(socket: &str) -> Vec<String> {
     ["ssh-agent", "-a", socket, "sh", "-c", "echo \"$SSH_AGENT_PID\"; exec cat"].map(str::to_owned).to_vec()
 }

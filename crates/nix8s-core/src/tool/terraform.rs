@@ -1,7 +1,7 @@
 //! Terraform 1.5 and newer, and OpenTofu: creates machines, and changes and destroys them.
 //!
-//! nix8s tells it which machines there are in three variables, and reads one output. Files that are written here
-//! and users' own files have the same ones:
+//! nix8s passes the machines to Terraform in three variables, and reads one output. Generated files and users' own files have the
+//! same interface:
 //!
 //! | variable | |
 //! |---|---|
@@ -43,27 +43,27 @@ pub use cloud::RESERVED;
 pub use cloud::find_cloud;
 pub use cloud::is_private_server;
 
-/// Where Terraform works.
+/// A Terraform working directory, with the binary to run there.
 #[derive(Debug, Clone)]
 pub struct At {
-    /// The program.
+    /// The binary: Terraform or OpenTofu.
     pub program: TerraformProgram,
-    /// The directory with its files.
+    /// The directory with the Terraform files.
     pub dir: String,
-    /// The file for the plan that it makes.
+    /// The path of the saved plan.
     pub plan: String,
 }
 
 /// The exit status of `plan -detailed-exitcode` if there is something to do.
 pub const CHANGES: i32 = 2;
 
-/// Creating machines in a cloud takes minutes for each of them, ten at a time.
+/// The timeout of `apply`. A cloud needs minutes to create each machine, and Terraform creates ten at a time.
 const APPLY: Duration = Duration::from_secs(2 * 3600);
 
 /// How long Terraform may take to exit after an interrupt.
 const FINISH: Duration = Duration::from_secs(10 * 60);
 
-/// Asking a cloud for every machine takes a while, and providers are downloaded first.
+/// The timeout of all other commands. Querying a cloud for every machine takes a while, and providers are downloaded first.
 const ASK: Duration = Duration::from_secs(20 * 60);
 
 impl At {
@@ -71,7 +71,7 @@ impl At {
         let mut argv = vec![self.program.as_str().to_owned(), format!("-chdir={}", self.dir)];
         argv.extend(words.iter().map(|word| (*word).to_owned()));
         let mut command = Command::here(argv, timeout);
-        // It neither suggests commands that nix8s runs itself, nor asks whether there is a newer version.
+        // These variables turn off the update check, and Terraform's hints about commands that nix8s runs itself.
         for name in ["TF_IN_AUTOMATION", "CHECKPOINT_DISABLE"] {
             command.environment.insert(name.to_owned(), "1".to_owned());
         }
@@ -83,7 +83,7 @@ impl At {
         self.command(&["init", "-input=false", "-no-color"], ASK)
     }
 
-    /// Works out what would change, and saves that. Nothing is changed.
+    /// Computes and saves a plan, without changing any resource.
     pub fn plan(
         &self,
         cluster: &ClusterName,
@@ -113,14 +113,14 @@ impl At {
         self.command(&["show", "-json", &self.plan], ASK)
     }
 
-    /// Carries out the saved plan, and nothing else: it refuses if the state has changed since.
+    /// Applies the saved plan. Terraform refuses if the state has changed since the plan was made.
     pub fn apply(&self) -> Command {
         let words = ["apply", "-input=false", "-no-color", "-lock-timeout=60s", &self.plan];
         // Terraform waits for the resources that are being created, and records them.
         Command { finishes_in: Some(FINISH), ..self.command(&words, APPLY) }
     }
 
-    /// Prints where the machines are.
+    /// Prints the output `machines`, which has the machines' addresses.
     pub fn output(&self) -> Command {
         self.command(&["output", "-no-color", "-json", "machines"], ASK)
     }
@@ -132,9 +132,9 @@ pub const VARIABLES: &str = "machines.tfvars.json";
 /// The summary of a Terraform plan.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Shown {
-    /// What changes.
+    /// The resources that the plan changes.
     pub changes: Vec<ResourceChange>,
-    /// The machines of which it knows any resource.
+    /// The machines that have at least one resource in the Terraform state.
     pub known: BTreeSet<MachineName>,
 }
 
@@ -147,7 +147,7 @@ fn document(stdout: &str) -> &str {
 /// The plan in the output of [`At::show`]. `is_machine` tells which keys of `for_each` are machines.
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has another format.
 pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Result<Shown, NotUnderstood> {
     #[derive(Deserialize)]
     struct Plan {
@@ -200,7 +200,8 @@ fn keys(address: &str) -> impl Iterator<Item = MachineName> {
     address.split("[\"").skip(1).filter_map(|rest| rest.split_once("\"]")?.0.parse().ok())
 }
 
-/// The variable without which no machine can be used, if the user's files do not declare it. Terraform only warns of that.
+/// Finds a required variable that the user's files do not declare, in the output of `plan`. Terraform itself only prints a
+/// warning.
 pub fn find_undeclared_variable(planned: &str) -> Option<&'static str> {
     let text = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     ["machines", "user_data"]
@@ -211,7 +212,7 @@ pub fn find_undeclared_variable(planned: &str) -> Option<&'static str> {
 /// The addresses in the output of [`At::output`].
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has another format.
 pub fn parse_addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, NotUnderstood> {
     const PROGRAM: &str = "terraform output machines";
     let Value::Object(places) = super::json(PROGRAM, document(stdout))? else {
@@ -242,7 +243,7 @@ fn parse_address(place: &Value) -> Option<CreatedMachine> {
     Some(CreatedMachine { ip, host, port, ..CreatedMachine::default() })
 }
 
-/// The first error in what Terraform wrote, as one line.
+/// The first error on Terraform's stderr, as one line.
 pub fn find_first_error(stderr: &str) -> Option<String> {
     let lines = stderr.lines().map(|line| line.trim_start_matches(['│', '╷', '╵', ' ']).trim_end());
     let from = lines.skip_while(|line| !line.starts_with("Error: "));
@@ -252,7 +253,7 @@ pub fn find_first_error(stderr: &str) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// The command that releases the lock on the state, if this one failed because another process holds it.
+/// Suggests the `force-unlock` command, if `command` failed because another process holds the state lock.
 pub fn suggest_unlock_command(command: &Command, stderr: &str) -> Option<String> {
     let mut lines = stderr.lines().map(|line| line.trim_start_matches(['│', ' ']));
     let id = lines.by_ref().find(|line| line.starts_with("Lock Info")).and_then(|_| lines.next())?;

@@ -22,7 +22,7 @@ pub const PASSPHRASE: &str = "passphrase";
 /// Where the disk layout reads the recovery key during an installation.
 pub const RECOVERY_KEY_IN_INSTALLER: &str = "/run/nix8s-recovery.key";
 
-/// What the initrd answers to [`ask_initrd`] while a disk waits for its key.
+/// The initrd's answer to [`ask_initrd`] while a disk waits for its key.
 pub const LOCKED: &str = "locked";
 
 /// The port of the initrd's SSH server. Port 22 would show two different host keys.

@@ -1,4 +1,4 @@
-//! lsblk, of util-linux: what a disk of this computer is, and whether an image may be written to it.
+//! Inspects a local disk with lsblk (util-linux), and decides whether an image may be written to the disk.
 
 use serde::Deserialize;
 
@@ -6,31 +6,31 @@ use super::Command;
 use super::NotUnderstood;
 use super::SHORT;
 
-/// Asks about a device, and all that is on it.
+/// Lists a block device with its partitions and other children.
 pub fn inspect_device(device: &str) -> Command {
     let columns = "PATH,TYPE,SIZE,MODEL,RO,RM,HOTPLUG,TRAN,MOUNTPOINTS";
     Command::here(["lsblk", "--json", "--bytes", "--output", columns, "--", device], SHORT)
 }
 
-/// A device, and what is on it.
+/// A block device with its partitions and other children.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Device {
-    /// Its path.
+    /// The path of the device node.
     pub path: String,
     /// `disk`, `part`, `crypt`, …
     #[serde(rename = "type")]
     kind: String,
-    /// Its size, in bytes.
+    /// The size in bytes.
     pub size: u64,
     /// The manufacturer's model name.
     model: Option<String>,
     ro: bool,
-    /// Whether its medium can be taken out.
+    /// Whether the medium is removable.
     #[serde(default)]
     rm: bool,
     #[serde(default)]
     hotplug: bool,
-    /// How it is connected: `usb`, `sata`, `nvme`, …
+    /// The transport: `usb`, `sata`, `nvme`, …
     #[serde(default)]
     tran: Option<String>,
     #[serde(default)]
@@ -42,7 +42,7 @@ pub struct Device {
 /// The device in the output of [`inspect_device`].
 ///
 /// # Errors
-/// If it has another format.
+/// If the output has another format, or lists no device.
 pub fn parse_device(stdout: &str) -> Result<Device, NotUnderstood> {
     #[derive(Deserialize)]
     struct Listed {
@@ -80,15 +80,15 @@ impl Device {
         model.map_or_else(|| size.clone(), |model| format!("{model}, {size}"))
     }
 
-    /// Whether it can be unplugged, and is not built into this computer.
+    /// Whether the device can be unplugged, and is not built into this computer.
     pub fn is_removable(&self) -> bool {
         self.rm || self.hotplug || self.tran.as_deref() == Some("usb")
     }
 
-    /// Whether an image of this size may be written to it.
+    /// Checks that an image of this size, in bytes, may be written to the device.
     ///
     /// # Errors
-    /// If it is no disk, too small, or in use.
+    /// If the device is not a whole disk, or is in use, read-only or too small.
     pub fn takes(&self, image: u64) -> Result<(), NotWritten> {
         let path = self.path.clone();
         let places = self.places();

@@ -4,7 +4,7 @@ use super::Command;
 use super::Output;
 use super::SHORT;
 
-/// The numbers of a version, the most significant first: a longer one with the same beginning is newer.
+/// The components of a version, the most significant first. `1.2.0` is newer than `1.2`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Number(pub Vec<u32>);
 
@@ -26,7 +26,7 @@ pub fn parse_version(output: &Output) -> Option<Number> {
     [&output.stdout, &output.stderr].into_iter().find_map(|text| first(text))
 }
 
-/// Text in parentheses is not about the program's own version.
+/// Finds the first version number outside parentheses: text in parentheses is not about the program's own version.
 fn first(text: &str) -> Option<Number> {
     let mut depth = 0_u32;
     let text: String = text

@@ -2,12 +2,12 @@
 
 use jiff::Timestamp;
 
-/// The time since then in its largest unit: `40s`, `12m`, `3h`, `2d`.
+/// Formats the time from `since` to `now` in a single unit: `40s`, `12m`, `3h`, `2d`.
 pub fn format_age(now: Timestamp, since: Timestamp) -> String {
     format_seconds(now.as_second().saturating_sub(since.as_second()))
 }
 
-/// A number of seconds in its largest unit: `40s`, `12m`, `3h`, `2d`.
+/// Formats a number of seconds in a single unit: `40s`, `12m`, `3h`, `2d`.
 pub fn format_seconds(seconds: i64) -> String {
     match seconds.max(0) {
         seconds @ 0..120 => format!("{seconds}s"),

@@ -15,7 +15,7 @@ pub enum Destination {
     Ssh {
         /// The host as for ssh(1): a name from its configuration, or `user@host`.
         host: String,
-        /// The port, if it is not the one that ssh uses by default.
+        /// The port; `None` uses ssh's default.
         port: Option<u16>,
         /// The directory, below the user's home unless it begins with `/`.
         directory: String,

@@ -1,4 +1,4 @@
-//! Names that users give and machines carry: parsed once at the edge, never checked again.
+//! Names and identifiers: each is parsed once, where it enters the program, and is never checked again.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -20,10 +20,10 @@ pub struct NotALabel {
     text: String,
 }
 
-/// The text of a name. Planning mostly looks names up in maps, so comparing two is made cheap.
+/// The text of a name. Planning mostly looks names up in maps, so comparisons are optimised.
 #[derive(PartialEq, Eq, Hash)]
 struct Label {
-    /// The first bytes as one number, which has the order of the text.
+    /// The first bytes as a big-endian number, which sorts like the text.
     head: u128,
     text: Box<str>,
 }

@@ -9,8 +9,7 @@ use serde::Deserializer;
 use serde::Serialize;
 use serde::Serializer;
 
-/// The network of pods or of services, as k3s and kubeadm write it: `10.42.0.0/16`, or
-/// `10.42.0.0/16,fd00:42::/56` for both versions of IP.
+/// The network of pods or of services, as k3s and kubeadm write it: `10.42.0.0/16`, or `10.42.0.0/16,fd00:42::/56` for dual-stack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Networks {
     first: IpNet,

@@ -69,7 +69,7 @@ impl fmt::Display for Version {
 }
 
 impl Version {
-    /// What a Node counts as whose kubelet reports no version of Kubernetes, such as those of kwok.
+    /// The placeholder for a Node whose kubelet reports no Kubernetes version, such as a kwok Node.
     pub const NONE: Self = Self { major: 1, minor: 0, patch: None, build: None };
 
     fn key(&self) -> (u32, u32, Option<u32>, Option<&str>) {

@@ -9,7 +9,8 @@ use nix8s_core::plan::Step;
 /// Asks the user, or policy, whether a plan may be carried out.
 #[async_trait]
 pub trait Approves: Send {
-    /// Whether to carry out this plan and the steps that are expected to follow. `risk` is the highest of them.
+    /// Asks whether to carry out this plan and the steps that are expected to follow. `risk` is the highest risk of all these
+    /// steps.
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer;
 
     /// Whether this plan needs a new answer, although an earlier answer covers its risk.
@@ -18,14 +19,14 @@ pub trait Approves: Send {
     }
 }
 
-/// The answer.
+/// The answer to a request for approval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// Yes, and everything else up to this risk.
+    /// The plan is approved, and so are later plans up to this risk.
     UpTo(Risk),
-    /// It is not approved.
+    /// The plan is not approved.
     No,
-    /// The user ended the run instead.
+    /// The user ended the run instead of answering.
     Interrupted,
 }
 

@@ -1,8 +1,8 @@
 //! One computer at a time changes a cluster (rule 11).
 //!
-//! The lock in the state directory stops other runs with the same directory. A Lease in the cluster also stops those on
-//! other computers, once there is an API server to ask. As in client-go, a run takes it over when it has not been renewed
-//! for its whole duration, as seen by the clock of that run, so that clocks need not agree.
+//! The lock in the state directory blocks other runs that use the same directory. Once there is an API server, a Lease in the
+//! cluster also blocks runs on other computers. As in client-go, a run takes the Lease over after seeing no renewal for the
+//! Lease's whole duration. The run measures that time with its own clock, so clocks need not agree.
 
 use std::io;
 use std::time::Duration;
@@ -22,13 +22,14 @@ use crate::world::World;
 /// How long a Lease lasts after its last renewal.
 const DURATION: SignedDuration = SignedDuration::from_secs(60);
 
-/// How often it is renewed. A control plane that restarts may cost one or two renewals.
+/// How often the Lease is renewed. A control plane that restarts may cost one or two renewals.
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// How long another run that was seen is waited for while the API server does not answer: that run may be restarting it.
+/// How long the last known holder of the Lease is respected while the API server does not answer: the holder may be restarting the
+/// API server.
 const SILENCE: SignedDuration = SignedDuration::from_mins(10);
 
-/// How long a run waits until the Lease is given back: the API server may be gone with the cluster.
+/// The timeout for releasing the Lease. It is short, because the API server may have been destroyed with the cluster.
 const RELEASE: Duration = Duration::from_secs(3);
 
 /// The claim of a run to change the cluster.
@@ -36,7 +37,7 @@ const RELEASE: Duration = Duration::from_secs(3);
 pub(super) struct Claim {
     held: Option<HeldLease>,
     other: Option<Other>,
-    /// The user knows that the API server refuses the Lease.
+    /// Whether the user was warned that the API server refuses the Lease.
     has_warned: bool,
 }
 
@@ -53,7 +54,7 @@ pub(super) enum LeaseState {
     Kept,
     /// The run may continue after observing the cluster again, because another run has changed the cluster.
     Regained,
-    /// The run on this host does.
+    /// A run on the named host holds the Lease, so this run must wait.
     HeldBy(String),
 }
 
@@ -70,7 +71,7 @@ impl Drop for HeldLease {
 }
 
 impl Claim {
-    /// Takes the Lease, unless this run has it. `is_served`: the API server has just answered.
+    /// Acquires the Lease, unless this run holds it already. `is_served` says whether the API server has just answered.
     ///
     /// # Errors
     /// When the state directory cannot be read or written.
@@ -122,13 +123,14 @@ impl Claim {
         }
     }
 
-    /// Without an answer, the API server itself may be what has to be repaired.
+    /// Decides the state of the Lease while the API server does not answer. The run continues unless another holder was seen
+    /// recently, because the API server itself may need repair.
     fn without_answer(&self, now: Timestamp) -> LeaseState {
         let other = self.other.as_ref().filter(|other| now.duration_since(other.since) < SILENCE);
         other.map_or(LeaseState::Kept, |other| LeaseState::HeldBy(other.host.clone()))
     }
 
-    /// Lets others begin at once.
+    /// Releases the Lease, so that other runs need not wait for it to expire.
     pub async fn release(&mut self, world: &World) {
         if let Some(held) = self.held.take() {
             held.renewal.abort();
@@ -137,7 +139,7 @@ impl Claim {
     }
 }
 
-/// How often a command looks whether another run has ended.
+/// How often a command checks whether another run has released the Lease.
 const POLL: Duration = Duration::from_secs(5);
 
 /// The Lease of a command that changes a cluster outside of the loop, such as a restore.
@@ -147,7 +149,7 @@ pub struct Exclusive {
 }
 
 impl Exclusive {
-    /// Waits until no run on another computer changes the cluster.
+    /// Acquires the Lease, and waits while a run on another computer holds it.
     ///
     /// # Errors
     /// When the state directory cannot be read or written.
@@ -164,7 +166,7 @@ impl Exclusive {
         Ok(Self { claim, world })
     }
 
-    /// Lets others begin.
+    /// Releases the Lease.
     pub async fn end(mut self) {
         self.claim.release(&self.world).await;
     }

@@ -34,14 +34,14 @@ use crate::world::World;
 /// Why the loop ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoopEnd {
-    /// It was asked to stop.
+    /// The loop was asked to stop.
     Stopped,
     /// The configuration changed: the loop has to start again.
     Reconfigured,
 }
 
-/// Observes the cluster and carries out what the approval in `world` allows, forever: there is no user to ask. `is_rolling` outlives a
-/// reload, so that the webhook hears of each rollout once.
+/// Observes the cluster and runs the steps that the approval in `world` allows, forever and without prompting. `is_rolling`
+/// outlives a reload, so that the webhook is notified of each rollout only once.
 ///
 /// # Errors
 /// When the state directory cannot be read or written. Running steps are dropped; the next run resumes them.
@@ -97,7 +97,7 @@ async fn run_loop(
                 run.close(&mut journal, &ending, hear).await?;
                 run.report = Report::nothing();
             }
-            // Not finished: the machines that it has affected still count (rule 17).
+            // The run stays open: the machines that it has affected still count (rule 17).
             Ending::InPart { .. }
             | Ending::NeedsApproval { .. }
             | Ending::WaitsOutside { .. }

@@ -75,9 +75,9 @@ use waiting::Waiting;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// How it ended.
+    /// How the run ended.
     pub ending: Ending,
-    /// How often it observed the cluster.
+    /// How many times the run observed the cluster.
     pub cycles: u32,
     /// Steps that succeeded.
     pub done: usize,
@@ -85,7 +85,7 @@ pub struct Report {
     pub failed: usize,
     /// Machines whose new system failed: exit code 6.
     pub rolled_back: Vec<MachineName>,
-    /// The results of users' reconcilers that ran once at its end.
+    /// The results of users' one-shot reconcilers, which ran at the end of the run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reconcilers: Vec<ReconcilerStatus>,
 }
@@ -117,7 +117,7 @@ pub struct Settings {
 /// How long `apply` waits for machines and anything else outside nix8s.
 pub const PATIENCE: Duration = Duration::from_secs(900);
 
-/// The longest window that the size of a fleet alone can cause: installing a thousand machines takes a day.
+/// The limit up to which the size of a fleet lengthens the window for starting steps. Installing a thousand machines takes a day.
 const WINDOW_LARGE_MAX: Duration = Duration::from_secs(3600);
 
 /// Observes, plans and carries out until the plan is empty, only justified waits are left, or the run has to stop.
@@ -165,7 +165,7 @@ async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerSt
 struct Run<'a> {
     world: World,
     command: &'a str,
-    /// When its start was recorded; `None` until there is something to do.
+    /// When the start of the run was recorded; `None` until there is something to do.
     began: Option<Timestamp>,
     covered: Option<Risk>,
     patience: Duration,
@@ -174,7 +174,7 @@ struct Run<'a> {
     moved: Timestamp,
     /// The waits after the last observation.
     waited: Vec<(Option<MachineName>, Cause)>,
-    /// What was not ready of the platform then.
+    /// Why the platform was not ready at the last observation.
     platform: Option<Reason>,
     /// The recorded waits.
     waiting: Waiting,
@@ -227,14 +227,14 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Records how the run ended, if its start was recorded, and lets others change the cluster.
+    /// Releases the Lease, and records how the run ended if its start was recorded.
     async fn close(
         &mut self,
         journal: &mut Journal,
         ending: &Ending,
         hear: &mut dyn Observer,
     ) -> io::Result<()> {
-        // A worker that does not answer does not keep the cluster in existence.
+        // The cluster counts as destroyed once its control planes are gone, even if a worker does not answer.
         let mut members = journal.history().machines.values().filter_map(|machine| machine.joined.as_ref());
         let is_data_gone =
             journal.history().destroyed > Some(0) && members.all(|joined| joined.role != Role::ControlPlane);
@@ -258,7 +258,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Pauses until the time is over, the run is asked to stop, or it is woken. Meanwhile others may change the cluster.
+    /// Pauses until the time is over, or the run is stopped or woken. The Lease is released, so other runs may change the cluster
+    /// meanwhile.
     async fn pause(&mut self, pause: Duration, stop: &mut Stop) -> Option<Ending> {
         self.claim.release(&self.world).await;
         let called = async {
@@ -275,8 +276,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Lets other computers see the latest events, unless the user wants the run to stop at once. Returns whether their decisions have
-    /// arrived meanwhile.
+    /// Publishes the latest events to other computers, unless the user wants the run to stop at once. Returns whether decisions
+    /// from other computers have arrived meanwhile.
     async fn share_events(&mut self, journal: &mut Journal, stop: &mut Stop) -> io::Result<bool> {
         tokio::select! {
             biased;
@@ -286,7 +287,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// One observation and the steps that follow from it.
+    /// Observes the cluster once, plans, and runs the planned steps. Returns the ending if the run is over.
     async fn cycle(
         &mut self,
         journal: &mut Journal,
@@ -314,7 +315,7 @@ impl<'a> Run<'a> {
         if let Some(ending) = self.check_plan(&seen, &plan).await {
             return Ok(Some(ending));
         }
-        // A loop that only waits is recorded too: users search the log for what it waits for.
+        // Waits are recorded even if no step is planned: users search the log for the reason why the loop waits.
         if self.began.is_some() || plan.steps.is_empty() {
             journal.record(self.waiting.changes(&plan.waits, now))?;
         }
@@ -395,7 +396,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether the plan has the same steps as the last one, which changed nothing, and was not delayed yet.
+    /// Whether to back off before running this plan: it repeats the steps of the previous plan, which changed nothing, and was not
+    /// delayed yet.
     fn is_repeated(&mut self, before: Option<&Plan>, plan: &Plan) -> bool {
         if before.is_none_or(|before| before.steps != plan.steps) {
             self.repeats = 0;
@@ -414,7 +416,7 @@ impl<'a> Run<'a> {
         self.pause(pause, stop).await
     }
 
-    /// There is nothing to do now: ends the run, or pauses until another observation can help.
+    /// Handles a plan without steps: ends the run, or pauses until another observation can help.
     async fn wait(
         &mut self,
         plan: &Plan,
@@ -425,7 +427,8 @@ impl<'a> Run<'a> {
     ) -> Option<Ending> {
         let waits: Vec<(Option<MachineName>, Cause)> =
             plan.waits.iter().map(|wait| (wait.machine.clone(), wait.cause)).collect();
-        // A platform takes longer to start than a run waits for nothing, and says how far it is.
+        // A platform may take longer to start than the run's patience allows, so a change in its reported state counts as
+        // progress.
         let starts = |reason: &&Reason| matches!(reason, Reason::PlatformIsNotReady { .. });
         let platform = plan.waits.iter().filter_map(|wait| wait.reason.as_ref()).find(starts).cloned();
         if waits != self.waited || platform != self.platform {
@@ -459,8 +462,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// How long steps of one plan may start. Observing a large fleet takes a while, and should take at most a twentieth of
-/// a run; less for larger fleets, as long as no step that has become possible waits longer than [`WINDOW_LARGE_MAX`].
+/// Computes the window in which the steps of one plan may start. Observing a large fleet takes a while, and should take at most a
+/// twentieth of a run. The share is smaller for larger fleets, as long as no step that has become possible waits longer than
+/// [`WINDOW_LARGE_MAX`].
 fn window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
     let observation = Duration::try_from(now.duration_since(probed)).unwrap_or_default();
     let large = u32::try_from(machines / 200).unwrap_or(u32::MAX);

@@ -14,7 +14,7 @@ use crate::ending::Ending;
 /// The shortest pause between two observations, whatever the waits say: a plan that cannot progress must not busy-loop.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// The shortest pause between two observations while a machine is expected: none boots faster.
+/// The shortest pause between two observations while a machine is expected. No machine boots faster.
 const EXPECTED_MIN: SignedDuration = SignedDuration::from_secs(2);
 
 /// The ending of a run that has stopped waiting.
@@ -24,19 +24,20 @@ pub(super) fn given_up(waits: Vec<Wait>) -> Ending {
     if needs_permit && !outside { Ending::NeedsApproval { waits } } else { Ending::WaitsOutside { waits } }
 }
 
-/// How long waiting makes sense while nothing changes.
+/// How long a run keeps waiting while nothing changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Patience {
     /// There is nothing to wait for.
     NoneLeft,
-    /// This long after the last change.
+    /// The run waits this long after the last change.
     For(Duration),
-    /// Until the run's own timeout, because something is due at a known time.
+    /// The run waits until its own timeout, because something is due at a known time.
     UntilTimeout,
 }
 
 impl Patience {
-    /// Waits a little for a kind that no chart defines, because an operator that has just started may still create its CRDs.
+    /// Extends the limit to a minute for a resource kind that no chart defines: an operator that has just started may still create
+    /// its CRDs.
     pub(super) fn allow_for_new_kinds(self, waits: &[Wait]) -> Self {
         let lacks_kind =
             waits.iter().any(|wait| matches!(wait.reason, Some(Reason::KindIsNotProvided { .. })));
@@ -47,9 +48,9 @@ impl Patience {
     }
 }
 
-/// How long these waits are worth waiting for.
+/// Decides how long the run keeps waiting for these waits to end.
 pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Duration) -> Patience {
-    // What concerns the whole cluster blocks everything else.
+    // A wait that concerns the whole cluster blocks everything else.
     let blocks_all = |wait: &Wait| {
         let is_for_all =
             matches!(wait.cause, Cause::NoSystem | Cause::OtherCluster) && wait.machine.is_none();
@@ -62,10 +63,11 @@ pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Dura
     for wait in waits {
         let limit = match (wait.cause.ends(), wait.until) {
             (ResolvedBy::Info, _) => continue,
-            // A window may be days away, and the loop must keep repairing meanwhile.
+            // A maintenance window may be days away, and the loop must keep repairing meanwhile.
             _ if wait.cause == Cause::Window => Duration::ZERO,
             (ResolvedBy::Time, Some(_)) => return Patience::UntilTimeout,
-            // It depends on the steps before it, whose own waits set the limit; two intervals in case none is listed.
+            // This wait depends on earlier steps, whose own waits set the limit. Two intervals are the fallback if no such wait is
+            // listed.
             (ResolvedBy::Time, None) => interval * 2,
             (ResolvedBy::Approval, _) => Duration::ZERO,
             (ResolvedBy::Outside, _) if follows_from_machines(wait) => Duration::ZERO,
@@ -86,8 +88,8 @@ fn follows_from_machines(wait: &Wait) -> bool {
     matches!(wait.reason, Some(Reason::NotAllWereSeen { .. } | Reason::HoldersAreSilent { .. }))
 }
 
-/// Whether this may be resolved without the user: machines boot, networks recover. The others need the user,
-/// and `apply` does not wait for that.
+/// Whether a cause may go away without the user: machines boot, and networks recover. `apply` does not wait for causes that need
+/// the user.
 fn resolves_itself(cause: Cause) -> bool {
     match cause {
         Cause::Silent
@@ -129,7 +131,7 @@ fn resolves_itself(cause: Cause) -> bool {
     }
 }
 
-/// A duration for arithmetic with timestamps.
+/// Converts a duration for arithmetic with timestamps, saturating on overflow.
 pub(super) fn to_signed_duration(duration: Duration) -> SignedDuration {
     SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)
 }

@@ -1,5 +1,5 @@
-//! What a run writes into the state directory after each observation: exports, the overview that `status` shows, and the
-//! observation itself.
+//! Writes files into the state directory after each observation: exports, the overview that `status` shows, and the observation
+//! itself.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::state::layout;
 use crate::state::overview;
 use crate::world::World;
 
-/// How old the overview may become while there are steps to carry out. It lists every machine, so writing it after each
-/// of many short cycles would take longer than the cycles. Later events bring it up to date.
+/// How old the overview may become while there are steps to carry out. The overview lists every machine, so writing it after each
+/// of many short cycles would take longer than the cycles. Readers bring the overview up to date from later events.
 const OVERVIEW_EVERY: Duration = Duration::from_secs(60);
 
-/// What was written, so that unchanged files are not written again.
+/// Writes the files after an observation, and remembers their content so that unchanged files are not written again.
 #[derive(Default)]
 pub struct Records {
     exporter: Exporter,

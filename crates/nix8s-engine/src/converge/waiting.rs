@@ -27,14 +27,14 @@ pub(super) struct Waiting {
 struct Open {
     machine: Option<MachineName>,
     kind: Cause,
-    /// The cause at the start.
+    /// The cause when the wait began.
     cause: Cause,
     since: Timestamp,
 }
 
 impl Waiting {
-    /// What changed since the last observation: first the waits that ended, then those that began. Information does not
-    /// count as waiting.
+    /// Updates the open waits and returns the events to record: first for the waits that ended, then for the waits that began.
+    /// Informational waits are ignored.
     pub(super) fn changes(&mut self, waits: &[Wait], now: Timestamp) -> Vec<What> {
         let mut seen: Vec<(Option<&MachineName>, Cause, &Wait)> = waits
             .iter()

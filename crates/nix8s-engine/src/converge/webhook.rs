@@ -30,7 +30,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(10);
 /// The value of the field `event`, and a sentence for people.
 pub type Notification = (&'static str, String);
 
-/// Passes progress on, and derives notifications from it.
+/// An observer that forwards progress to the next observer, and queues webhook notifications.
 pub struct Notifier<'a> {
     next: &'a mut dyn Observer,
     queue: mpsc::Sender<Notification>,

@@ -10,10 +10,10 @@ use super::failure::permanent;
 use super::failure::with_hint;
 use crate::world::World;
 
-/// How to reach a machine.
+/// Looks up a machine, with its connection settings, by name.
 ///
 /// # Errors
-/// When it is neither in the configuration nor in the state directory.
+/// When the machine is neither in the configuration nor in the state directory.
 pub fn find_machine<'a>(world: &'a World, name: &MachineName) -> Result<&'a Arc<Machine>, Failure> {
     world.machine(name).ok_or_else(|| {
         let lost =

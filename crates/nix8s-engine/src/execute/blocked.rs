@@ -15,19 +15,19 @@ pub struct BlockedStep {
     pub why: String,
 }
 
-/// Steps report obstacles through this.
+/// The sender through which steps report obstacles.
 pub type Sender = mpsc::UnboundedSender<BlockedStep>;
 
-/// A channel for the steps of one plan.
+/// Creates the obstacle channel for the steps of one plan.
 pub fn channel() -> (Sender, mpsc::UnboundedReceiver<BlockedStep>) {
     mpsc::unbounded_channel()
 }
 
-/// Reports what blocks one step, once that has lasted.
+/// Reports the obstacle that blocks one step, once the obstacle has persisted.
 pub struct ObstacleReporter {
     index: usize,
     says: Sender,
-    /// The current obstacle, and its start.
+    /// The current obstacle, and when it first appeared.
     since: Option<(String, Timestamp)>,
     /// The obstacle that was last reported.
     last_obstacle: Option<String>,
@@ -37,12 +37,12 @@ pub struct ObstacleReporter {
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl ObstacleReporter {
-    /// For a step that nothing blocks yet.
+    /// Creates a reporter for a step that is not blocked yet.
     pub fn new(index: usize, says: Sender) -> Self {
         Self { index, says, since: None, last_obstacle: None }
     }
 
-    /// Updates the current obstacle.
+    /// Sets the current obstacle, and reports it once if it has persisted.
     pub fn is(&mut self, why: &str, now: Timestamp) {
         StepPhase::enter(why);
         let since = match self.since.take() {

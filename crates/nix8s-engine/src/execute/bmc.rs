@@ -68,7 +68,7 @@ impl<'a> Session<'a> {
     pub async fn identify(&self, machine: &Machine, uuid: Option<&str>) -> Result<bool, Failure> {
         let of_bmc = match self.bmc.protocol {
             BmcProtocol::Redfish => self.system.uuid.clone().unwrap_or_default(),
-            // The command is optional.
+            // A BMC need not implement this IPMI command.
             BmcProtocol::Ipmi => self.run_ipmitool(bmc::IPMI_GUID).await.unwrap_or_default(),
         };
         let uuids = bmc::parse_uuid(&of_bmc).zip(uuid.and_then(bmc::parse_uuid));
@@ -93,7 +93,7 @@ impl<'a> Session<'a> {
         ))
     }
 
-    /// Requests a change.
+    /// Asks the BMC to power the machine on, power-cycle it, or boot it from the network once.
     pub async fn request(&self, action: BmcAction) -> Result<(), Failure> {
         if self.bmc.protocol == BmcProtocol::Ipmi {
             return self.run_ipmitool(bmc::describe_ipmi_action(action)).await.map(drop);
@@ -227,7 +227,7 @@ impl<'a> Session<'a> {
         transient(format!("the BMC at {} {problem}", self.bmc.address))
     }
 
-    /// The login is not retried, because BMCs lock an account after a few wrong passwords.
+    /// The failure for a refused login. It is permanent, because BMCs lock an account after a few wrong passwords.
     fn explain_refused_login(&self) -> Failure {
         let message = format!("the BMC at {} refused the user name or the password", self.bmc.address);
         with_hint(

@@ -25,7 +25,7 @@ use crate::state::layout::BACKUP;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// Makes the secrets that are missing.
+/// Generates the missing secrets.
 pub async fn generate_secrets(world: &World, missing: &BTreeSet<Secret>) -> StepResult {
     run(world, "generating secrets", &secrets::generate(&world.cluster.name, missing)).await?;
     Ok(None)
@@ -56,13 +56,14 @@ pub async fn set_metadata(world: &World, name: &MachineName, patch: &MetadataPat
     let result = world.kube(REQUEST, world.ports.kube.set_metadata(name, patch)).await;
     result.map_err(|e| from_kube("setting labels, taints and annotations", &e))?;
     if let Some(machine) = world.machine(name).filter(|_| world.cluster.distribution == Distribution::K3s) {
-        // The Node of a machine that is down can be labelled too. The next change of its labels tries this again.
+        // A failure is ignored, because the Node of a machine that is down can be labelled too. The next label change retries the
+        // command.
         let _ = world.exec(&k3s::forget_labels(machine)).await;
     }
     Ok(None)
 }
 
-/// Makes a backup, and notes that there is one.
+/// Creates a backup, and records it in the state directory.
 pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
     let output =
         run(world, "backing up the cluster", &backup::create_backup(&world.cluster.name, via)).await?;

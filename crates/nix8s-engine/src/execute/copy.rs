@@ -18,7 +18,7 @@ use super::failure::run;
 use super::failure::transient;
 use crate::world::World;
 
-/// This computer sends fewer bytes than this itself, because that is faster than connecting two machines.
+/// The minimum size of a transfer from a peer. For less data, copying from this computer is faster than connecting two machines.
 const TRANSFER_BYTES_MIN: u64 = 1 << 20;
 
 /// The ports for transfers end where Kubernetes' NodePorts begin, and are below the kernel's ephemeral ports.

@@ -1,4 +1,4 @@
-//! Creates virtual machines: Terraform plans, and carries out what it has planned.
+//! Creates virtual machines with `terraform plan` and `terraform apply`.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ use crate::state::layout;
 use crate::user_secrets;
 use crate::world::World;
 
-/// What the directory of Terraform is.
+/// The README that explains the Terraform directory inside the state directory.
 const TERRAFORM_README: &[u8] = b"Written by nix8s. If the configuration names no other place for it, terraform.tfstate here is the only record of
 which servers are yours: keep it.\n";
 
@@ -86,13 +86,13 @@ pub async fn plan_machines(
     Ok(Some("Terraform has nothing to change".to_owned()))
 }
 
-/// Lets Terraform carry out its plan, and records where the machines are. After a failure, it is asked again.
+/// Applies Terraform's saved plan, and records the machines' addresses. After a failure, Terraform has to plan again.
 pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> StepResult {
     let at = locate_files(world, terraform_of(world)?);
     if read_record(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
         return Err(transient("Terraform's plan has changed since it was checked"));
     }
-    // On record before they exist: what exists after a failure is managed by nix8s.
+    // The machines are recorded before they exist, so that nix8s manages every machine that a failed apply leaves behind.
     update_record(world, |record| {
         record.planned = None;
         record.ordered.extend(new.iter().cloned());
@@ -105,7 +105,7 @@ pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<Machine
     Ok(None)
 }
 
-/// Records where Terraform's machines are, and accepts the host keys of new ones.
+/// Records the addresses of Terraform's machines, and accepts the host keys of new machines.
 async fn record_outputs(
     world: &World,
     at: &At,
@@ -114,7 +114,7 @@ async fn record_outputs(
     let output = run_terraform(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
     let places = terraform::parse_addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     update_record(world, |record| {
-        // Those of Lima have a port on this computer.
+        // Lima's machines stay in the record. Only they have an API port on this computer.
         let before = std::mem::take(&mut record.machines);
         let (of_lima, before): (BTreeMap<_, _>, BTreeMap<_, _>) =
             before.into_iter().partition(|(_, machine)| machine.api.is_some());
@@ -163,7 +163,7 @@ fn locate_files(world: &World, terraform: &Terraform) -> At {
     At { program: terraform.program, dir, plan: format!("{state}/{}", layout::TERRAFORM_PLAN) }
 }
 
-/// The machines as their files expect them. Writes the files, unless they are the user's.
+/// Writes the Terraform files, unless the user provides them. Returns the machines' settings in the form that the files expect.
 fn prepare_files(
     world: &World,
     terraform: &Terraform,
@@ -173,7 +173,7 @@ fn prepare_files(
     let written = |path: &str, bytes: &[u8]| {
         store.write(path, bytes).map_err(|error| transient(format!("writing {path}: {error}")))
     };
-    // It makes the directory of the plan, which is private.
+    // Writing the README also creates the private directory for the plan file.
     written(layout::TERRAFORM_README, TERRAFORM_README)?;
     let TerraformFiles::Written { provider, backend } = &terraform.files else {
         return Ok(machines
@@ -189,7 +189,7 @@ fn prepare_files(
     Ok(machines)
 }
 
-/// A machine's settings with what else nix8s knows of it, for files of users.
+/// Adds a machine's role and IP address to its settings, for users' own Terraform files.
 fn add_role_and_ip(world: &World, name: &MachineName, settings: &VmSettings) -> VmSettings {
     let mut settings = settings.clone();
     if let Some(machine) = world.cluster.machines.get(name) {
@@ -206,7 +206,7 @@ pub(super) fn read_record(world: &World) -> Result<Created, Failure> {
         .map_err(|error| transient(format!("reading {}: {error}", layout::CREATED)))
 }
 
-/// Changes the record as it is now: steps for other machines change it, too.
+/// Reads, changes and saves the record of created machines. It is read anew because steps for other machines change it too.
 pub(super) fn update_record(world: &World, change: impl FnOnce(&mut Created)) -> Result<(), Failure> {
     let mut record = read_record(world)?;
     change(&mut record);
@@ -232,7 +232,7 @@ async fn add_backend_secrets(world: &World, mut command: Command) -> Result<Comm
     Ok(command)
 }
 
-/// Runs Terraform, whose error is in the middle of what it prints.
+/// Runs Terraform, and extracts the error from the middle of its output. `good` lists the exit codes that count as success.
 async fn run_terraform(
     world: &World,
     doing: &str,

@@ -14,17 +14,17 @@ use crate::port::KubeError;
 use crate::progress::StepPhase;
 use crate::world::World;
 
-/// A retry may succeed.
+/// Creates a failure after which a retry may succeed.
 pub fn transient(message: impl Into<String>) -> Failure {
     Failure { class: FailureClass::Transient, message: message.into(), hint: None, bad_system: None }
 }
 
-/// It fails until the user changes something.
+/// Creates a failure that persists until the user changes something.
 pub fn permanent(message: impl Into<String>) -> Failure {
     Failure { class: FailureClass::Permanent, ..transient(message) }
 }
 
-/// The system is the cause: it is not rolled out again automatically.
+/// Creates a failure that blames a system, which is then not rolled out again automatically.
 pub fn bad_system(system: &StorePath, message: impl Into<String>) -> Failure {
     let hint = Some("change the configuration, or try the system again with `nix8s node retry`".to_owned());
     Failure { bad_system: Some(system.clone()), hint, ..permanent(message) }
@@ -35,7 +35,7 @@ pub fn with_hint(failure: Failure, hint: impl Into<String>) -> Failure {
     Failure { hint: Some(hint.into()), ..failure }
 }
 
-/// A command without an exit status: its effect is unknown until the next observation.
+/// Creates the failure of a command that has no exit status. The command's effect is unknown until the next observation.
 pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
     let message = format!("{doing}: {error}");
     match error {
@@ -57,7 +57,7 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
     }
 }
 
-/// A failed call to the API server.
+/// Creates the failure of a request to the API server.
 pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
     let failure = transient(format!("{doing}: {error}"));
     match error {
@@ -76,7 +76,7 @@ pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
     }
 }
 
-/// A command that failed: its last lines, and advice if they are a known error.
+/// Creates the failure of a command from the last lines of its output, with advice if the error is a known one.
 pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
     let failure = match nix::find_evaluation_error(&output.stderr) {
         Some(error) => transient(format!("{doing}: {error}")),
@@ -105,7 +105,7 @@ pub fn unknown_output(doing: &str, output: &Output) -> Failure {
 /// Runs a command that must succeed.
 ///
 /// # Errors
-/// When it did not.
+/// When the command cannot run, or exits with an error.
 pub async fn run(world: &World, doing: &str, command: &Command) -> Result<Output, Failure> {
     StepPhase::enter(doing);
     match world.exec(command).await {

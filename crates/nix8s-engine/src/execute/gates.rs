@@ -1,7 +1,6 @@
 //! Runs the health checks after an update.
 //!
-//! A failed check is not the same as one that could not run: the first means that the system is bad, the second says
-//! nothing about it.
+//! A failed check means that the system is bad. A check that could not run says nothing about the system.
 
 mod users;
 
@@ -75,7 +74,7 @@ async fn run_each_check(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let gate = |gate: &str, answer| HealthCheck { gate: gate.to_owned(), answer };
     let probe = match probe_machine(world, machine).await {
         Ok(probe) if matches!(probe.os, Os::NixOs { .. }) => probe,
-        // A machine without NixOS is not asked, because that would mean copying nix8s to it.
+        // The checks do not run on a machine without NixOS, because that would mean copying nix8s to the machine.
         Ok(_) => return vec![gate("installed", Answer::No("the machine does not run NixOS".to_owned()))],
         Err(why) => return vec![gate("installed", Answer::NotAsked(why))],
     };
@@ -151,7 +150,7 @@ pub(super) async fn wait_for_checks(world: &World, machine: &Machine, hold: &mut
     }
 }
 
-/// The user's own checks come last: most of them expect a machine that works.
+/// Runs the built-in checks, and then the user's own checks, most of which expect a working machine.
 async fn run_all_checks(world: &World, machine: &Machine) -> Answer {
     match run_built_in_checks(world, machine).await {
         Answer::Yes => users::run_until_failure(world, machine).await,
@@ -159,7 +158,8 @@ async fn run_all_checks(world: &World, machine: &Machine) -> Answer {
     }
 }
 
-/// Asks the machine first: if it is unreachable, a Node that is not Ready says nothing about its system.
+/// Runs the checks on the machine before those of its Node. If the machine is unreachable, a NotReady Node says nothing about the
+/// machine's system.
 async fn run_built_in_checks(world: &World, machine: &Machine) -> Answer {
     match run_checks_on_machine(world, machine).await {
         Ok(failed) => {

@@ -64,9 +64,9 @@ pub struct Install<'a> {
     pub kexec: bool,
     /// Whether the installer builds the system.
     pub remote: bool,
-    /// The needs of the evaluated system, for the comparison in that installer.
+    /// The hardware requirements of the evaluated system, which are checked again in the booted installer.
     pub needs: Option<&'a Needs>,
-    /// The tool that installs it.
+    /// The tool that installs the system.
     pub provisioner: Provisioner,
 }
 
@@ -135,8 +135,8 @@ async fn boot_installer(
             "the machine has no SSH host key in /etc/ssh, so nix8s could not verify the installer's host key";
         return Err(with_hint(permanent(message), "boot an installer yourself, then `nix8s node retry`"));
     }
-    // The installer uses the machine's host key, at a port for which none may be known. The machine reported the key
-    // itself over a verified connection, so from now on no other key is accepted.
+    // The installer presents the machine's host key, but on a port that may have no known key. The machine reported the key itself
+    // over a verified connection, so from now on no other key is accepted.
     let mut machine = machine.clone();
     machine.ssh.host_key = Some(host_key);
     // The deploy key is in a separate file, which an installer does not read.
@@ -150,7 +150,7 @@ async fn boot_installer(
         .map_err(|failure| add_log_path(world, &machine.name, failure))?;
     let installer = nixos_anywhere::derive_installer_login(&machine, &world.cluster.anywhere);
     if installer.ssh.port != machine.ssh.port {
-        // The installation continues without it.
+        // A failure is ignored: the installation does not need the additional port.
         let _ = world
             .exec(&nixos_anywhere::listen_on_port(&installer, machine.ssh.port).over_new_connection())
             .await;
@@ -249,7 +249,7 @@ async fn confirm_identity(
         any_mark: world.approval.erase.contains_key(&machine.name),
     };
     let doing = "verifying the machine's identity";
-    // The previous system stopped when the installer booted, and its shared connection with it.
+    // Booting the installer ended the previous system, and with it the shared SSH connection.
     let command = on_node::confirm_identity(machine, &expected);
     let command = if install.kexec { command.over_new_connection() } else { command };
     match world.exec(&command).await {

@@ -33,10 +33,10 @@ use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// How long a node may take to appear after the command to join, including image pulls over slow links.
+/// How long a Node may take to register after the join command, including image pulls over slow links.
 const APPEAR: Duration = Duration::from_secs(600);
 
-/// How often a machine that does not appear is asked for the reason: k3s and k0s retry every few seconds.
+/// How often the join error is read from a machine whose Node has not registered. k3s and k0s retry every few seconds.
 const ASKS_WHY: Duration = Duration::from_secs(60);
 
 /// The pause between two checks for the Node of a control plane. Control planes join one at a time, so the pauses add up.
@@ -64,7 +64,8 @@ pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     wait_for_node(world, name, Some(name)).await
 }
 
-/// Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no pod starts.
+/// Checks that the machine can pull images. Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no
+/// pod starts.
 async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result<(), Failure> {
     if !world.cluster.images.is_checked() {
         return Ok(());
@@ -106,9 +107,8 @@ async fn probe_machine(world: &World, machine: &Machine, doing: &str) -> Result<
     on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))
 }
 
-/// Keeps the Kubernetes that runs on a machine when nix8s takes it over: our system's unit of k3s or k0s does not start
-/// until it has a role. `token` is the one that the machine will get: a k3s server starts only with its cluster's own
-/// token.
+/// Keeps an existing Kubernetes running when nix8s adopts its machine: the k3s or k0s unit of a nix8s system does not start until
+/// it has a role. `token` is the token that the machine will get. A k3s server starts only with its cluster's own token.
 pub async fn keep_running_kubernetes(
     world: &World,
     machine: &Machine,
@@ -239,9 +239,8 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
     Ok(())
 }
 
-/// Removes members of etcd without a name. They have never started, and are left over from a failed join, because
-/// control planes join one at a time. etcd accepts only one learner, and one member for each address; of the
-/// distributions only k3s removes them by itself.
+/// Removes etcd members without a name. They have never started, and are left over from a failed join, because control planes join
+/// one at a time. etcd accepts only one learner, and one member for each address. Only k3s removes such members by itself.
 async fn remove_unstarted_members(world: &World, via: &Machine) -> Result<(), Failure> {
     let members = probe_machine(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
     for member in members.iter().filter(|member| member.name.is_empty()) {
@@ -260,7 +259,7 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
     Ok(())
 }
 
-/// Has a control plane of k0s make a join token.
+/// Creates a join token on a k0s control plane.
 pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
     let doing = format!("creating a join token on {}", via.name);
     let output = run(world, &doing, &k0s::make_token(via, role)).await?;
@@ -287,7 +286,7 @@ fn choose_join_hint(world: &World, name: &MachineName, refusal: &str) -> String 
 
 /// Waits until the API server shows the node.
 ///
-/// `first`: the control plane that begins the cluster, if this is it.
+/// `first` is set if this node is the control plane that initialises the cluster.
 async fn wait_for_node(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
     let (deadline, mut observation) = (begun + APPEAR, begun + ASKS_WHY);
@@ -299,7 +298,7 @@ async fn wait_for_node(world: &World, name: &MachineName, first: Option<&Machine
             Ok(None) | Err(KubeError::NotFound { .. }) => "the API server shows no such node",
             Err(KubeError::Unreachable) => "the API server does not answer",
             Err(KubeError::NotReached { .. }) => {
-                // The first control plane answers: it provides the kubeconfig that the API server is asked with.
+                // Requests to the API server need the kubeconfig, so fetch it from the first control plane.
                 if let Some(via) = first
                     && let Err(why) = fetch_kubeconfig(world, via).await
                 {

@@ -15,7 +15,7 @@ use crate::kubeconfig;
 use crate::state::layout::KUBECONFIG;
 use crate::world::World;
 
-/// Fetches the admin kubeconfig, changes its address to one that is reachable from here, and saves it.
+/// Fetches the admin kubeconfig, gives it a server address that this computer can reach, and saves it in the state directory.
 pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
     let text = fetched_kubeconfig(world, via).await?;
     if matches!(world.ports.store.read(KUBECONFIG), Ok(Some(kept)) if kept == text.as_bytes()) {
@@ -37,10 +37,10 @@ pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
     Ok(None)
 }
 
-/// This control plane's admin kubeconfig, changed so that it works from here.
+/// Reads a control plane's admin kubeconfig, and rewrites it for use on this computer.
 ///
 /// # Errors
-/// When it could not be fetched.
+/// When the kubeconfig cannot be read or rewritten, or the API server has no address yet.
 pub async fn fetched_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
     let via = find_machine(world, via)?;
     let path = world.cluster.distribution.row().kubeconfig;

@@ -1,6 +1,7 @@
-//! The certificate with which a kubelet of kubeadm logs in.
+//! Renews the client certificate of a kubeadm kubelet.
 //!
-//! A running kubelet renews it. On a machine that was off for too long it has expired, and then the kubelet does not start
+//! A running kubelet renews its own certificate. If a machine was off for too long, the certificate has expired and the kubelet
+//! does not start
 //! (<https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/troubleshooting-kubeadm/#kubelet-client-cert>).
 
 use futures_util::future::join_all;

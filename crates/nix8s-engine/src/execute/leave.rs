@@ -64,7 +64,7 @@ pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
     Ok(None)
 }
 
-/// Deletes the Node object with the planned uid, and no other with its name.
+/// Deletes the Node object with the planned uid, but no other Node of the same name, and waits until the Node is gone.
 ///
 /// k3s keeps a deleted control plane listed until its controllers have removed their finalizers. Without waiting, the
 /// next observation would take it for a member.

@@ -45,7 +45,7 @@ pub async fn start_machine(world: &World, name: &MachineName, settings: &VmSetti
     Ok(None)
 }
 
-/// The entry of a machine in the record.
+/// Builds a VM's entry in the record of created machines.
 fn machine(ports: Ports, settings: &VmSettings) -> CreatedMachine {
     CreatedMachine {
         host: Some("127.0.0.1".to_owned()),
@@ -65,7 +65,7 @@ async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Res
     let is_used = |port: u16| record.machines.values().any(|machine| machine.port == Some(port));
     let ports = Ports::free(name, is_used);
     let instance = lima::render_instance(name, settings, ports, &scripts.remove(name).unwrap_or_default());
-    // On record before it exists: one that is not would count as another user's.
+    // The VM is recorded before it exists, because an unrecorded VM would count as another user's.
     let machine = CreatedMachine { is_managed: true, ..machine(ports, settings) };
     update_record(world, |record| {
         record.ordered.insert(name.clone());

@@ -73,7 +73,7 @@ pub struct ExecutionResult {
     pub done: usize,
     /// Steps that failed.
     pub failed: usize,
-    /// Steps that were not started: after a failed one, without approval, or because of a stop.
+    /// Steps that were not started because an earlier step failed, approval was missing, or the run stopped.
     pub skipped: usize,
     /// Machines whose new system failed: they have rolled back, or will.
     pub bad: Vec<nix8s_core::model::MachineName>,
@@ -90,8 +90,9 @@ pub struct Limits {
     pub window: Duration,
 }
 
-/// Longer work is planned again in between, so that steps which have become possible in the meantime (a cluster can be
-/// initialised once its control planes are installed) do not wait for the last machine of a large fleet.
+/// The shortest window in which the steps of one plan may start. Longer work is planned again in between, so that steps which have
+/// become possible meanwhile do not wait for the last machine of a large fleet. For example, a cluster can be initialised as soon
+/// as its control planes are installed.
 pub const WINDOW_MIN: Duration = Duration::from_secs(300);
 
 /// Carries out a plan within limits.
@@ -184,7 +185,7 @@ async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::
     FinishedStep { index, step, began, result }
 }
 
-/// Starts every step that can start; their Started events share one write.
+/// Takes every startable step from the schedule, and records their Started events in one write. The caller runs the steps.
 fn begin(
     world: &World,
     journal: &mut Journal,

@@ -53,7 +53,7 @@ pub use delete::LeftoverObjects;
 pub use delete::delete_objects;
 use ready::Unready;
 
-/// How long it may take until a new kind is served, or until an object that is replaced is gone.
+/// How long to wait until a new resource kind is served, or until a deleted object is gone.
 const SOON: Duration = Duration::from_secs(60);
 
 /// The planned changes of a set.
@@ -177,8 +177,8 @@ async fn apply_directly(
     result
 }
 
-/// The inventory for an apply: the objects that were applied before and belong to no other set now, and those that are about to be
-/// applied, in the version in which they are.
+/// Builds the inventory for an apply. It lists the objects that are about to be applied, under their new API version, and the
+/// previously applied objects that no set contains any more.
 fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectSet) -> Inventory {
     let applied = before.by_key();
     let now = set.objects.iter().map(|wanted| {
@@ -214,7 +214,7 @@ fn settle(kept: &mut Inventory, Apply { set, settings, .. }: &Apply<'_>) {
     }
 }
 
-/// Two digests of an object: of the configured one, and of the fields that nix8s owns since it was applied.
+/// Two digests of an object: the digest of its configuration, and the digest of the live fields that nix8s owns after applying it.
 type Digests = (String, String);
 
 /// A set that is being applied.
@@ -228,7 +228,7 @@ struct Apply<'w> {
 }
 
 impl Apply<'_> {
-    /// Applies a part of the set's changes.
+    /// Applies some of the set's changes, and saves the inventory before and afterwards.
     async fn apply_and_record(
         &self,
         changes: &[ObjectChange],
@@ -296,8 +296,8 @@ impl Apply<'_> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Runs hooks by weight, each to its end; the objects that they need are applied before the hooks of the same
-    /// weight.
+    /// Runs hooks in the order of their weight, and waits for each to finish. Within one weight, supporting objects are applied
+    /// before Jobs and Pods.
     async fn run_hooks(
         &self,
         mut all: Vec<(&ObjectChange, &WantedObject)>,
@@ -305,7 +305,7 @@ impl Apply<'_> {
         hold: &mut ObstacleReporter,
     ) -> Result<(), Unready> {
         let runs = |id: &ObjectId| id.kind.is("batch", "Job") || id.kind.is("", "Pod");
-        // Each is read when its turn has come.
+        // Nothing is listed in advance: each hook is read just before it is applied.
         let live = Live::of(self.world, Vec::new()).await;
         all.sort_by_key(|(_, wanted)| (Hook::of(&wanted.object, self.during), runs(&wanted.id)));
         for (change, wanted) in all {

@@ -17,8 +17,8 @@ use crate::port::KubeError;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// Applies the objects of the operator. An upgrade is planned when all packages are ready; that is checked again right
-/// before.
+/// Applies the objects of the platform's operator. An upgrade is planned only when all packages are ready, and their readiness is
+/// checked again here.
 pub async fn install_platform(world: &World, name: &str, wanted: &str) -> StepResult {
     let platform =
         world.cluster.platform.as_ref().filter(|known| known.name == name && known.version == wanted);

@@ -32,7 +32,7 @@ pub async fn cordon_node(world: &World, name: &MachineName) -> StepResult {
     Ok(None)
 }
 
-/// Makes a node schedulable that nix8s cordoned.
+/// Uncordons a node that nix8s has cordoned.
 pub async fn uncordon_node(world: &World, name: &MachineName) -> StepResult {
     world.kube(REQUEST, world.ports.kube.uncordon(name)).await.map_err(|e| from_kube("uncordoning", &e))?;
     Ok(None)
@@ -54,14 +54,14 @@ pub async fn drain_node(
         Ok(()) => {
             Err(Failure { message: format!("{}; the node is uncordoned again", failure.message), ..failure })
         }
-        // The next run finds the cordon with our name, and removes it.
+        // The next run recognises the cordon by nix8s's annotation, and removes it.
         Err(error) => {
             Err(Failure { message: format!("{}; uncordoning: {error}", failure.message), ..failure })
         }
     }
 }
 
-/// How far [`pause_node`] came, and why not further.
+/// The stage at which [`pause_node`] failed, with the failure.
 #[derive(Debug)]
 pub enum NotPaused {
     /// The node was not cordoned, and no pod was evicted.
@@ -74,7 +74,7 @@ pub enum NotPaused {
 /// cordoned. `held` receives the obstacle of the drain.
 ///
 /// # Errors
-/// With the obstacle.
+/// When the node cannot be cordoned or drained. The failure names the obstacle.
 pub async fn pause_node(
     world: &World,
     name: &MachineName,
@@ -107,7 +107,8 @@ async fn evict_all(
     loop {
         let listed = world.kube(REQUEST, world.ports.kube.pods(name)).await.map(|mut pods| {
             let first = first.get_or_insert_with(|| pods.iter().map(|pod| pod.uid.clone()).collect());
-            // The replacement of such a pod can start on the same node, and would be evicted without end.
+            // A pod that tolerates the cordon may be recreated on the same node. Such replacements are ignored, or evictions would
+            // never end.
             pods.retain(|pod| !pod.tolerates_cordon || first.contains(&pod.uid));
             pods
         });
@@ -132,11 +133,11 @@ async fn evict_all(
     }
 }
 
-/// How long a drained node gets to release its volumes. Those of DaemonSets stay in use.
+/// How long a drained node gets to release its volumes. The volumes of DaemonSets stay in use.
 const RELEASE: Duration = Duration::from_secs(60);
 
-/// Waits until the kubelet has reported that it has unmounted the volumes of evicted pods. If it is stopped before, no
-/// other node gets them for six minutes (Kubernetes, pkg/controller/volume/attachdetach/reconciler).
+/// Waits until the kubelet reports that the volumes of evicted pods are unmounted. If the kubelet is stopped earlier, no other
+/// node can attach those volumes for six minutes (Kubernetes, pkg/controller/volume/attachdetach/reconciler).
 async fn wait_for_volumes(world: &World, name: &MachineName) {
     let deadline = world.ports.clock.now() + RELEASE;
     let in_use = async || world.kube(REQUEST, world.ports.kube.volumes_in_use(name)).await;
@@ -145,8 +146,8 @@ async fn wait_for_volumes(world: &World, name: &MachineName) {
     }
 }
 
-/// Evictions of one node's pods that are requested at the same time, within the limit for the whole API server
-/// ([`crate::real`]).
+/// How many evictions of one node's pods are requested concurrently. [`crate::real`] also limits the requests to the whole API
+/// server.
 const AT_ONCE: usize = 16;
 
 /// Requests the eviction of every pod once, and returns the obstacle of the drain. Among pods that the same budget

@@ -129,7 +129,7 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     Ok(None)
 }
 
-/// Cuts the power of a machine that is still silent, after the BMC has proved that it belongs to that machine.
+/// Power-cycles a machine that is still unreachable, after the BMC has proved that it belongs to that machine.
 pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) -> StepResult {
     let machine = find_machine(world, name)?;
     let bmc = machine.bmc().ok_or_else(|| permanent("the machine has no BMC"))?;

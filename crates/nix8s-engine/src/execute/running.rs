@@ -31,7 +31,7 @@ const ABANDONABLE: [EffectKind; 7] = [
 
 #[derive(Default)]
 pub struct RunningSteps {
-    /// The steps by their index in the plan, each with its start.
+    /// The steps by their index in the plan, each with its start time.
     steps: BTreeMap<usize, (Arc<Step>, Timestamp)>,
     next_report: Timestamp,
     grace_end: Option<Timestamp>,
@@ -49,7 +49,8 @@ impl RunningSteps {
         self.steps.remove(&index);
     }
 
-    /// Reports the long steps if that is due. Returns the time until the next call, or `None` if the run abandons its steps now.
+    /// Reports long-running steps when a report is due. Returns the time until the next call, or `None` if the run abandons its
+    /// steps now.
     pub fn report_and_schedule(
         &mut self,
         now: Timestamp,

@@ -1,5 +1,5 @@
-//! Which step of a plan can start: its predecessors are done, and its lane has room. The cost of each operation is
-//! proportional to what it changes.
+//! Decides which steps of a plan can start: a step's predecessors must be done, and its lane must have a free slot. Each operation
+//! takes time proportional to the number of steps that it changes.
 
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
@@ -26,7 +26,7 @@ struct Entry {
     followers: Vec<usize>,
     /// The copies whose peer is the machine of this copy. Unlike followers, they also start if this copy fails.
     receivers: Vec<usize>,
-    /// It continues work that an earlier step of this plan began on the same machine.
+    /// Whether the step continues work that an earlier step of this plan began on the same machine.
     continues: bool,
     state: State,
 }
@@ -46,12 +46,12 @@ struct LaneState {
 }
 
 impl Schedule {
-    /// A step.
+    /// The step with this index in the plan.
     pub fn step(&self, index: usize) -> Arc<Step> {
         Arc::clone(&self.entries[index].step)
     }
 
-    /// The schedule of these steps. A step that depends on one that is not in the plan never starts.
+    /// Creates the schedule of these steps. A step never starts if one of its predecessors is missing from the plan.
     pub fn new(steps: &[Step], at_once: Concurrency) -> Self {
         let index: BTreeMap<&str, usize> =
             steps.iter().enumerate().map(|(i, s)| (s.id.as_str(), i)).collect();
@@ -108,7 +108,7 @@ impl Schedule {
         self.lane(index).ready.push_back(index);
     }
 
-    /// The next step that can start; it takes a slot in its lane until it ends.
+    /// Takes the next step that can start. The step occupies a slot in its lane until it ends.
     pub fn next(&mut self) -> Option<(usize, Arc<Step>)> {
         for lane in self.lanes.values_mut() {
             if lane.free == 0 {

@@ -1,4 +1,4 @@
-//! Runs a user's script: its conditions, then the script itself; once, and never again automatically.
+//! Runs a user's script after checking its conditions. A script runs once, and is never retried automatically.
 
 use nix8s_core::event::Failure;
 use nix8s_core::history::NOT_NEEDED;
@@ -57,7 +57,7 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
             let resolved = user_secrets::resolve_with(world, text, reference::resolve_text).await;
             resolved.map_err(super::failure::transient)?.expose().clone_into(text);
         }
-        // Every user of this computer could read an argument.
+        // The settings go into the environment, because every user of this computer could read a command-line argument.
         command.environment.insert(script::SETTINGS.to_owned(), settings.to_string());
     }
     match world.exec(&command).await {
@@ -67,7 +67,7 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
     }
 }
 
-/// The message of a successful script.
+/// Formats the note of a successful script from the last lines of its stderr.
 fn format_script_note(stderr: &str) -> Option<String> {
     let last_output = last_lines(stderr);
     (!last_output.is_empty()).then(|| format!("it says: {last_output}"))
@@ -110,7 +110,7 @@ fn explain_exec_error(what: &str, command: &Command, error: &ExecError) -> Failu
     }
 }
 
-/// The effect of running a script twice is unknown: the user has to decide.
+/// Makes a failure permanent. The effect of running a script twice is unknown, so the user has to decide about a retry.
 fn make_permanent(failure: Failure) -> Failure {
     Failure { class: nix8s_core::effect::FailureClass::Permanent, ..failure }
 }

@@ -15,7 +15,7 @@ use super::system;
 use crate::user_secrets;
 use crate::world::World;
 
-/// Writes the files, if they are still the planned files.
+/// Writes a machine's secret files, unless their content has changed since the plan was made.
 pub async fn write_files(world: &World, name: &MachineName, digest: Option<&String>) -> StepResult {
     let values = user_secrets::load_values(world).await.map_err(transient)?;
     let parcel = render_parcel(&world.cluster, name, &values.secrets, &values.salt)
@@ -28,8 +28,9 @@ pub async fn write_files(world: &World, name: &MachineName, digest: Option<&Stri
     Ok(None)
 }
 
-/// Restarts the units. They count as stale until the health checks pass, so a wrong secret stops at the first machine. A failure
-/// does not count against the system, because a rollback would not bring the previous secret back.
+/// Restarts the units whose secret files have changed. The units count as stale until the health checks pass, so a wrong secret
+/// stops the rollout at the first machine. A failure does not count against the system, because a rollback would not bring the
+/// previous secret back.
 pub async fn restart_units(world: &World, name: &MachineName, hold: &mut ObstacleReporter) -> StepResult {
     let machine = find_machine(world, name)?;
     if let (_, Some(why)) = system::check_restart(world, machine, true).await? {

@@ -44,11 +44,11 @@ use crate::state::evaluations::find_evaluation;
 use crate::state::layout;
 use crate::world::World;
 
-/// How long a machine may take to answer again after a switch: it boots, waits ten minutes for a confirmation that does
-/// not arrive, rolls back, and boots again; servers with much memory and many disks take minutes for each boot.
+/// How long a machine may take to answer again after a switch. In the worst case it boots, waits ten minutes for a confirmation
+/// that does not arrive, rolls back, and boots again. Servers with much memory and many disks take minutes for each boot.
 pub(super) const COMES_BACK: Duration = Duration::from_secs(1800);
 
-/// Builds a system on this computer; the result must be the planned one.
+/// Builds a system on this computer, and checks that the result is the planned system.
 pub async fn build_system(
     world: &World,
     name: &MachineName,
@@ -89,7 +89,7 @@ pub async fn build_on_machine(
     Ok(None)
 }
 
-/// The derivation from the evaluation for the plan, if the derivation is still in the Nix store.
+/// Finds the system's derivation that was recorded during planning, if the derivation is still in the Nix store.
 pub async fn find_derivation(world: &World, name: &MachineName, system: &StorePath) -> Option<StorePath> {
     let derivation = find_evaluation(world.ports.store.root()?, name, system)?.derivation?;
     let found = world.exec(&nix::find_derivation(&derivation)).await;
@@ -106,7 +106,7 @@ pub fn ensure_planned_system(
     if built == planned {
         return Ok(());
     }
-    // The next plan must not reuse the system. If the files stay, the same error names the same advice again.
+    // The next plan must not reuse the cached evaluation. If removing the files fails, the same error and advice appear again.
     for file in [layout::evaluations_path(name), layout::EVALUATED.to_owned()] {
         let _ = world.ports.store.remove(&file);
     }
@@ -149,7 +149,7 @@ pub async fn switch_system(
     confirm(world, machine, system, nonce).await
 }
 
-/// Makes a copied system the one that boots next.
+/// Selects a copied system for the next boot.
 pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
     run(
         world,
@@ -160,7 +160,7 @@ pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> 
     Ok(None)
 }
 
-/// Confirms a system that was booted by a nix8s that no longer runs.
+/// Confirms a system that an earlier, interrupted nix8s run has booted.
 pub async fn confirm_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
     let command = on_node::confirm_boot(find_machine(world, name)?, system);
     run(world, "confirming the switch over a new connection", &command).await?;
@@ -210,7 +210,7 @@ pub async fn roll_back_system(world: &World, name: &MachineName, to: &StorePath)
     Ok(None)
 }
 
-/// kubeadm: upgrades its components on a machine, before the kubelet.
+/// Runs `kubeadm upgrade` on a machine, before the kubelet is upgraded.
 pub async fn upgrade_components(
     world: &World,
     name: &MachineName,
@@ -223,8 +223,8 @@ pub async fn upgrade_components(
     Ok(None)
 }
 
-/// Restarts k3s, k0s or the kubelet. Rule 4 is checked again right before: an etcd member that has recovered is not
-/// restarted, nor is one whose vote is, or may be, needed now.
+/// Restarts k3s, k0s or the kubelet. Rule 4 is checked again first: an etcd member is not restarted if it has recovered, or if
+/// quorum needs or may need its vote.
 pub async fn restart_if_safe(world: &World, name: &MachineName, voted: bool, renew: bool) -> StepResult {
     let machine = find_machine(world, name)?;
     match check_restart(world, machine, voted).await? {
@@ -235,7 +235,7 @@ pub async fn restart_if_safe(world: &World, name: &MachineName, voted: bool, ren
     }
 }
 
-/// Probes a machine, and says why etcd cannot do without the machine now, if that is so.
+/// Probes a machine. Returns the probe and, if the machine's etcd member must not be restarted now, the reason.
 pub(super) async fn check_restart(
     world: &World,
     machine: &Machine,
@@ -265,7 +265,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
             k0s::log_in_again(machine, Some(create_worker_token(world).await?))
         }
         Distribution::K0s if is_expired => k0s::log_in_again(machine, None),
-        // The restart renews those of a control plane.
+        // On a control plane, the restart itself renews the certificates.
         Distribution::K0s => k0s::restart(machine),
     };
     let doing = if renew { "renewing its certificates" } else { "restarting its kubelet" };
@@ -276,7 +276,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
     Ok(is_expired.then(|| "renewed the expired kubelet certificate".to_owned()))
 }
 
-/// A join token of k0s for a worker, from the first control plane that makes one.
+/// Creates a k0s join token for a worker, on the first control plane where that succeeds.
 async fn create_worker_token(world: &World) -> Result<Redacted, Failure> {
     let mut failure = transient("no control plane can create a join token for the kubelet");
     for via in world.cluster.managed_control_planes() {
@@ -288,8 +288,8 @@ async fn create_worker_token(world: &World) -> Result<Redacted, Failure> {
     Err(failure)
 }
 
-/// Defragments an etcd member, which does not answer for some seconds. If the database is full, earlier revisions are removed
-/// first, and the last member that gains by it clears the alarm.
+/// Defragments an etcd member, which does not answer for some seconds. If the database is full, earlier revisions are compacted
+/// first, and the alarm is cleared once no other member is fragmented.
 pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
     let databases = async || {
@@ -299,7 +299,7 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
     };
     let before = databases().await?;
     if before.is_full {
-        // It fails if there is nothing to remove.
+        // The error is ignored: compaction fails if there is nothing to compact.
         let _ = world.exec(&etcd::compact_revisions(machine, before.revision)).await;
     }
     run(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
@@ -317,7 +317,7 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
     Ok(None)
 }
 
-/// Whether another member that answers would gain room by being defragmented.
+/// Whether defragmenting would free space on another reachable etcd member.
 async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
     for other in world.cluster.managed_control_planes().filter(|other| other.name != *name) {
         let status = world.exec(&etcd::print_status(other)).await;
@@ -328,7 +328,8 @@ async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
     false
 }
 
-/// Why an etcd member is not restarted, by its own report (`own`), or else by that of another control plane.
+/// Finds a reason not to restart an etcd member. Uses the member list that the machine itself reports (`own`), or else the list of
+/// another control plane.
 async fn find_reason_not_to_restart(
     world: &World,
     name: &MachineName,
@@ -344,8 +345,8 @@ async fn find_reason_not_to_restart(
     };
     match members {
         Some(members) if is_needed_for_quorum(&members, name) => Some("etcd needs this member for quorum"),
-        // The plan was made when the state of etcd was known. If it was unknown, the restart was planned for that
-        // reason.
+        // With `voted`, the state of etcd was known when the plan was made. Without it, the restart was planned because that state
+        // was unknown.
         None if voted => Some(
             "etcd may need this member for quorum, and no control plane can report the state of etcd any more",
         ),
@@ -353,7 +354,7 @@ async fn find_reason_not_to_restart(
     }
 }
 
-/// The member list from the first other control plane that knows it.
+/// Fetches the etcd member list from the first other control plane that reports one.
 pub async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
     let asked: FuturesUnordered<_> = others.map(|machine| inspect_machine(world, &machine.name)).collect();

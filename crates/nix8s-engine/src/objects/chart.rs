@@ -70,7 +70,7 @@ fn refuse_manifest(error: ParseError) -> KubeError {
 }
 
 impl ChartSet<'_> {
-    /// The release before anything is known about it, and the digest of what the release is made from.
+    /// Builds the release from the configuration alone, and the digest of the release's inputs.
     fn describe_release(&self) -> (WantedRelease, String) {
         let name = self.settings.as_chart().map(|chart| chart.release.clone()).unwrap_or_default();
         let release = WantedRelease {
@@ -193,7 +193,8 @@ impl ChartSet<'_> {
         Ok(set)
     }
 
-    /// A generated password that someone has rotated in the cluster is no drift.
+    /// Reads the objects of the deployed revision, and marks their generated fields, so that a password that someone has rotated
+    /// in the cluster does not count as drift.
     async fn read_deployed_objects(
         &self,
         release: &ReleaseId,
@@ -240,7 +241,8 @@ impl ChartSet<'_> {
         Ok(set)
     }
 
-    /// Like Helm, nix8s leaves a CRD alone that someone else has installed.
+    /// Lists the namespace and the CRDs to apply before the release. Like Helm, nix8s leaves a CRD alone that someone else has
+    /// installed.
     async fn list_prerequisites(&self, release: &mut WantedRelease) -> Result<Vec<WantedObject>, KubeError> {
         let (applied, mut all) = (self.inventory.by_key(), Vec::new());
         for wanted in self.place_objects(self.input.prerequisites.clone()).await?.objects {
@@ -397,8 +399,8 @@ impl ChartSet<'_> {
         Ok(())
     }
 
-    /// The objects that an earlier nix8s has applied, as the first revision of a release. Changes of the configuration follow as an
-    /// ordinary upgrade, with hooks and a rollback.
+    /// Collects the objects that an earlier version of nix8s has applied, to become the first revision of a release. Changes of
+    /// the configuration follow as an ordinary upgrade, with hooks and a rollback.
     async fn collect_applied_objects(&self, release: &mut WantedRelease) -> Result<WantedSet, KubeError> {
         let offline = place_set(self.world, self.printed, self.settings, self.defined).await?;
         let prerequisites = self.place_objects(self.input.prerequisites.clone()).await?;
@@ -440,7 +442,7 @@ impl ChartSet<'_> {
     }
 }
 
-/// The Jobs and Pods that run at these events, for the plan.
+/// Names the hook Jobs and Pods that run at these Helm events, for display in the plan.
 fn name_running_hooks(hooks: &[Value], events: [&str; 2]) -> Vec<String> {
     let describe = |event: &str, hook: &Value| {
         let kind =

@@ -47,7 +47,7 @@ use crate::wanted::format_unversioned_name;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// One set, and what was applied for it.
+/// Compares one set with the cluster and with the set's inventory.
 pub struct Comparison<'w> {
     pub world: &'w World,
     pub wanted: &'w Wanted,
@@ -75,10 +75,10 @@ impl Comparison<'_> {
         let is_as_applied = |wanted: &&WantedObject| {
             let key = wanted.id.key();
             let before = self.applied.get(&key).and_then(|applied| applied.digests.as_ref());
-            // What runs once may have been deleted afterwards.
+            // Hooks and Jobs run once, and may have been deleted afterwards.
             let is_left = |managed: &String| match owned.get(&key) {
                 _ if Hook::is(&wanted.object) => true,
-                // A new installation also creates the Jobs again that have deleted themselves.
+                // A new installation also recreates Jobs that have deleted themselves.
                 _ if wanted.is_in_release && matches!(set.method, ApplyMethod::Install { .. }) => false,
                 // A manual `helm upgrade` changes values without changing their owner.
                 _ if wanted.is_in_release
@@ -171,7 +171,7 @@ impl Comparison<'_> {
         let objects = self.world.ports.kube.objects();
         let ask = |(kind, namespace)| async move {
             let owned = match self.world.kube(REQUEST, objects.owned(kind, namespace)).await {
-                // Looking at each object tells what is wrong.
+                // Every object is then compared individually, which reports the cause.
                 Err(KubeError::Refused { .. }) => BTreeMap::new(),
                 owned => owned?,
             };
@@ -191,7 +191,7 @@ impl Comparison<'_> {
         let live = match live.get(self.world, id).await {
             // The set itself defines this kind.
             Err(KubeError::NotFound { .. }) => return Ok(plan_creation(id)),
-            // Another program answers for this kind, and does not now.
+            // An aggregated API server serves this kind, and is unavailable now.
             Err(KubeError::Refused { message }) => return Ok(Found::Lacks(format!("{id}: {message}"))),
             live => live?,
         };
@@ -269,7 +269,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// If the namespace is missing, a set creates it, or else the user has to.
+    /// Records a missing namespace in `seen`: as a dependency on the set that creates the namespace, or else as a task for the
+    /// user.
     fn require_namespace(&self, namespace: &str, seen: &mut SetSeen) {
         let advice = if self.set.release.is_some() {
             "set `createNamespace: true`"
@@ -282,7 +283,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// What to do about an object that the API server refuses.
+    /// Decides how to treat an object whose dry run the API server has refused.
     fn classify_refusal(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> Found {
         let id = &wanted.id;
         let is_untried = is_untried(message) || self.is_dry_run_inconclusive(wanted, live, message);
@@ -322,7 +323,7 @@ impl Comparison<'_> {
 /// chart takes over the objects of the Helm release with its name.
 ///
 /// # Errors
-/// If the object belongs to another release, with a message that names it.
+/// If the object belongs to another release. The message names that release.
 pub fn is_taken_over(
     wanted: &Wanted,
     settings: &ObjectSet,

@@ -1,4 +1,4 @@
-//! Finds the charts that are still as nix8s has left them, with one request for each kind, however many charts there are.
+//! Finds the charts that have not changed since nix8s applied them, with one request for each kind, however many charts there are.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -64,7 +64,8 @@ pub async fn find_intact_charts<'i>(
     Ok(charts.into_iter().map(|(name, _, outline)| (name, outline)).collect())
 }
 
-/// If a kind cannot be listed, its objects count as missing. The full comparison of their charts then reports the cause.
+/// Lists the metadata of a kind's objects. If the kind cannot be listed, its objects count as missing, and the full comparison of
+/// their charts reports the cause.
 async fn list_metadata(world: &World, kind: &ObjectKind, labels: &str) -> Result<Vec<Value>, KubeError> {
     match world.kube(REQUEST, world.ports.kube.objects().list_metadata(kind, None, labels)).await {
         Err(KubeError::NotFound { .. } | KubeError::Refused { .. } | KubeError::Forbidden { .. }) => {

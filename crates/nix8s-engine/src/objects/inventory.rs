@@ -27,7 +27,7 @@ use crate::world::World;
 /// The key in the Secret's data.
 const KEY: &str = "inventory";
 
-/// From which size an inventory is compressed, in bytes: a Secret may have 1 MiB, which 6,000 objects would fill.
+/// The size in bytes from which an inventory is compressed. A Secret holds at most 1 MiB, which 6,000 objects would fill.
 const COMPRESSED_FROM: usize = 256 * 1024;
 
 /// The first bytes of compressed data.

@@ -43,8 +43,8 @@ pub async fn list_kept_objects(
     Ok(kept)
 }
 
-/// A chart may mount a claim that the user, a hook, a StatefulSet or an operator has created. So every claim in the chart's namespaces
-/// counts, unless it is labelled with another release.
+/// Whether a chart may have volumes. A chart can mount a claim that the user, a hook, a StatefulSet or an operator has created, so
+/// every claim in the chart's namespaces counts, unless it is labelled with another release.
 async fn has_volumes(world: &World, release: &str, ids: &[&ObjectId]) -> Result<bool, KubeError> {
     let kind = ObjectKind::new("v1", "PersistentVolumeClaim");
     for namespace in ids.iter().filter_map(|id| id.namespace.as_deref()).collect::<BTreeSet<_>>() {

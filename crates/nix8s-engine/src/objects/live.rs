@@ -1,4 +1,4 @@
-//! Reads the present state of objects: many of one kind with one request.
+//! Reads live objects, with one list request where many objects of one kind are needed.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,19 @@ use crate::port::KubeError;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// From how many objects of a kind in a namespace all of them are listed. A list also has those of others, which may be large.
+/// The number of needed objects of one kind in a namespace from which one list request replaces the single requests. A list also
+/// returns unrelated objects, which may be large.
 const LISTED_FROM: usize = 25;
 
-/// Objects as they were a moment ago.
+/// A short-lived cache of live objects.
 pub struct Live<'i> {
-    /// Those that were listed; `None` if one does not exist.
+    /// The prefetched objects; `None` for an object that does not exist.
     listed: BTreeMap<ObjectKey<'i>, Option<Value>>,
 }
 
 impl<'i> Live<'i> {
-    /// Lists the kinds of which many objects are needed. If that fails, [`Self::get`] asks for each, and returns the reason.
+    /// Prefetches the kinds of which many objects are needed. If a list request fails, [`Self::get`] requests each object, and
+    /// returns the error.
     pub async fn of(world: &World, ids: Vec<&'i ObjectId>) -> Self {
         let mut places: BTreeMap<(&ObjectKind, Option<&str>), Vec<&'i ObjectId>> = BTreeMap::new();
         for id in ids {
@@ -39,7 +41,7 @@ impl<'i> Live<'i> {
         Self { listed }
     }
 
-    /// The state of an object, if it exists.
+    /// Returns a live object from the cache, or else from the API server; `None` if the object does not exist.
     pub async fn get(&self, world: &World, id: &ObjectId) -> Result<Option<Value>, KubeError> {
         match self.listed.get(&id.key()).cloned() {
             Some(object) => Ok(object),

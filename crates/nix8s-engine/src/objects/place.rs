@@ -1,4 +1,4 @@
-//! Gives rendered objects their namespaces, and the form in which they are applied.
+//! Normalises rendered objects for applying: sets their namespaces, and removes server-written fields.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,8 @@ pub fn collect_defined_kinds<'o>(objects: impl Iterator<Item = &'o Value>) -> De
     objects.flat_map(list_kinds).collect()
 }
 
-/// The name of a Namespace without any settings, as `createNamespace` adds it: several sets may need the same one.
+/// Returns the name of a Namespace that has no other settings, as `createNamespace` adds it. Several sets may share such a
+/// Namespace.
 pub fn bare_namespace(object: &Value) -> Option<&str> {
     let is_bare = object["kind"] == "Namespace"
         && object.as_object().is_some_and(|object| object.len() == 3)
@@ -74,7 +75,7 @@ pub async fn place_set(
         let served = match placed.unserved.contains(&kind) {
             true => None,
             false => match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
-                // The program that answers for this API does not answer.
+                // The aggregated API server for this kind is unavailable.
                 Err(KubeError::Refused { .. }) => None,
                 served => served?,
             },

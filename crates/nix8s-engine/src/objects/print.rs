@@ -1,4 +1,4 @@
-//! Runs `nix8s objects`, and spares it the charts whose objects are already known.
+//! Runs `nix8s objects`, which skips the charts whose objects are already known.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,7 +57,8 @@ pub async fn print_sets(world: &World, intact: &Outlines<'_>) -> Result<PrintedS
     Ok(rendered)
 }
 
-/// The manifests and charts that the last observation has compared, or fresh ones if the API server has not answered yet.
+/// Returns the manifests and charts that the last observation has compared, or renders them if the API server has not answered
+/// yet.
 pub async fn read_sources(world: &World) -> Result<Vec<Arc<PrintedSet>>, String> {
     let sets = world.objects().printed.sets.clone();
     if !sets.is_empty() || world.cluster.objects.is_empty() {

@@ -150,7 +150,7 @@ pub async fn forget_release(world: &World, release: &ReleaseId) -> Result<(), Ku
 }
 
 impl StoredRevision {
-    /// Ends a revision that is pending or not ready. Helm has no command for that.
+    /// Marks a revision that is pending or not ready as failed. Helm has no command for that.
     pub fn mark_failed(mut self, description: &str) -> Self {
         if self.revision.status() != "failed" {
             self.revision.0["info"]["status"] = "failed".into();
@@ -160,7 +160,7 @@ impl StoredRevision {
         self
     }
 
-    /// Helm deletes only the objects that are in a manifest, so all other objects are safe.
+    /// Replaces the revision's manifest. Helm deletes only objects that are in a manifest, so leaving an object out protects it.
     pub fn replace_manifest<'o>(mut self, objects: impl IntoIterator<Item = &'o Value>) -> Self {
         self.revision.0["manifest"] =
             objects.into_iter().map(render_document).collect::<Vec<_>>().join("---\n").into();

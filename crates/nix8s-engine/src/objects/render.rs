@@ -51,7 +51,7 @@ pub async fn render_wanted_objects(
             continue;
         };
         let inventory = inventories.get(&set.name).unwrap_or(&none);
-        // The next tool can only continue a chart that has a release.
+        // Another tool can take over a chart only if the chart has a Helm release.
         let is_installed = inventory.during() == During::Upgrade
             && !((set.chart.is_some() || (settings.as_chart().is_some() && set.error.is_some()))
                 && inventory.awaits_adoption());
@@ -102,7 +102,7 @@ enum Claim {
     Shared,
 }
 
-/// Returns the set of each object, and removes shared objects from the other sets.
+/// Returns the owning set of each object, and removes shared objects from the other sets.
 fn assign_owners(
     sets: &mut [WantedSet],
     inventories: &BTreeMap<String, Inventory>,

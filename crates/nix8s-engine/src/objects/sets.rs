@@ -19,7 +19,7 @@ use crate::wanted::Wanted;
 use crate::wanted::WantedSet;
 use crate::world::World;
 
-/// The state of every set: those that are configured, and those that were applied before.
+/// Computes the state of every set that is configured or was applied before.
 pub async fn compare_sets(
     world: &World,
     wanted: &Wanted,
@@ -139,8 +139,8 @@ async fn compare_set(
     Ok(seen)
 }
 
-/// Whether an inventory says what will matter when objects are no longer configured: whether they are deleted, the version of
-/// their API, and which set they belong to. A chart also needs its outline, without which every plan would render the chart.
+/// Whether an inventory has the current facts that pruning will need: whether objects are deleted, their API versions, and which
+/// set they belong to. A chart also needs its outline, without which every plan would render the chart.
 fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, inventory: &Inventory) -> bool {
     let versions: BTreeMap<_, _> =
         set.objects.iter().map(|wanted| (wanted.id.key(), &wanted.id.kind.api_version)).collect();

@@ -10,14 +10,14 @@ use serde_json::Value;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// Why an object is not ready, with its name; `None` if it is ready.
+/// Explains why an object is not ready, in a message that names the object; `None` if the object is ready.
 pub async fn explain_why_not_ready(world: &World, id: &ObjectId, live: &Value) -> Option<String> {
     let why = check_readiness(id, live)?;
     let pods = match format_pod_selector(live) {
         Some(labels) => {
             let kind = ObjectKind::new("v1", "Pod");
             let pods = world.ports.kube.objects().list(&kind, id.namespace.as_deref(), &labels);
-            // The answer is less precise without them, and still true.
+            // An error is ignored: without the pods, the explanation is less precise but still true.
             world.kube(REQUEST, pods).await.unwrap_or_default()
         }
         None if id.kind.is("", "Pod") => vec![live.clone()],

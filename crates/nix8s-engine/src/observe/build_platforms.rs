@@ -8,7 +8,7 @@ use nix8s_core::tool::nix::BuildSettings;
 
 use crate::world::World;
 
-/// Returns the platforms. A Nix that does not work causes no warning here, because the evaluation reports it.
+/// Returns the platforms that Nix can build for. A broken Nix causes no warning here, because the evaluation reports the error.
 pub async fn inspect_build_platforms(world: &World) -> Known<BuildPlatforms> {
     for command in nix::show_settings() {
         let Some(stdout) = read_stdout(world, &command).await else { continue };

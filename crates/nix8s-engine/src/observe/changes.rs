@@ -18,7 +18,7 @@ use nix8s_core::observed::is_healthy_voter;
 
 use crate::world::World;
 
-/// Events for what has changed. `seen.history` is the history before this observation.
+/// Returns the events for all changes that an observation shows. `seen.history` is the history before this observation.
 pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     let mut changes = Vec::new();
     if seen.history.initialized.is_none() && cluster_exists(world, seen) {
@@ -72,7 +72,8 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     changes
 }
 
-/// `after` hooks apply only to events from the time that the hooks are known.
+/// Returns an event if the set of `after` and error hooks has changed. A hook applies only to events from the time when the hook
+/// was first recorded.
 fn detect_changed_hooks(world: &World, seen: &Observed) -> Option<What> {
     let after = |moment: &Moment| matches!(moment, Moment::After(_) | Moment::OnError);
     let scripts = world.cluster.bootstrap.scripts.iter().filter(|script| after(&script.when));
@@ -93,8 +94,8 @@ fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::Ma
     mark.cluster == world.cluster.name.as_str() && mark.machine == name.as_str()
 }
 
-/// Whether the machine has our mark on the hardware that is recorded for it; adds the event if the history does not
-/// have it.
+/// Whether the machine has nix8s's identity mark, and runs on the hardware that is recorded for it. Adds a `Recognised` event if
+/// the history lacks the installation.
 fn recognise_installation(
     world: &World,
     name: &MachineName,
@@ -113,8 +114,8 @@ fn recognise_installation(
         changes.push(What::Recognised { machine: name.clone(), installation, uuid });
         return true;
     };
-    // Our disk is in other hardware, or an older disk was put back: the user has to check that; nix8s does not accept
-    // it.
+    // The disk has moved to other hardware, or an older disk was put back. The user has to check that, so nix8s does not accept
+    // the machine.
     if known.uuid.as_ref().is_some_and(|uuid| *uuid != probe.hardware.uuid) {
         return false;
     }
@@ -174,8 +175,8 @@ fn detect_readiness_change(
     history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {
-    // The API server's status of a node can be up to 40 seconds old (node-monitor-grace-period). So only the machine
-    // itself can show that a restart is over, and an etcd member that it votes again.
+    // The API server's status of a node can be up to 40 seconds old (node-monitor-grace-period). So only a probe of the machine
+    // can show that a restart is over, and that its etcd member votes again.
     let voting = |probe: &Probe| probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, name));
     let is_back = |probe: &Probe| probe.kubelet && (!probe.datastore || probe.sqlite || voting(probe));
     let runs = || seen.machines.get(name).and_then(|machine| machine.probe.as_ref()).is_some_and(is_back);

@@ -15,7 +15,7 @@ pub async fn inspect_machine(world: &World, name: &MachineName) -> MachineSeen {
     inspect_with_cause(world, name).await.0
 }
 
-/// Observes one machine; returns the error message, too, if the kind of failure alone does not explain it.
+/// Observes one machine. Also returns the error message if the kind of failure alone does not explain the failure.
 pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSeen, Option<String>) {
     let nothing = |reach, why| (MachineSeen { reach, probe: None }, why);
     let Some(machine) = world.machine(name) else {
@@ -27,7 +27,7 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSe
                 machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
                 return (MachineSeen { reach: Reach::Answered, probe: Some(probe) }, None);
             }
-            // It answered, but with an unknown result: no decision may depend on that.
+            // The machine answered, but the answer cannot be parsed, so no decision may depend on it.
             Err(error) => return nothing(Reach::Unknown, Some(error.to_string())),
         },
         Ok(output) => {

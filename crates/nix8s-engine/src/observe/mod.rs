@@ -212,12 +212,12 @@ async fn list_lima_vms(world: &World, warnings: &mut Vec<String>) -> Option<BTre
     listed.map_err(|error| warnings.push(error)).ok()
 }
 
-/// The machines that were created. Without the record, Terraform and Lima are asked again.
+/// Reads the record of created machines. Without the record, Terraform and Lima are queried again.
 fn read_created(world: &World) -> Created {
     created::read(&*world.ports.store).unwrap_or_default()
 }
 
-/// The last observation of machines and of the API server, with facts that this computer knows itself: nothing else is
+/// Combines the saved observation of the machines and the API server with fresh facts from this computer. Nothing else is
 /// contacted, and nothing is recorded.
 pub async fn recall_last_observation(
     world: &World,
@@ -300,8 +300,8 @@ fn combine_observations(
     }
 }
 
-/// A server's kubelet registers its Node some seconds before k3s or kubeadm adds the control-plane label. Until then,
-/// the role that the machine reports is used.
+/// Marks the Nodes of machines with a datastore as control planes. A kubelet registers its Node some seconds before k3s or kubeadm
+/// adds the control-plane label.
 fn label_servers(api: &mut ApiSeen, machines: &BTreeMap<MachineName, MachineSeen>) {
     for (name, node) in &mut api.nodes {
         let probe = machines.get(name).and_then(|machine| machine.probe.as_ref());
@@ -313,7 +313,7 @@ fn is_left_alone(cluster: &Cluster, history: &History) -> bool {
     !cluster.machines.is_empty() && observed_machines(cluster, history).is_empty()
 }
 
-/// If all machines of a cluster are skipped, nothing is contacted, and everything is unknown.
+/// Builds an observation in which everything is unknown, as for a cluster whose machines are all skipped.
 fn build_empty_observation(world: &World, history: &History, at: Timestamp) -> Observed {
     Observed {
         at,
@@ -344,7 +344,7 @@ pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTre
     configured.chain(known.map(|(name, _)| name)).collect()
 }
 
-/// Looks at the machines, and at nothing else.
+/// Probes only the machines, without reporting progress.
 pub async fn inspect_machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
     probe_machines(world, history, Watching::QUIETLY).await
 }
@@ -371,7 +371,7 @@ async fn probe_machines(
             },
             () = &mut patience, if is_patient => {
                 is_patient = false;
-                // Later machines have only just been asked.
+                // Only the first batch is reported: the probes of later machines have only just started.
                 let silent: Vec<_> = names.iter().take(at_once).filter(|name| !seen.contains_key(**name)).map(|name| (*name).clone()).collect();
                 if !silent.is_empty() {
                     (watching.report)(Activity::Probing { silent });
@@ -385,7 +385,7 @@ async fn inspect_api(world: &World) -> Known<ApiSeen> {
     let observation = async {
         let mut probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         if probed.is_err() && world.is_forwarded() {
-            // The first request has opened the way.
+            // The first request has opened the port forwarding.
             probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         }
         let mut api = probed?;

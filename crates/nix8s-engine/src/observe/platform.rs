@@ -1,4 +1,4 @@
-//! Which release of Cozystack runs, and what of it is not ready.
+//! Observes which Cozystack release runs, and which of its parts are not ready.
 
 use nix8s_core::objects::check_readiness;
 use nix8s_core::observed::ApiSeen;
@@ -34,7 +34,7 @@ pub async fn inspect_platform(world: &World, api: &mut ApiSeen) -> Result<(), Ku
     Ok(())
 }
 
-/// Why the Package or one of these releases is not ready, or why that is not known.
+/// Explains why the Package or one of the selected releases is not ready, or why their state is unknown; `None` if all are ready.
 pub async fn explain_unready_platform(world: &World, which: Releases) -> Option<String> {
     let (objects, id) = (world.ports.kube.objects(), platform::package_id());
     let package = match world.kube(REQUEST, objects.get(&id)).await {

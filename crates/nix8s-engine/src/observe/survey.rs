@@ -26,7 +26,7 @@ use nix8s_core::tool::on_node;
 
 use crate::world::World;
 
-/// Machines that are asked at the same time. Each question is an ssh process on this computer.
+/// How many machines are queried at the same time. Each query is an ssh process on this computer.
 const MACHINES_AT_ONCE: usize = 64;
 
 /// Runs a command that only reads, and returns its output.
@@ -40,7 +40,7 @@ pub async fn read_stdout(world: &World, command: &Command) -> Result<String, Str
     }
 }
 
-/// Asks a question without whose answer a procedure cannot be planned.
+/// Runs a read-only command whose output is needed to plan a procedure. A failure becomes a refusal.
 pub(crate) async fn require_answer(
     world: &World,
     machine: &Machine,
@@ -86,7 +86,8 @@ pub async fn find_unfinished_procedure(world: &World) -> Option<ProcedureRecord>
     survey_control_planes(world).await.find_unfinished(&world.cluster).cloned()
 }
 
-/// Adds the ends of the etcd logs. A member that does not say may have the newest data, so that is not the same as having no data.
+/// Adds the last position of each member's etcd log to the survey. A member that does not answer causes a refusal, because it may
+/// have the newest data.
 pub(crate) async fn add_log_ends(world: &World, survey: &mut Survey) -> Result<(), Refusal> {
     for present in survey.control_planes.iter_mut().filter(|present| present.probe.datastore) {
         let stdout =

@@ -36,7 +36,7 @@ const TIMEOUT_PER_MACHINE: Duration = Duration::from_secs(60);
 /// The wanted system of each machine.
 pub type Systems = BTreeMap<MachineName, System>;
 
-/// Why there are no systems.
+/// Why the wanted systems could not be evaluated.
 #[derive(Debug, thiserror::Error)]
 #[error("the systems could not be evaluated: {error}")]
 pub struct Unevaluated {
@@ -46,12 +46,12 @@ pub struct Unevaluated {
     pub lasts: bool,
 }
 
-/// How an observation takes place.
+/// The options of an observation.
 #[derive(Clone, Copy)]
 pub struct Watching<'a> {
     /// Whether the observation may write bookkeeping to the machines.
     pub direction: Direction,
-    /// Receives what a slow observation is doing.
+    /// Receives the current activity of a slow observation.
     pub report: &'a (dyn Fn(Activity) + Sync),
 }
 
@@ -60,7 +60,7 @@ impl Watching<'_> {
     pub const QUIETLY: Self = Self { direction: Direction::Import, report: &|_| {} };
 }
 
-/// Decides from the probes which systems are not needed yet, and which machines may know their evaluation.
+/// Decides from the probes which systems need no evaluation yet, and which machines may hold a record of their evaluation.
 pub fn classify_machines(
     world: &World,
     history: &History,

@@ -1,8 +1,8 @@
-//! Leader election: of several instances, the one that holds the Lease works.
+//! Leader election: only the operator instance that holds the Lease works.
 //!
-//! The rules are those of client-go: an instance takes over when the Lease has not changed for its whole duration, as seen
-//! by its own clock, so that clocks need not agree. What a former leader still does fails, because it can no longer write
-//! events ([`super::state`]).
+//! The rules are those of client-go: an instance takes over when the Lease has not changed for its whole duration. The instance
+//! measures that time with its own clock, so clocks need not agree. A former leader cannot continue its work, because it can no
+//! longer write events ([`super::state`]).
 
 use std::time::Duration;
 
@@ -22,21 +22,22 @@ use super::resources::in_time;
 /// How long a Lease lasts after its last renewal.
 const DURATION: Duration = Duration::from_secs(20);
 
-/// How often it is renewed, and how often others look. Three renewals may fail.
+/// How often the leader renews the Lease, and how often other instances check it. The leader has three attempts before the Lease
+/// expires.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// How long before the end of its Lease an instance that cannot renew it stops.
+/// How long before the Lease expires a leader stops if it cannot renew the Lease.
 const MARGIN: Duration = Duration::from_secs(2);
 
-/// What came of a request to renew a Lease.
+/// The result of a request to renew a Lease.
 enum Renewal {
     Done,
-    /// An earlier request had changed its version.
+    /// An earlier request of this instance had changed the Lease's version, so the renewal has to be repeated.
     Again,
     Lost,
 }
 
-/// An answer that comes soon enough for the next renewal.
+/// Times a request out when the next renewal is due.
 async fn limit_to_period<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
     tokio::time::timeout(PERIOD, request).await.unwrap_or_else(|_| Err(silent()))
@@ -46,7 +47,7 @@ async fn limit_to_period<T>(request: impl Future<Output = Result<T, kube::Error>
 pub struct Election {
     api: Api<Lease>,
     name: String,
-    /// This instance.
+    /// The identity of this instance.
     me: String,
 }
 
@@ -54,13 +55,13 @@ pub struct Election {
 pub struct Leadership(Lease);
 
 impl Election {
-    /// The election of a namespace; `me` has to differ between instances, and between starts of one.
+    /// Creates the election for a namespace. `me` must differ between instances, and between restarts of one instance.
     pub fn new(resources: &Resources, namespace: &str, name: &str, me: &str) -> Self {
         let api = Api::namespaced(resources.client.clone(), namespace);
         Self { api, name: name.to_owned(), me: me.to_owned() }
     }
 
-    /// Waits until this instance leads. `tell` hears who leads meanwhile, and what went wrong.
+    /// Waits until this instance is the leader. Meanwhile `tell` receives messages about the current leader and about errors.
     pub async fn win(&self, mut tell: impl FnMut(&str)) -> Leadership {
         let mut seen: Option<(Option<String>, Instant)> = None;
         let mut last_message = String::new();
@@ -78,7 +79,7 @@ impl Election {
         }
     }
 
-    /// Tries once: the Lease, or its holder.
+    /// Tries once to acquire the Lease. Returns the leadership, or the identity of the current holder.
     async fn attempt(
         &self,
         seen: &mut Option<(Option<String>, Instant)>,
@@ -99,7 +100,7 @@ impl Election {
             return Ok(Err(holder));
         }
         let lease = Lease { spec: Some(self.spec(spec.lease_transitions.unwrap_or(0) + 1)), ..lease };
-        // The version in it makes sure that no other instance took it meanwhile.
+        // The Lease's resourceVersion makes the request fail if another instance has taken the Lease meanwhile.
         Ok(Ok(Leadership(in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await?)))
     }
 
@@ -112,7 +113,7 @@ impl Election {
                 sleep(PERIOD).await;
                 (Instant::now(), self.renew(held).await)
             };
-            // Stops before others may begin, also in the middle of a request.
+            // The leader stops before other instances may take over, even in the middle of a request.
             match tokio::time::timeout((DURATION - MARGIN).saturating_sub(renewed.elapsed()), renewal).await {
                 Ok((asked, Ok(Renewal::Done))) => renewed = asked,
                 Ok((_, Ok(Renewal::Again))) => {}
@@ -142,12 +143,12 @@ impl Election {
         }
     }
 
-    /// Gives the Lease back, so that another instance begins at once.
+    /// Releases the Lease, so that another instance can take over at once.
     pub async fn release(&self, held: Leadership) {
         let transitions = held.0.spec.as_ref().and_then(|spec| spec.lease_transitions);
         let spec = LeaseSpec { lease_transitions: transitions, ..LeaseSpec::default() };
         let lease = Lease { spec: Some(spec), ..held.0 };
-        // Otherwise the others wait until it ends.
+        // If this request fails, the other instances wait until the Lease expires.
         let _ = in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await;
     }
 

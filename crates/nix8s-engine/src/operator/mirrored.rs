@@ -1,4 +1,4 @@
-//! A state directory whose events are in the API server before they are on disk.
+//! Mirrors the events of a state directory to the API server.
 
 use std::io;
 use std::path::Path;
@@ -11,11 +11,11 @@ use crate::port::Store;
 use crate::port::StoreLocation;
 use crate::state::dir::StateDir;
 
-/// A state directory whose events are in the API server before they are on disk.
+/// A state directory that saves each event in the API server before writing it to disk.
 pub struct Mirrored {
-    /// The directory.
+    /// The local state directory.
     pub local: Arc<StateDir>,
-    /// What is in the API server.
+    /// The copy of the state in the API server.
     pub kept: Arc<SavedState>,
 }
 

@@ -1,4 +1,4 @@
-//! What `nix8s operator` needs of the cluster that it runs in: its resources, a lease, and a place for state.
+//! The access of `nix8s operator` to the cluster that it runs in: custom resources, leader election, and storage for state.
 
 pub mod lease;
 pub mod mirrored;

@@ -17,12 +17,12 @@ use tower::util::MapRequestLayer;
 pub struct Requests(Arc<Mutex<BTreeMap<String, u64>>>);
 
 impl Requests {
-    /// The numbers until now.
+    /// The number of requests so far, by HTTP method.
     pub fn by_method(&self) -> BTreeMap<String, u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A client whose requests are counted.
+    /// Builds a client whose requests are counted.
     pub(super) fn client(&self, config: Config) -> kube::Result<Client> {
         let requests = self.clone();
         let count = move |request: Request<Body>| {

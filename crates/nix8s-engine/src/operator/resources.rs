@@ -44,14 +44,14 @@ use super::watch::watch_changes;
 use crate::port::KubeError;
 use crate::real::failure;
 
-/// The API server of the cluster that holds the resources.
+/// A client for the cluster that holds the operator's resources.
 #[derive(Clone)]
 pub struct Resources {
     pub(super) client: Client,
     instance: String,
-    /// What was asked through this.
+    /// The request counters of this client.
     pub requests: Requests,
-    /// The objects that were written through this.
+    /// The objects that this client has written.
     pub written: Written,
 }
 
@@ -61,12 +61,12 @@ pub struct Resources {
 pub struct Written(Arc<Mutex<Vec<(Kind, Value)>>>);
 
 impl Written {
-    /// Removes and returns them, the oldest first.
+    /// Removes and returns the written objects, the oldest first.
     pub fn take(&self) -> Vec<(Kind, Value)> {
         std::mem::take(&mut self.all())
     }
 
-    /// How many there are.
+    /// The number of written objects that have not been taken yet.
     pub fn count(&self) -> usize {
         self.all().len()
     }
@@ -86,10 +86,10 @@ const SILENT_MAX: Duration = Duration::from_secs(310);
 /// How long one request may take.
 const REQUEST: Duration = Duration::from_secs(30);
 
-/// What the API server answers to a patch whose `test` fails.
+/// The HTTP status with which the API server answers a JSON patch whose `test` fails.
 const CHANGED: u16 = 422;
 
-/// The answer to a request, if it comes in time.
+/// Awaits a request, and fails if the API server does not answer in time.
 pub(super) async fn in_time<T>(
     request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, kube::Error> {
@@ -97,12 +97,12 @@ pub(super) async fn in_time<T>(
     tokio::time::timeout(REQUEST, request).await.unwrap_or_else(|_| Err(silent()))
 }
 
-/// An object that something is reported about.
+/// A reference to one of the operator's resources.
 #[derive(Debug, Clone, Copy)]
 pub struct About<'a> {
-    /// Its kind.
+    /// The object's kind.
     pub kind: Kind,
-    /// Which one it is.
+    /// The object's metadata, as it was last read.
     pub metadata: &'a Metadata,
 }
 
@@ -112,12 +112,12 @@ impl fmt::Display for About<'_> {
     }
 }
 
-/// Whether something went well, for an Event.
+/// The type of a Kubernetes Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
-    /// It went well.
+    /// The Event reports normal operation.
     Normal,
-    /// A person should know.
+    /// The Event needs a person's attention.
     Warning,
 }
 
@@ -125,17 +125,17 @@ impl Resources {
     /// Connects with `$KUBECONFIG` or the account of the pod. `instance` tells instances of the operator apart.
     ///
     /// # Errors
-    /// When there are neither, or they cannot be used.
+    /// When there is neither a kubeconfig nor a service account, or the credentials cannot be used.
     pub async fn connect(instance: &str) -> Result<Self, KubeError> {
         let not_reached =
             |why: &dyn std::error::Error| KubeError::NotReached { why: failure::format_error_chain(why) };
-        // Outside a pod, only its cause matters, which is about the kubeconfig.
+        // Outside a pod, only the error's source matters, which is about the kubeconfig.
         let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
         let mut config = Config::infer().await.map_err(|error| match std::error::Error::source(&error) {
             Some(cause) if !is_in_pod => not_reached(cause),
             _ => not_reached(&error),
         })?;
-        // The operator asks again itself, later. A watch is silent for up to five minutes.
+        // The operator retries requests itself. A watch may be silent for up to five minutes.
         config.default_retry = false;
         config.read_timeout = Some(SILENT_MAX);
         let requests = Requests::default();
@@ -143,7 +143,7 @@ impl Resources {
         Ok(Self { requests, ..Self::new(client, instance) })
     }
 
-    /// Reaches the API server with this client.
+    /// Wraps an existing client.
     pub fn new(client: Client, instance: &str) -> Self {
         Self {
             client,
@@ -157,15 +157,15 @@ impl Resources {
         Api::namespaced_with(self.client.clone(), namespace, &resource(kind))
     }
 
-    /// Tells every object of a kind in a namespace, and every change, for ever. Must be polled.
+    /// Streams all objects of a kind in a namespace, and then every change, without end. The stream must be polled.
     pub fn watch(&self, kind: Kind, namespace: &str) -> impl Stream<Item = Change> + Send + use<> {
         watch_changes(self.api(kind, namespace))
     }
 
-    /// Writes what differs between two states of an object's status; nothing if they are the same.
+    /// Patches an object's status with the difference between `before` and `after`. Returns whether there was a difference.
     ///
     /// # Errors
-    /// When the API server refuses, for example because the object is another one by now.
+    /// When the API server refuses, for example because the object was deleted and recreated.
     pub async fn set_status(
         &self,
         about: About<'_>,
@@ -185,19 +185,20 @@ impl Resources {
         Ok(true)
     }
 
-    /// Sets the finalizers of an object, unless another program has changed them since it was read: its change would be lost.
+    /// Sets the finalizers of an object, unless another program has changed them since the object was read: that change would be
+    /// lost.
     ///
     /// # Errors
-    /// When they are others by now, or the API server refuses.
+    /// When another program has changed them meanwhile, or the API server refuses.
     pub async fn set_finalizers(&self, about: About<'_>, finalizers: &[String]) -> Result<(), KubeError> {
         let before = Some(&about.metadata.finalizers).filter(|all| !all.is_empty());
         self.compare_and_swap(about, ["metadata", "finalizers"], json!(before), json!(finalizers)).await
     }
 
-    /// Sets the annotations of an object, in the same way.
+    /// Sets the annotations of an object, unless another program has changed them since the object was read.
     ///
     /// # Errors
-    /// When they are others by now, or the API server refuses.
+    /// When another program has changed them meanwhile, or the API server refuses.
     pub async fn set_annotations(
         &self,
         about: About<'_>,
@@ -215,7 +216,8 @@ impl Resources {
         self.compare_and_swap(about, ["spec", "hostKey"], Value::Null, key.into()).await
     }
 
-    /// Replaces a field that still has this value. One that is empty does not exist, and is `null`.
+    /// Replaces a field if it still has the value `before`. An empty field does not exist in the API server, so its value is
+    /// `null`.
     async fn compare_and_swap(
         &self,
         about: About<'_>,
@@ -262,7 +264,7 @@ impl Resources {
         )
     }
 
-    /// Deletes an object; a missing one is no error.
+    /// Deletes an object. A missing object is not an error.
     ///
     /// # Errors
     /// When the API server refuses.
@@ -297,7 +299,7 @@ impl Resources {
             .map(|secret| secret.data.unwrap_or_default().into_iter().map(|(k, v)| (k, text(v))).collect()))
     }
 
-    /// Writes a Secret. If it has an owner, it goes with that.
+    /// Writes a Secret. A Secret with an owner is garbage-collected with that owner.
     ///
     /// # Errors
     /// When the API server refuses.
@@ -389,7 +391,7 @@ impl Resources {
         }
     }
 
-    /// Creates a Secret or replaces it, if it is still the version that was read; returns the new version.
+    /// Creates a Secret, or replaces it if its resourceVersion is still current. Returns the stored Secret.
     pub(super) async fn replace_secret(
         &self,
         namespace: &str,
@@ -407,7 +409,7 @@ impl Resources {
     }
 }
 
-/// The reference with which an object belongs to another one.
+/// Builds the owner reference that points at `owner`.
 pub(super) fn owned_by(owner: About<'_>) -> OwnerReference {
     let row = owner.kind.row();
     OwnerReference {

@@ -1,13 +1,15 @@
-//! Limits and repeats requests about the state of a cluster.
+//! Limits and retries the requests that read and save a cluster's state.
 
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-/// The pauses before a request is repeated. A failure ends the steps that run, so it is worth waiting for an API server that restarts.
+/// The pauses between the attempts of a request. A failure aborts the running steps, so it is worth waiting for an API server that
+/// restarts.
 const PAUSES_MS: [u64; 7] = [100, 300, 1000, 2000, 4000, 8000, 15_000];
 
-/// How many are under way at once. Hundreds of clusters would otherwise fill the API server's queue, in which the lease waits too.
+/// Limits the number of concurrent requests. Hundreds of clusters would otherwise fill the API server's queue, and delay the
+/// renewal of the Lease.
 static TURNS: Semaphore = Semaphore::const_new(16);
 
 /// Repeats a request while the API server is overloaded, fails or does not answer.

@@ -1,8 +1,8 @@
 //! The state of a cluster in Secrets: its event log, and the files that have to outlive the operator's pod.
 //!
-//! The state directory on disk is a working copy. Events are in the API server before anything is done (and with them every
-//! file that changed before), and each write names the version that it replaces. So an instance that takes over begins where
-//! the last one ended, and a former leader can write no event, and thus begin no step.
+//! The state directory on disk is a working copy. Before a step starts, its event and all files that have changed are saved in the
+//! API server, and each write names the resourceVersion that it replaces. So a new leader continues where the former leader
+//! stopped, and a former leader cannot write an event, and therefore cannot start a step.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,26 +34,26 @@ use crate::state::file;
 use crate::state::layout;
 use crate::state::log;
 
-/// How much of the log one Secret holds: every event writes the last one again.
+/// The most bytes of the log in one Secret. The limit is low, because every event rewrites the last Secret.
 const LOG_MAX: usize = 64 << 10;
 
-/// How much of the files one Secret holds; the API server takes a megabyte.
+/// The most bytes of files in one Secret. The API server accepts one megabyte.
 const FILES_MAX: usize = 700 << 10;
 
 /// The key of the log in its Secrets.
 const LOG: &str = "events.jsonl";
 
-/// The annotation of a Secret whose log goes on in the next one.
+/// The annotation of a Secret whose log continues in the next Secret.
 const FULL: &str = "nix8s.io/full";
 
 /// The finalizer of these Secrets. It keeps the state until the machines are released, even if the owner is deleted
 /// with all its dependents.
 const KEPT: &str = "nix8s.io/state";
 
-/// The annotation that names the instance that writes.
+/// The annotation that names the operator instance that last wrote the Secret.
 const WRITER: &str = "nix8s.io/writer";
 
-/// What of a state directory is made again, or is about this computer.
+/// The entries of a state directory that are not saved as files: they are recreated, or concern only this computer.
 const LEFT_OUT: &[&str] = &[
     layout::LOG,
     layout::SNAPSHOT,
@@ -80,16 +80,16 @@ const LEFT_OUT: &[&str] = &[
 /// Files of machines that are left out of the saved state.
 const LEFT_OUT_OF_MACHINES: &[&str] = &["state.json", "install.log"];
 
-/// A directory or a file that is kept, and its name in the Secrets.
+/// A directory or file that is saved, and its name in the Secrets.
 #[derive(Debug, Clone)]
 pub struct Root {
-    /// Its name in the archive, in letters only.
+    /// The prefix of its keys in the Secrets, in letters only.
     pub name: &'static str,
-    /// Where it is on disk.
+    /// The path on disk.
     pub path: PathBuf,
 }
 
-/// The state of one cluster as it is saved in Secrets, and who writes it.
+/// The state of one cluster in its Secrets, opened for writing by one operator instance.
 pub struct SavedState {
     resources: Resources,
     runtime: Handle,
@@ -99,36 +99,36 @@ pub struct SavedState {
     written: Mutex<Option<Written>>,
 }
 
-/// What is in the Secrets, as far as this instance wrote or read it.
+/// The content of the Secrets, as this instance last wrote or read it.
 #[derive(Debug, Default)]
 struct Written {
     /// The last Secret of the log.
     log: Option<Secret>,
-    /// Its number, from 1.
+    /// The number of the log's last Secret, counted from 1.
     number: usize,
     files: Vec<Option<Secret>>,
     seen: Vec<(PathBuf, u64, Option<SystemTime>)>,
 }
 
-/// How the state of a cluster is opened.
+/// The parameters for opening the saved state of a cluster.
 pub struct Opening {
-    /// The API server. Its connections belong to `runtime`.
+    /// The API client, whose connections belong to `runtime`.
     pub resources: Resources,
-    /// The runtime that requests run on: another thread than the one that writes state.
+    /// The runtime on which requests run. It must not run on the thread that writes state.
     pub runtime: Handle,
-    /// The object whose state it is, and that the Secrets go with.
+    /// The object that the state belongs to, and that owns the Secrets.
     pub owner: (Kind, Metadata),
-    /// This instance.
+    /// The identity of this operator instance.
     pub writer: String,
-    /// The state directory, and what else is kept.
+    /// The state directory, followed by the other paths that are saved.
     pub roots: Vec<Root>,
 }
 
-/// Writes the state of a cluster from the directory on disk. If its log does not continue the one in the Secrets, that one is deleted
-/// first; the secrets and their key never are.
+/// Uploads the state of a cluster from the directory on disk. If the local log does not continue the log in the Secrets, the saved
+/// log is deleted first. The cluster's secrets and their key are never deleted.
 ///
 /// # Errors
-/// When the API server does not take it.
+/// When the files cannot be read, or the API server does not accept the state.
 pub async fn push_state(opening: Opening) -> io::Result<()> {
     let Opening { resources, runtime, owner, writer, roots } = opening;
     let log = roots.first().map(|root| root.path.join(layout::LOG));
@@ -158,7 +158,7 @@ pub async fn push_state(opening: Opening) -> io::Result<()> {
     kept.put(&mut written, rest.unwrap_or(&lines)).await
 }
 
-/// Lets the state of an object go, whose machines were released: it is deleted with the object.
+/// Removes the finalizers from an object's state Secrets once its machines are released, so they are deleted with the object.
 ///
 /// # Errors
 /// When the API server refuses.
@@ -169,7 +169,7 @@ pub async fn release_state(resources: &Resources, about: About<'_>) -> Result<()
         while resources.secret(namespace, &name(count + 1)).await?.is_some() {
             count += 1;
         }
-        // The last one first: one may be gone at once, and the next attempt counts up to the first that is missing.
+        // Last Secret first: a released Secret may vanish at once, and a retry only counts up to the first missing Secret.
         for number in (1..=count).rev() {
             resources.release_secret(namespace, &name(number)).await?;
         }
@@ -179,14 +179,13 @@ pub async fn release_state(resources: &Resources, about: About<'_>) -> Result<()
 
 /// The name of a Secret with state.
 fn name(kind: Kind, object: &str, what: &str, number: usize) -> String {
-    // Objects of different kinds may have one name.
+    // Objects of different kinds may have the same name.
     let kind = if kind == Kind::NixosConfiguration { ".system" } else { "" };
     format!("{object}{kind}-nix8s-{what}-{number}")
 }
 
 impl SavedState {
-    /// Reads the state, writes it to disk in place of what is there, and takes over: other instances cannot write from now
-    /// on.
+    /// Reads the saved state, replaces the files on disk with it, and locks out all other instances.
     ///
     /// # Errors
     /// When the API server does not answer, or files cannot be written.
@@ -197,7 +196,7 @@ impl SavedState {
         let mut text = Vec::new();
         for number in 1.. {
             let Some(mut secret) = kept.read(&kept.name("log", number)).await? else { break };
-            // Half a line, which only an edit leaves, would damage the next one.
+            // Only a manual edit can leave an incomplete last line, which would corrupt the next event.
             if let Some(ByteString(lines)) = secret.data.as_mut().and_then(|data| data.get_mut(LOG)) {
                 lines.truncate(lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
             }
@@ -225,7 +224,7 @@ impl SavedState {
         Ok(kept)
     }
 
-    /// Locks out the instance that wrote before: its next write names a version that is replaced, or a Secret that exists.
+    /// Locks out the previous writer: its next write names an outdated resourceVersion, or creates a Secret that exists.
     async fn take_over(&self, written: &mut Written) -> io::Result<()> {
         let last = written.log.take().filter(|last| !is_full(last)).unwrap_or_else(|| {
             written.number += 1;
@@ -238,7 +237,7 @@ impl SavedState {
     /// Writes files that have changed since the last time. Must not be called on the runtime that requests run on.
     ///
     /// # Errors
-    /// When the API server does not take them; then nothing is written any more until the state is opened again.
+    /// When the API server does not accept the files. All further writes then fail until the state is opened again.
     pub fn save(self: &Arc<Self>) -> io::Result<()> {
         self.write(Vec::new())
     }
@@ -351,7 +350,7 @@ impl SavedState {
         let found =
             retry_request(|| in_time(api.get_opt(name))).await.map_err(|error| io_error(name, &error))?;
         let uid = &self.owner.1.uid;
-        // Until its machines are released, it is the state of a running cluster: also if the object was deleted by force, or
+        // A Secret that still has the finalizer holds the state of a running cluster, even if its owner was deleted by force or
         // restored from a backup.
         let is_managed = |secret: &Secret| {
             let owners = secret.metadata.owner_references.as_deref().unwrap_or_default();
@@ -419,7 +418,7 @@ impl SavedState {
         Ok(())
     }
 
-    /// Every file that is kept, by its key. Names that a Secret cannot hold were not written by nix8s.
+    /// Lists the files to save, by Secret key. Names that are not valid keys are skipped: nix8s did not write those files.
     fn files(&self) -> io::Result<BTreeMap<String, PathBuf>> {
         let mut all = BTreeMap::new();
         for root in &self.roots {
@@ -448,7 +447,7 @@ impl SavedState {
         Ok(all)
     }
 
-    /// The place of a file on disk.
+    /// Converts a key in the Secrets to a path on disk; `None` if the key names no file below a root.
     fn path(&self, key: &str) -> Option<PathBuf> {
         let mut names = key.split("__");
         let root = names.next()?;
@@ -458,7 +457,7 @@ impl SavedState {
         is_below.then(|| names.iter().fold(root.path.clone(), |path, name| path.join(name)))
     }
 
-    /// What tells whether a file has changed.
+    /// Lists the path, size and modification time of each file, to detect changes.
     fn list_file_stamps(&self) -> io::Result<Vec<(PathBuf, u64, Option<SystemTime>)>> {
         let mut all = Vec::new();
         for path in self.files()?.into_values() {

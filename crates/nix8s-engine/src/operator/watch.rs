@@ -37,7 +37,8 @@ pub fn watch_changes(api: Api<DynamicObject>) -> impl Stream<Item = Change> + Se
     watcher(api, watcher::Config::default()).default_backoff().filter_map(|event| ready(convert_event(event)))
 }
 
-/// An object without what only the API server needs: of large fleets, that is most of the memory.
+/// Converts an object to JSON without its `managedFields`. Only the API server needs them, and in large fleets they take most of
+/// the memory.
 pub(super) fn strip_managed_fields(mut object: DynamicObject) -> Value {
     object.metadata.managed_fields = None;
     serde_json::to_value(object).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Time: nothing else reads the clock or waits.
+//! The clock port: nothing else reads the time or sleeps.
 
 use std::time::Duration;
 

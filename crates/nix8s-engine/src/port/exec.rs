@@ -31,13 +31,14 @@ pub trait Exec: Send + Sync {
         }
     }
 
-    /// Answers as the request's command would. An evaluation is pure, so an implementation may reuse results and divide the work.
+    /// Evaluates systems, and returns the output that the request's command would print. An evaluation is pure, so an
+    /// implementation may reuse results and divide the work.
     async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {
         self.run(request.command).await
     }
 }
 
-/// Why there is no exit status.
+/// Why a command has no exit status.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ExecError {
     /// The connection was refused.
@@ -61,7 +62,7 @@ pub enum ExecError {
     /// The machine refused the login.
     #[error("the machine refuses the login: {message}")]
     Denied {
-        /// Its message.
+        /// The message of ssh.
         message: String,
     },
     /// The connection failed, so nothing ran.

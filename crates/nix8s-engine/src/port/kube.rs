@@ -12,11 +12,10 @@ use super::Objects;
 /// A cluster's API server. Every call is one request or a few; none retries by itself.
 #[async_trait]
 pub trait Kube: Send + Sync {
-    /// Nodes and platforms.
+    /// Reads the cluster's Nodes and platforms.
     async fn inspect(&self) -> Result<ApiSeen, KubeError>;
 
-    /// One Node object: steps poll only this one while they wait, so that the cost of a rollout does not grow with the
-    /// cluster.
+    /// Reads one Node. Waiting steps poll only their own Node, so that the cost of a rollout does not grow with the cluster.
     async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
         Ok(self.inspect().await?.nodes.remove(node))
     }
@@ -54,34 +53,34 @@ pub trait Kube: Send + Sync {
     /// and waits until it is removed.
     async fn remove_etcd_member(&self, node: &MachineName) -> Result<(), KubeError>;
 
-    /// Takes the Lease that says who changes this cluster, or renews it. `me` is `HOST/ID`; another run with the same id
+    /// Acquires or renews the Lease that permits changing this cluster. `me` is `HOST/ID`; a holder with the same id is a run that
     /// has ended. `outlived` is a version of the Lease whose holder has not renewed it in time.
     async fn claim(&self, _me: &str, _outlived: Option<&str>) -> Result<Claimed, KubeError> {
         Ok(Claimed::NotNeeded)
     }
 
-    /// Gives the Lease back, if `me` has it.
+    /// Releases the Lease, if `me` holds it.
     async fn release(&self, _me: &str) -> Result<(), KubeError> {
         Ok(())
     }
 
-    /// Objects of any kind.
+    /// The port for objects of any kind.
     fn objects(&self) -> &dyn Objects;
 }
 
-/// Who may change a cluster.
+/// The result of an attempt to acquire the cluster's Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Claimed {
     /// There is no Lease: no other run can know this cluster.
     NotNeeded,
-    /// This run.
+    /// This run holds the Lease.
     ByThisRun {
-        /// Another one had the Lease last, and may have changed the cluster since it was observed.
+        /// Whether another run held the Lease last, and may have changed the cluster since it was observed.
         after_another: bool,
     },
-    /// Another one.
+    /// Another run holds the Lease.
     Others {
-        /// Its host.
+        /// The host of that run.
         host: String,
         /// The version of the Lease, which changes with each renewal.
         version: String,
@@ -91,17 +90,17 @@ pub enum Claimed {
 /// A pod that a drain has to evict.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pod {
-    /// Its namespace.
+    /// The pod's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The pod's name.
     pub name: String,
     /// `metadata.uid`: a pod with another uid is another pod.
     pub uid: String,
-    /// Whether it is being deleted already.
+    /// Whether the pod is already terminating.
     pub ending: bool,
     /// No controller would recreate the pod after an eviction, so the pod blocks the drain.
     pub bare: bool,
-    /// It keeps data in emptyDir volumes, which is lost with the pod.
+    /// Whether the pod has emptyDir volumes, whose data is lost with the pod.
     pub empty_dir: bool,
     /// The pod tolerates the cordon's taint, so it can start on a cordoned node.
     pub tolerates_cordon: bool,
@@ -110,11 +109,11 @@ pub struct Pod {
 /// The result of an eviction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Evicted {
-    /// The pod is ending now.
+    /// The pod is terminating now.
     Going,
-    /// The pod was gone, or was ending already.
+    /// The pod was gone, or was already terminating.
     Gone,
-    /// A budget blocks it (429).
+    /// A PodDisruptionBudget blocks the eviction (429).
     Held {
         /// The budget's name.
         budget: String,

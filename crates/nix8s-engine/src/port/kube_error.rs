@@ -1,6 +1,6 @@
-//! The error of both ports to the API server.
+//! The error type of the `Kube` and `Objects` ports.
 
-/// Why a call failed.
+/// Why a request to the API server failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KubeError {
     /// There was no answer: the request may have been carried out.

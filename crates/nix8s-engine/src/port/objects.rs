@@ -60,24 +60,24 @@ pub trait Objects: Send + Sync {
     /// The current state of an object, if it exists.
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError>;
 
-    /// Applies an object on the server's side, and returns the result, or what it would be.
+    /// Applies an object by server-side apply, and returns the resulting object. A dry run returns the object without storing it.
     async fn apply(&self, object: &Value, how: ApplyOptions) -> Result<Value, KubeError>;
 
-    /// Sets the owners of an object's fields, if the object has not changed since it was `live`.
+    /// Sets an object's `managedFields`, unless the object has changed since `live` was read.
     async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError>;
 
-    /// Deletes an object if it still has this uid; a missing object is no error. Objects that it owns are deleted after
-    /// it.
+    /// Deletes an object if it still has this uid; a missing object is not an error. The object's dependents are deleted
+    /// afterwards.
     async fn delete(&self, id: &ObjectId, uid: &str) -> Result<(), KubeError>;
 }
 
 /// How an object is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ApplyOptions {
-    /// Nothing is written: the answer is what the result would be.
+    /// Whether to make a dry run, which returns the resulting object without storing it.
     pub is_dry_run: bool,
     /// Takes over fields that others have set. Otherwise such fields are a conflict, and the object is refused.
     pub takes_over: bool,
-    /// The name under which the fields are owned.
+    /// The field manager that owns the applied fields.
     pub manager: FieldManager,
 }

@@ -15,11 +15,11 @@ pub struct StoreLocation {
     pub seq: u64,
 }
 
-/// The state directory of one cluster; for writing, its owner holds the lock.
+/// The state directory of one cluster. A writer must hold the directory's lock.
 ///
 /// Paths are relative, with `/`, made of plain names.
 pub trait Store: Send + Sync {
-    /// The path of the directory, if it is on disk: scripts get it.
+    /// The path of the directory, if it is on disk. Users' scripts receive this path.
     fn root(&self) -> Option<&std::path::Path> {
         None
     }
@@ -32,7 +32,7 @@ pub trait Store: Send + Sync {
         Ok(self.events_after(StoreLocation::default())?.0)
     }
 
-    /// The events after a position where an earlier read ended, and the position where this one ended.
+    /// Reads the events after the position where an earlier read ended. Also returns the position where this read ends.
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] when the log is damaged, or is shorter than the position.
@@ -59,10 +59,10 @@ pub trait Store: Send + Sync {
         Ok(self.read(path)?.is_some())
     }
 
-    /// Writes a file whole or not at all: temporary file, fsync, rename, fsync of the directory.
+    /// Writes a file atomically: temporary file, fsync, rename, fsync of the directory.
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
 
-    /// Writes several files, each whole or not at all; all of them are durable when this returns.
+    /// Writes several files, each atomically. All of them are durable when this returns.
     fn write_all(&self, files: &[(String, Vec<u8>)]) -> io::Result<()> {
         files.iter().try_for_each(|(path, bytes)| self.write(path, bytes))
     }

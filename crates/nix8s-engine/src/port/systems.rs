@@ -10,12 +10,12 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::nix::Evaluates;
 use tokio::sync::watch;
 
-/// The machines about which the probes have found something that matters to an evaluation.
+/// The probe results that affect an evaluation, by machine.
 pub type MachineStates = Arc<BTreeMap<MachineName, MachineState>>;
 
 /// A request for [`super::Exec::evaluate_systems`].
 pub struct SystemsRequest<'a> {
-    /// The systems.
+    /// The systems to evaluate.
     pub what: &'a Evaluates,
     /// One command that evaluates all of the systems.
     pub command: &'a Command,

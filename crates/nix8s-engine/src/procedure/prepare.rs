@@ -208,7 +208,7 @@ async fn survey_for_delivery(
     survey
 }
 
-/// A backup of another cluster with the same name would bring that cluster's workloads and CAs.
+/// Whether a backup comes from another cluster with the same name. Restoring it would bring that cluster's workloads and CAs.
 async fn is_of_another_cluster(world: &World, survey: &Survey, backup: &DecryptedBackup) -> bool {
     let cluster = &world.cluster;
     let running =

@@ -1,4 +1,4 @@
-//! What a user can order, and how an order can fail.
+//! The procedures that a user can request, and their errors.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,7 +18,7 @@ use nix8s_core::procedure_plan::Refusal;
 pub enum Request {
     /// Restores the backup in the world's supplies. With k3s, the supplies must also have the secrets.
     Restore {
-        /// The control planes.
+        /// Which control planes are lost, and on which control plane the cluster restarts.
         restart: Restart,
         /// Whether the user accepts a backup of another cluster with the same name.
         other_cluster: bool,
@@ -87,7 +87,7 @@ pub enum ProcedureError {
     State(#[from] io::Error),
 }
 
-/// The cluster in which lost machines are neither changed nor waited for.
+/// Returns the cluster with the lost machines marked as `skip`, so that they are neither changed nor waited for.
 pub fn skip_lost_machines(cluster: &Arc<Cluster>, lost: &BTreeSet<MachineName>) -> Arc<Cluster> {
     let mut cluster = Arc::clone(cluster);
     for machine in
@@ -98,7 +98,7 @@ pub fn skip_lost_machines(cluster: &Arc<Cluster>, lost: &BTreeSet<MachineName>) 
     cluster
 }
 
-/// The approval of the run that follows a procedure: interruptions, but no pending removals or erasures.
+/// The approval for the run that follows a procedure. It allows interruptions, but no pending removals or erasures.
 pub fn approve_rejoining() -> Approval {
     Approval { denied: BTreeSet::from([Risk::Removes, Risk::Erases]), ..Approval::default() }
 }

@@ -33,7 +33,8 @@ use crate::stop::Level;
 use crate::stop::Stop;
 use crate::world::World;
 
-/// Each step has a timeout of its own. A limit for the whole plan would only leave the cluster stopped halfway.
+/// The time limit of a procedure, which is practically unlimited. Each step has its own timeout, and a limit for the whole plan
+/// would only leave the cluster stopped halfway.
 const TIME_LIMIT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Carries out a procedure, and returns the plan that was executed. The caller holds the lock of the state directory.

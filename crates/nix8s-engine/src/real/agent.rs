@@ -18,26 +18,26 @@ use super::Processes;
 use super::private::Private;
 use crate::port::Exec;
 
-/// An agent that runs until this is dropped. If nix8s is killed, it ends by itself within ten seconds.
+/// An ssh-agent that runs until this value is dropped. If nix8s is killed, the agent exits by itself within ten seconds.
 #[derive(Debug)]
 pub struct Agent {
-    /// The process that the agent watches: it ends with nix8s, which holds its standard input.
+    /// The process that the agent watches. This process exits with nix8s, because nix8s holds its stdin.
     child: Child,
     pid: Option<Pid>,
     socket: PathBuf,
     _private: Private,
 }
 
-/// Why there is no agent, or why it does not have a key.
+/// Why ssh-agent could not be started, or could not load a key.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    /// The directory for its socket could not be created, or it could not be started.
+    /// The socket's directory could not be created, or ssh-agent could not be started.
     #[error("could not start ssh-agent")]
     Start(#[source] io::Error),
-    /// It ended immediately.
+    /// ssh-agent exited immediately.
     #[error("ssh-agent did not start: {0}")]
     Ended(String),
-    /// It refused a key.
+    /// ssh-agent refused a key.
     #[error("ssh-agent does not accept the deploy key: {0}")]
     Refused(String),
 }
@@ -90,7 +90,7 @@ impl Agent {
         }
     }
 
-    /// `SSH_AUTH_SOCK` for programs that log in with its keys.
+    /// The value of `SSH_AUTH_SOCK` for programs that log in with the agent's keys.
     pub fn socket(&self) -> &Path {
         &self.socket
     }

@@ -66,7 +66,7 @@ impl Group {
         }
     }
 
-    /// Kills the remaining processes, and forgets the group, because its number may soon be reused.
+    /// Kills the remaining processes, and forgets the group, because its process group id may soon be reused.
     pub(super) fn kill(&mut self) {
         if let Some(leader) = self.leader.take() {
             lock_running().retain(|(other, _)| *other != leader);

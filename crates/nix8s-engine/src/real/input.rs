@@ -16,11 +16,11 @@ use tokio::process::ChildStdin;
 /// The standard input of a program.
 #[derive(Clone, Copy)]
 pub(super) enum Input<'a> {
-    /// It reads nothing.
+    /// The input is empty.
     None,
     /// These bytes, then the end of the input.
     Whole(&'a [u8]),
-    /// These bytes, and then the input stays open while the program runs: its end tells the program that nix8s is gone.
+    /// These bytes, after which the input stays open while the program runs. EOF tells the program that nix8s is gone.
     Open(&'a [u8]),
     /// These bytes and a file, which is never in memory as a whole, then the end of the input.
     AndFile(&'a [u8], &'a File),
@@ -28,18 +28,18 @@ pub(super) enum Input<'a> {
     AndBytes(&'a [u8], &'a [u8]),
 }
 
-/// How much of a file is in memory.
+/// The size of the chunks in which a file is streamed.
 const PART: usize = 64 * 1024;
 
-/// The part of its input that a program has not read yet.
+/// Feeds a program's stdin pipe, and tracks how much of the input is still unread.
 pub(super) struct Left {
-    /// Our copy of the end that the program reads from.
+    /// A duplicate of the pipe's read end, for querying the number of unread bytes.
     end: PipeReader,
     given: AtomicUsize,
 }
 
 impl Left {
-    /// A pipe: the program's end, that of nix8s, and what is unread between them.
+    /// Creates a pipe. Returns the read end for the program, the write end for nix8s, and the tracker.
     pub(super) fn pipe() -> io::Result<(Stdio, ChildStdin, Self)> {
         let (end, managed) = io::pipe()?;
         let theirs = Stdio::from(end.try_clone()?);
@@ -47,8 +47,8 @@ impl Left {
         Ok((theirs, managed, Self { end, given: AtomicUsize::new(0) }))
     }
 
-    /// Writes the program's input; an open input stays open until this is dropped. If a program does not read all of
-    /// it, its exit status explains why.
+    /// Writes the program's input. With [`Input::Open`], stdin stays open until this future is dropped. Write errors are ignored:
+    /// if a program does not read all of its input, its exit status explains why.
     pub(super) async fn give(&self, mut stdin: ChildStdin, input: Input<'_>) {
         let _ = match input {
             Input::None => Ok(()),

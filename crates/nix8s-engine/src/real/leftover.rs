@@ -1,5 +1,5 @@
-//! Programs that a killed nix8s leaves running on this computer. Long-running programs are recorded while they run; the
-//! next nix8s that holds the lock ends those that still run, and removes their files.
+//! Cleans up programs that a killed nix8s has left running on this computer. Long-running programs are recorded while they run.
+//! The next nix8s that holds the lock ends the programs that still run, and removes their files.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::private;
 use crate::port::Store;
 use crate::state::layout;
 
-/// A recorded program; dropping this removes the record.
+/// The record of a running program in the state directory. Dropping this value removes the record.
 pub(super) struct OnRecord {
     store: Arc<dyn Store>,
     path: String,
@@ -47,10 +47,11 @@ impl Drop for OnRecord {
     }
 }
 
-/// Ends the programs that an earlier nix8s left running, with all their child processes; returns how many there were.
-/// They get a signal first, because some have files of their own to remove. `waits` is called before one gets time to finish.
+/// Ends the programs that an earlier nix8s left running, with all their child processes, and returns their number. The programs
+/// are asked to exit before they are killed, because some have their own files to remove. `waits` is called first if a program
+/// gets extra time to finish.
 ///
-/// Assumptions: the caller holds the lock, so that no nix8s is using them.
+/// The caller must hold the lock, so that no other nix8s is using these programs.
 ///
 /// # Errors
 /// When the record could not be read.
@@ -60,7 +61,7 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
     for name in store.list(layout::RUNNING)? {
         let Ok(id) = name.parse::<i32>() else { continue };
         let recorded = store.read(&layout::running_process_path(id))?.unwrap_or_default();
-        // Another process may have its id now: the start time shows that.
+        // The process id may have been reused, in which case the start time differs.
         let recorded = String::from_utf8_lossy(&recorded);
         let mut recorded = recorded.lines();
         let is_it = read_start_time(id)
@@ -91,14 +92,14 @@ pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Res
         std::thread::sleep(POLL);
     }
     for group in &left {
-        // Its child processes may have ignored the signal, or may have ended too.
+        // Child processes may have ignored the signal. The call fails if they have all ended.
         let _ = kill_process_group(*group, Signal::KILL);
     }
     private::remove_abandoned_directories();
     Ok(left.len())
 }
 
-/// How often to check whether they have ended.
+/// How often to check whether the leftover programs have ended.
 const POLL: Duration = Duration::from_millis(20);
 
 /// Whether a process is still running. An unreadable state counts as running: waiting too long is better than killing

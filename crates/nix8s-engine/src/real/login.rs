@@ -36,7 +36,7 @@ pub struct LoginCredentials {
 /// whether it did so. The function may block.
 pub type AcceptHostKey = Arc<dyn Fn(&MachineName, &Ssh, &str) -> bool + Send + Sync>;
 
-/// The additional credentials, in use.
+/// The additional credentials of a run, with the deploy key's agent and the record of refused sudo passwords.
 #[derive(Default)]
 pub struct Login {
     given: LoginCredentials,
@@ -45,20 +45,20 @@ pub struct Login {
     refused: Mutex<BTreeSet<MachineName>>,
 }
 
-/// The deploy key, if it was needed so far.
+/// The state of the deploy key, which is loaded on first use.
 #[derive(Debug, Default)]
 enum DeployKey {
-    /// It was not read yet, or may have changed.
+    /// The key has not been read yet, or may have changed.
     #[default]
     Unasked,
-    /// It is in an agent.
+    /// The key is loaded into an agent.
     Agent(Box<Agent>),
-    /// There is none; with the reason if there should be one.
+    /// There is no usable key. The text says why, if loading the key has failed.
     Nothing(Option<String>),
 }
 
 impl Login {
-    /// With these credentials.
+    /// Creates the login state for these credentials.
     pub fn new(given: LoginCredentials) -> Self {
         Self { given, ..Self::default() }
     }
@@ -108,7 +108,7 @@ impl Login {
     /// The password for sudo on a machine.
     ///
     /// # Errors
-    /// When sudo needs a password and none is known that it accepts.
+    /// When sudo needs a password, and no password was given or the machine has refused it.
     pub fn sudo_password(&self, name: &MachineName, ssh: &Ssh) -> Result<Option<&str>, ExecError> {
         let denied = |message: &str| Err(ExecError::Denied { message: message.to_owned() });
         match ssh.sudo {

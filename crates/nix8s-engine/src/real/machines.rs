@@ -48,7 +48,7 @@ use connect::Errand;
 use connect::Watched;
 pub use host_key::NotAccepted;
 
-/// Enough for several gigabytes over a slow line.
+/// The timeout of an upload: enough for several gigabytes over a slow line.
 const SEND: Duration = Duration::from_secs(3600);
 
 /// Runs programs on this computer and on machines.
@@ -64,7 +64,7 @@ pub struct Machines {
 }
 
 impl Machines {
-    /// `here` runs local programs, and accepted host keys are in the state directory `state`.
+    /// Creates the executor. `here` runs local programs, and the state directory `state` has the accepted host keys.
     pub fn new(here: Processes, state: PathBuf) -> Self {
         Self {
             passwords: Passwords::new(here.directory().to_owned(), &state),
@@ -83,7 +83,7 @@ impl Machines {
         Self { login: Login::new(given), ..self }
     }
 
-    /// Gives nix8s these variables when it is run on this computer.
+    /// Sets the environment variables for nix8s subprocesses on this computer.
     pub fn with_environment(self, env: Vec<(&'static str, String)>) -> Self {
         Self { env, ..self }
     }
@@ -123,7 +123,8 @@ impl Machines {
                 && !message.starts_with(SUDO_REFUSES)
                 && self.socket().await.is_some()
             {
-                // Tries the other way to log in, which becomes the first one if it works.
+                // Switches between the deploy key and the user's own keys. If that works, later commands start with the same
+                // choice.
                 is_tried = true;
                 link.is_theirs.fetch_xor(true, Ordering::Relaxed);
                 continue;
@@ -189,7 +190,7 @@ impl Machines {
         }
         if command.is_own() {
             let program = find_own_binary()?.display().to_string();
-            // The settings of this process apply to that one too.
+            // The settings of this process apply to the nix8s subprocess too.
             let env = self.env.iter().map(|(name, value)| format!("{name}={value}"));
             let own: Vec<String> = std::iter::once("env".to_owned()).chain(env).chain([program]).collect();
             command.to_mut().argv.splice(0..1, own);

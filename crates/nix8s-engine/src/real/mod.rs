@@ -39,10 +39,9 @@ use crate::port::Ports;
 use crate::port::Rng;
 use crate::port::Store;
 
-/// The ports to the real world. Commands on this computer run in `directory` (nix8s itself with `env` in its
-/// environment), and accepted host keys are in the state directory `state`. The API server is asked with the kubeconfig
-/// in `store`, or at `servers` if the one in the kubeconfig does not answer; `given` holds further credentials for SSH
-/// and sudo.
+/// Creates the real ports. Local commands run in `directory`, and nix8s subprocesses get the variables `env`. Accepted host keys
+/// are in the state directory `state`. API requests use the kubeconfig in `store`, and fall back to `servers` if the kubeconfig's
+/// server does not answer. `given` holds further credentials for SSH and sudo.
 pub fn create_ports(
     directory: PathBuf,
     state: PathBuf,

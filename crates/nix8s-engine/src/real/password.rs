@@ -1,5 +1,5 @@
-//! Passwords of machines that accept no key yet. OpenSSH gets each from a small program in the state directory, which
-//! reads the user's file when it is asked.
+//! Passwords of machines that accept no key yet. OpenSSH gets each password from an askpass script in the state directory, which
+//! reads the user's password file on demand.
 
 use std::fs;
 use std::io;
@@ -19,19 +19,19 @@ use super::SystemRng;
 use crate::port::Rng;
 use crate::state::layout;
 
-/// The programs that answer OpenSSH.
+/// The askpass scripts that give passwords to OpenSSH.
 #[derive(Debug, Clone)]
 pub(super) struct Passwords {
-    /// Where relative names of files count from.
+    /// The project directory, against which relative paths are resolved.
     project: PathBuf,
     programs: PathBuf,
 }
 
-/// How long a refused password is not tried: the machine may accept it after a change of its own settings, and one failure an
-/// hour locks no account.
+/// How long to wait before a refused password is tried again. The machine may accept the password after a change of its own
+/// settings, and one failure per hour locks no account.
 const REST: Duration = Duration::from_secs(3600);
 
-/// What the program for a refused password begins with; a salt and a digest of the password follow.
+/// The beginning of the askpass script for a refused password. A salt and a digest of the password follow.
 const REFUSED: &str = "#!/bin/sh\n# refused: ";
 
 impl Passwords {
@@ -93,7 +93,7 @@ impl Passwords {
     fn is_refused(&self, name: &MachineName, file: &str) -> bool {
         let path = self.programs.join(name.as_str());
         let noted_at = fs::metadata(&path).and_then(|found| found.modified());
-        // A clock that went back is no reason to try it more often.
+        // If the clock has gone back, the password still counts as refused.
         if noted_at.is_ok_and(|at| at.elapsed().is_ok_and(|passed| passed > REST)) {
             return false;
         }
@@ -103,7 +103,8 @@ impl Passwords {
         noted.is_some_and(|(salt, digest)| digest_password(salt, &password) == digest)
     }
 
-    /// Another command may be running the program, whose content depends only on the configuration.
+    /// Writes a machine's askpass script atomically, because another command may be running the script. Its content depends only
+    /// on the configuration.
     fn write(&self, name: &MachineName, program: &str) -> io::Result<()> {
         let path = self.programs.join(name.as_str());
         if fs::read_to_string(&path).is_ok_and(|is| is == program) {

@@ -23,7 +23,7 @@ use rustix::fs::flock;
 pub struct Private {
     directory: PathBuf,
     root: PathBuf,
-    /// Locked while it is in use: any nix8s may remove one that is unlocked.
+    /// The lock on the directory. Any nix8s process may remove an unlocked directory.
     _held: Open,
 }
 
@@ -49,9 +49,9 @@ impl Private {
         Err(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// A directory with files below its [`Private::root`]. They and their directories have the permissions that they
-    /// should get on a machine, because the program that copies them there keeps those; other users cannot enter the
-    /// directory above.
+    /// Creates a directory with these files below its [`Private::root`]. The files and their directories have the permissions that
+    /// they should get on a machine, because the program that copies them preserves permissions. Other users cannot enter the
+    /// parent directory.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -134,7 +134,7 @@ fn make(directory: &Path, mode: u32) -> io::Result<()> {
 /// Writes a new file with exactly its mode.
 ///
 /// # Errors
-/// When it exists, or cannot be written.
+/// When the file exists, or cannot be written.
 pub fn write_new_file(path: &Path, file: &File) -> io::Result<()> {
     let mut to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     to.write_all(file.text.expose().as_bytes())?;

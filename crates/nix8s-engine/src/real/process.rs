@@ -44,7 +44,7 @@ use crate::port::ExecError;
 use crate::port::Store;
 use crate::state::layout;
 
-/// How much is kept of a program's error output, and of the output of a user's program: the end of it.
+/// How many bytes are kept from the end of any program's stderr, and of the stdout of a user's program.
 pub(super) const TAIL_MAX: usize = 64 * 1024;
 
 /// How long output is still read after a program has ended: processes that keep its pipes open have left its process
@@ -63,12 +63,13 @@ impl Processes {
         Self { directory, record: None }
     }
 
-    /// Where programs run.
+    /// The working directory of the programs.
     pub(super) fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Runs programs in this directory, and records users' programs in a state directory while they run.
+    /// Runs programs in this directory, and records users' programs and other long-running programs in a state directory while
+    /// they run.
     pub fn on_record(directory: PathBuf, store: Arc<dyn Store>) -> Self {
         Self { directory, record: Some(store) }
     }
@@ -102,9 +103,9 @@ impl Exec for Processes {
 
 /// How a program ended.
 pub(super) struct Ended {
-    /// Its output.
+    /// The program's output.
     pub(super) output: Output,
-    /// Whether it has read none of its input.
+    /// Whether the program has read none of its input.
     pub(super) has_read_nothing: bool,
 }
 
@@ -122,7 +123,7 @@ impl Processes {
         ended.expect("only a stop leaves no answer, and none is asked for").map(|ended| ended.output)
     }
 
-    /// Runs a command on this computer, whatever machine it is for.
+    /// Runs a command on this computer with this stdin, even if the command names a machine.
     pub(super) async fn feed(
         &self,
         command: &Command,
@@ -211,8 +212,7 @@ fn program(command: &Command) -> &str {
     command.argv.first().map(String::as_str).unwrap_or_default()
 }
 
-/// Expands a path in the user's home, as a shell would: nixos-anywhere copies the files that it is given. ssh expands
-/// them itself.
+/// Expands `~/` in an argument of nixos-anywhere, which copies the files that it is given. ssh expands such paths itself.
 fn expand_home(command: &Command, word: String, home: &str) -> String {
     let copies = command.argv.first().is_some_and(|program| program == "nixos-anywhere");
     match word.strip_prefix("~/") {
@@ -237,8 +237,8 @@ impl Running {
         directory: &Path,
         record: Option<&Arc<dyn Store>>,
     ) -> io::Result<Self> {
-        // If nix8s is killed, the next line that a program writes to a pipe kills it. One that has to finish something writes to
-        // files.
+        // If nix8s is killed, a program's next write to a pipe kills the program. So a program that has to finish its work writes
+        // to files.
         let writes = command.finishes_in.is_some();
         let needs_files = writes || !command.files.is_empty();
         let files = needs_files.then(|| Private::holding(&command.files)).transpose()?;
@@ -283,7 +283,7 @@ impl Running {
         Ok(Self { child, group, pipe, _record: record, files })
     }
 
-    /// Waits for its end; `None` if it was asked to stop, and has ended.
+    /// Waits until the program exits; `None` if the program was stopped.
     async fn end(
         mut self,
         command: &Command,
@@ -325,7 +325,7 @@ impl Running {
                 }
             }
         };
-        // Processes that it left running are killed too.
+        // Processes that the program left running are killed too.
         self.group.kill();
         if !is_read {
             let _ = tokio::time::timeout(PIPES, read).await;
@@ -360,7 +360,7 @@ fn first_on_path(directory: &Path) -> OsString {
     all
 }
 
-/// Whether a program would run on for long if nix8s were killed. A command on a machine ends with its connection, whose
+/// Whether a program would keep running for long if nix8s were killed. A command on a machine ends with its connection, whose
 /// other end this process holds.
 fn outlives_us(command: &Command) -> bool {
     is_user_command(command) || (command.on == Host::Here && command.timeout > SHORT)
@@ -381,7 +381,7 @@ struct Tail<'a> {
     /// Whether the output is parsed, so that its end alone would be misread.
     must_be_complete: bool,
     bytes: Mutex<Vec<u8>>,
-    /// Receives all of it.
+    /// The file that receives the complete output.
     log: Option<&'a File>,
 }
 

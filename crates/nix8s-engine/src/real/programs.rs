@@ -29,9 +29,9 @@ pub struct Programs {
 /// A binary for one architecture.
 #[derive(Debug)]
 pub struct Program {
-    /// Its path on this computer.
+    /// The binary's path on this computer.
     pub path: PathBuf,
-    /// Its SHA-256.
+    /// The binary's SHA-256.
     pub digest: String,
     /// Whether the binary needs no dynamic loader. NixOS has no loader where other distributions keep theirs.
     pub is_static: bool,

@@ -24,12 +24,12 @@ pub struct Ways {
 }
 
 impl Ways {
-    /// With the host keys in a state directory.
+    /// Creates the options for a cluster whose host keys are in this state directory.
     pub fn new(state: PathBuf) -> Self {
         Self { state }
     }
 
-    /// `ssh` and its arguments up to the machine, which has the address `host`.
+    /// Builds the ssh command line for a machine at the address `host`, without the remote command.
     ///
     /// # Errors
     /// When the state directory cannot be written.
@@ -53,7 +53,7 @@ impl Ways {
         Ok(ssh::build_argv(ssh, host, &kept, asks, connection))
     }
 
-    /// The accepted host keys of a machine, as lines of a file: the configured one, or those that nix8s and its user
+    /// Reads the accepted host keys of a machine, as `known_hosts` lines: the pinned key, or else all keys that nix8s and its user
     /// know.
     pub fn host_keys(&self, ssh: &Ssh) -> io::Result<String> {
         if let Some(key) = &ssh.host_key {
@@ -81,13 +81,13 @@ impl Ways {
     /// The file with the host keys that were generated or accepted.
     ///
     /// # Errors
-    /// When its directory cannot be made.
+    /// When the state directory cannot be created.
     pub fn known_hosts(&self) -> io::Result<PathBuf> {
         create_private_directory(&self.state)?;
         Ok(self.state.join(layout::KNOWN_HOSTS))
     }
 
-    /// A configured host key is the only accepted one, so it has its own file.
+    /// Writes a pinned host key to a `known_hosts` file of its own, so that no other key is accepted.
     fn write_pinned_host_key(&self, name: &MachineName, key: &str) -> io::Result<PathBuf> {
         let directory = self.state.join(layout::HOST_KEYS);
         create_private_directory(&directory)?;

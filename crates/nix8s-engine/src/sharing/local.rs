@@ -46,7 +46,7 @@ fn read_state_versions(store: &dyn Store) -> io::Result<BTreeMap<String, String>
         .unwrap_or_default())
 }
 
-/// Everything that this computer shares.
+/// Collects all facts that this computer shares.
 pub fn collect_facts(world: &World, history: &History) -> io::Result<Vec<Fact>> {
     let mut facts = history.list_shared_facts(&world.cluster);
     let mut versions = read_state_versions(&*world.ports.store)?;
@@ -94,7 +94,7 @@ pub fn import_facts(world: &World, journal: &mut Journal, mut facts: Vec<Fact>) 
     Ok(has_facts)
 }
 
-/// Makes the members reachable that this computer has never seen in a configuration. Returns whether there are any.
+/// Adds the connection settings of members that this computer has never seen in a configuration. Returns whether any were added.
 pub fn add_former_machines(world: &mut World, history: &History, record: &SharedRecord) -> io::Result<bool> {
     let known = world.former.len();
     for fact in record.list_facts() {

@@ -1,5 +1,6 @@
-//! Exchanges the shared record with the control planes: imports the decisions of other computers, and publishes those of this
-//! computer. Like the Lease, the record is bookkeeping and no Step: it only repeats events that are in a log already.
+//! Exchanges the shared record with the control planes: imports the decisions of other computers, and publishes this computer's
+//! decisions. Like the Lease, the record is bookkeeping, and writing it is not a step of a plan: it only repeats events that are
+//! already in a log.
 
 mod local;
 
@@ -27,7 +28,7 @@ use crate::world::World;
 /// Whether an exchange may write to the control planes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// Only this computer learns something.
+    /// This computer imports facts, and writes nothing to the control planes.
     Import,
     /// The control planes get the merged record.
     Both,
@@ -243,7 +244,8 @@ impl Sharing {
                 imported.extend(record.merge(other.clone()));
             }
         }
-        // The state of an earlier release has no copy of the record, and may be that of a cluster that was destroyed since.
+        // A state directory from an earlier nix8s release has no copy of the record, and may describe a cluster that was destroyed
+        // since.
         if self.record.is_none() && record.follows_destroy {
             let known: BTreeSet<String> = record.list_facts().map(Fact::format_key).collect();
             let own = journal.history().list_shared_facts(&world.cluster);

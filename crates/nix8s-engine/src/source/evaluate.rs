@@ -17,18 +17,18 @@ pub enum EvaluateError {
     /// Nix did not start, or did not finish.
     #[error("could not run nix")]
     Exec(#[source] ExecError),
-    /// It took too long.
+    /// The evaluation timed out.
     #[error("nix did not finish within {minutes} minutes")]
     TooLong {
         /// The limit.
         minutes: u64,
     },
-    /// Nix refused.
+    /// Nix exited with an error.
     #[error("nix refused")]
     Refused {
         /// The reason, as far as it is known.
         why: Refusal,
-        /// The last lines of its message.
+        /// The last lines of Nix's message.
         words: Vec<String>,
     },
     /// The output is not JSON.

@@ -13,11 +13,11 @@ use nix8s_core::syntax::text::decode_lossy;
 /// The names of configuration keys for files with keys and passwords.
 const PRIVATE: [&str; 2] = ["keyFile", "passwordFile"];
 
-/// How much of a file is read.
+/// How many bytes of each file are searched for a key.
 const LOOKED_AT: u64 = 1 << 20;
 
-/// The private keys in a flake's directory that Nix would copy: files that look like a key, and files that the flake's
-/// own source names as one.
+/// Finds the private keys that Nix would copy from a flake outside a Git repository: files that look like a key, and files that
+/// the flake's own source names as a key.
 pub fn find_exposed_keys(flake: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     if is_copied_whole(flake) {
@@ -49,7 +49,7 @@ pub fn key_files(document: &serde_json::Value) -> Vec<&str> {
     }
 }
 
-/// Whether a string holds a private key of OpenSSH, OpenSSL, PuTTY or age, or the kubeconfig of one.
+/// Whether a string holds a private key of OpenSSH, OpenSSL, PuTTY or age, or a kubeconfig with a client key.
 pub fn is_key(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| {
         line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----")
@@ -64,13 +64,14 @@ fn is_copied_whole(flake: &Path) -> bool {
     !flake.ancestors().any(|directory| directory.join(".git").exists())
 }
 
-/// A file in a directory, with links resolved.
+/// Resolves the links in a file's path; `None` if the file is missing or outside `directory`.
 fn inside(directory: &Path, file: &Path) -> Option<PathBuf> {
     let file = file.canonicalize().ok().filter(|file| file.is_file())?;
     Some(directory.join(file.strip_prefix(directory.canonicalize().ok()?).ok()?))
 }
 
-/// Checks every file below a directory. Neither this nor Nix follows links, and Nix cannot copy what we cannot read.
+/// Checks every file below a directory. Links and unreadable files are skipped: Nix does not follow links, and cannot copy
+/// unreadable files.
 fn search_below(flake: &Path, directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };

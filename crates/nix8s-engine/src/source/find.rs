@@ -1,5 +1,5 @@
-//! Finds the files of a configuration. A file that belongs to it and cannot be read is an error: otherwise its machines
-//! would count as removed.
+//! Finds the files of a configuration. An unreadable file is an error, because the machines that it configures would otherwise
+//! count as removed.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -25,7 +25,7 @@ use super::Search;
 use super::SourceError;
 use super::read_limited;
 
-/// The total size of a directory's files. 100,000 machines take about 30 MiB.
+/// The limit for the total size of a directory's files. 100,000 machines take about 30 MiB.
 const TOTAL_MAX: usize = 256 << 20;
 /// File name extensions of the parts of a configuration.
 const ENDS: [&str; 3] = ["yaml", "yml", "json"];
@@ -33,18 +33,18 @@ const ENDS: [&str; 3] = ["yaml", "yml", "json"];
 /// The location of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigLocation {
-    /// Its directory: relative paths in the configuration begin there.
+    /// The project directory, against which relative paths in the configuration are resolved.
     pub dir: PathBuf,
-    /// That directory, as the user would name it.
+    /// The project directory, as the user would name it.
     shown: PathBuf,
-    /// Its form.
+    /// The form of the configuration.
     pub form: Form,
 }
 
 /// The form of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Form {
-    /// A directory: its document, and everything that belongs to it. If there are several documents, the one to use.
+    /// A directory with its main document and all other parts. The name selects the document if there are several.
     Directory(Option<&'static str>),
     /// The flake, with the fragments next to it.
     Flake,
@@ -53,8 +53,8 @@ pub enum Form {
 }
 
 impl ConfigLocation {
-    /// The file that the user named, if a command in its directory would not find exactly that: the directory
-    /// may then contain other projects.
+    /// The file that the user named, unless a search in its directory would find exactly that configuration. If there is such a
+    /// file, the directory may contain other projects too.
     pub fn own_file(&self) -> Option<&Path> {
         match &self.form {
             Form::Named(name) => Some(name),
@@ -71,7 +71,7 @@ impl ConfigLocation {
 /// Finds the configuration and reads its files, without evaluating anything.
 ///
 /// # Errors
-/// When there is none, more than one, or one that cannot be read.
+/// When there is no configuration, there are several, or a file cannot be read.
 pub fn find_configuration(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceError> {
     let found = match locate_configuration(search)? {
         None => {
@@ -112,7 +112,8 @@ pub fn locate_configuration(search: &Search<'_>) -> Result<Option<ConfigLocation
     }
 }
 
-/// The location that `--config` names. If it is a document, the result is the same as for a command in its directory.
+/// Resolves the location that `--config` names. Naming a standard document has the same result as running the command in the
+/// document's directory.
 fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> {
     let is_directory = full.is_dir();
     let whole = || {
@@ -146,7 +147,7 @@ fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> 
 fn read_named_document(dir: &Path, shown: &Path, name: &Path) -> Result<Found, SourceError> {
     let text = read_file(&dir.join(name), &shown.join(name), At::Document)?;
     let mut found = Found { texts: vec![text], ..Found::default() };
-    // Fragments belong to the directory's own document; if it has none, to the named one.
+    // Fragments belong to the directory's own document. Only if there is none, they belong to the named document.
     if list_documents(dir).is_empty() && !has_both(dir) && !entry_exists(&dir.join(FLAKE)) {
         found.read(list_fragments(dir, shown)?)?;
     }
@@ -204,8 +205,8 @@ fn read_flake(dir: &Path, shown: &Path) -> Result<Found, SourceError> {
     Ok(found)
 }
 
-/// A directory: its document (`wanted` if there are several), a file for each template, cluster and top-level
-/// key, and fragments.
+/// Reads a directory: its document (`wanted` if there are several), a file for each template, cluster and top-level key, and
+/// fragments.
 fn read_directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Found, SourceError> {
     let here = list_documents(dir);
     if wanted.is_none() && here.len() > 1 {
@@ -238,7 +239,7 @@ struct Part {
 }
 
 impl Found {
-    /// Reads parts. Kubernetes manifests are only listed, because they do not belong to the configuration.
+    /// Reads the parts into `texts`. Kubernetes manifests are only listed, because they do not belong to the configuration.
     fn read(&mut self, parts: Vec<Part>) -> Result<(), SourceError> {
         for Part { path, shown, at } in parts {
             let part = read_file(&path, &shown, at)?;

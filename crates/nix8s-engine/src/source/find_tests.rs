@@ -216,7 +216,7 @@ fn a_flake_is_found_with_its_fragments_where_there_is_no_yaml() {
     assert_eq!(read_in(&dir.path().join("p/nodes"), None), Ok(both(&above)));
 }
 
-/// What is read from a directory, and what it names, is in that directory.
+/// The located directory contains every file of the configuration that is read.
 #[test]
 fn the_directory_is_that_of_the_configuration() {
     let dir = tempfile::tempdir().expect("a directory");

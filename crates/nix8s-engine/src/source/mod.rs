@@ -26,7 +26,8 @@ pub use find::locate_configuration;
 
 /// File names that are searched for in the current directory and its parents, in this order.
 const NAMES: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json"];
-/// Used only if none of the names above exists: a project configured in YAML may have a flake for other purposes.
+/// The flake's file name. A flake is used only if none of [`NAMES`] exists, because a project configured in YAML may have a flake
+/// for other purposes.
 const FLAKE: &str = "flake.nix";
 /// The directory of fragments, which belong to the document or flake next to it.
 const FRAGMENTS: &str = "nix8s.d";
@@ -51,16 +52,16 @@ pub enum SourceError {
         /// The directory.
         dir: PathBuf,
     },
-    /// The program that should have written a document wrote nothing.
+    /// Standard input is empty: the program that should have written a document wrote nothing.
     #[error("standard input is empty")]
     NoInput,
-    /// An empty file: everything that it configured would count as removed.
+    /// A file is empty. This is an error because everything that the file configured would count as removed.
     #[error("{name} is empty")]
     Blank {
         /// The file.
         name: String,
     },
-    /// Only a fragment: everything else would count as removed.
+    /// The user named only a fragment. This is an error because everything else would count as removed.
     #[error("{name} is a part of the configuration in {dir}")]
     Part {
         /// The file that was named.
@@ -71,7 +72,7 @@ pub enum SourceError {
     /// A flake could not be evaluated.
     #[error("could not evaluate {name}")]
     Flake {
-        /// Its file, as the user named it.
+        /// The flake's file, as the user named it.
         name: String,
         /// The reason.
         #[source]
@@ -136,24 +137,25 @@ pub struct Found {
     pub texts: Vec<Source>,
     /// The flake.
     pub flake: Option<Flake>,
-    /// The machine files of a Staged Hive, if the project has only fragments besides. The caller converts these files.
+    /// The directory with the machine files of a Staged Hive, if the project has nothing else except fragments. The caller
+    /// converts these files.
     pub hive: Option<PathBuf>,
     /// A `flake.nix` that is ignored, because there are YAML or JSON files next to it.
     pub passed_over: Option<PathBuf>,
-    /// Kubernetes manifests in directories with names that nix8s uses, too. They are ignored.
+    /// The ignored Kubernetes manifests that were found among the configuration's files, for example in `clusters/`.
     pub manifests: Vec<String>,
 }
 
 /// A flake that is the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flake {
-    /// Its directory.
+    /// The flake's directory.
     pub dir: PathBuf,
-    /// Its `flake.nix`, as the user would name it.
+    /// The path of `flake.nix`, as the user would name it.
     pub name: String,
 }
 
-/// All sources of a configuration; a flake is evaluated.
+/// Returns all sources of a configuration, and evaluates its flake if it has one.
 ///
 /// # Errors
 /// When the evaluation fails.
@@ -168,7 +170,7 @@ pub async fn read_sources(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, 
 /// Refuses private keys that Nix would copy to its store.
 ///
 /// # Errors
-/// When there are any.
+/// When `keys` is not empty.
 pub fn keep_private(keys: &[PathBuf]) -> Result<(), SourceError> {
     let names: Vec<String> = keys.iter().map(|key| key.display().to_string()).collect();
     if names.is_empty() { Ok(()) } else { Err(SourceError::Exposed { names }) }
@@ -180,7 +182,7 @@ async fn evaluate_flake(flake: &Flake, exec: &dyn Exec) -> Result<Source, Source
     let dir = flake.dir.to_str().filter(|dir| !dir.contains(['#', '?']));
     let dir = dir.ok_or_else(|| fail(EvaluateError::Name))?;
     let text = evaluate::run_evaluation(&nix::evaluate_document(dir), exec).await.map_err(fail)?;
-    // Keys that only the evaluated configuration names.
+    // Some key files are named only in the evaluated configuration.
     let document = serde_json::from_str(&text).unwrap_or_default();
     keep_private(&exposed::find_exposed_named_keys(&flake.dir, exposed::key_files(&document)))?;
     Ok(Source { name: flake.name.clone(), at: At::Flake, bytes: text.into_bytes() })

@@ -8,7 +8,8 @@ use std::path::Path;
 use super::layout;
 use super::memory::Memory;
 
-/// Files that are not copied: those of the running process, the kind of state, and large ones that no run reads.
+/// The entries that are not copied as files: the lock, the kind of state, the log, which is read separately, and large entries
+/// that no run reads.
 const LEFT_OUT: &[&str] = &[layout::LOCK, layout::KIND, layout::LOG, "runs", layout::WORLD];
 
 /// Copies the state in the directory at `root`; a missing directory counts as empty. No lock is needed: the log is read
@@ -35,7 +36,7 @@ fn read_directory(directory: &Path, prefix: &str, files: &mut BTreeMap<String, V
     };
     for entry in entries {
         let entry = entry?;
-        // Names that are not UTF-8, and temporary files, were not written by nix8s.
+        // Skip temporary files, and names that are not UTF-8, which nix8s never writes.
         let Ok(name) = entry.file_name().into_string() else { continue };
         if name.starts_with('.') || (prefix.is_empty() && LEFT_OUT.contains(&name.as_str())) {
             continue;
@@ -47,7 +48,7 @@ fn read_directory(directory: &Path, prefix: &str, files: &mut BTreeMap<String, V
         }
         match fs::read(entry.path()) {
             Ok(bytes) => drop(files.insert(path, bytes)),
-            // A run in another process may have replaced it meanwhile.
+            // A run in another process may have replaced the file meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }

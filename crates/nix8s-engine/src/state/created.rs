@@ -14,8 +14,8 @@ use super::file;
 use super::layout;
 use crate::port::Store;
 
-/// The record; an empty one if nothing was created. A damaged one counts as empty: Terraform and Lima know
-/// themselves what there is, and nothing is destroyed that was not named.
+/// Reads the record of created machines. A missing or damaged record counts as empty: Terraform and Lima have their own state, and
+/// nothing is destroyed that was not named.
 ///
 /// # Errors
 /// When the state directory cannot be read.
@@ -23,7 +23,7 @@ pub fn read(store: &dyn Store) -> io::Result<Created> {
     of(|path| store.read(path))
 }
 
-/// [`read`], from the state directory of a cluster that is not opened.
+/// Like [`read`], but from the path of a state directory that is not open.
 ///
 /// # Errors
 /// When a file cannot be read.
@@ -56,7 +56,7 @@ pub fn record_reported_address(state: &Path, machine: &MachineName, ip: IpAddr) 
 /// Writes the record of created machines.
 ///
 /// # Errors
-/// When it could not be written.
+/// When the record could not be written.
 pub fn save(store: &dyn Store, created: &Created) -> io::Result<()> {
     store.write(layout::CREATED, &serde_json::to_vec_pretty(created).map_err(io::Error::other)?)
 }

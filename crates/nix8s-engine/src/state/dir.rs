@@ -31,7 +31,7 @@ use crate::port::StoreLocation;
 pub enum StateKind {
     /// Real machines.
     Real,
-    /// Simulated ones.
+    /// Simulated machines.
     Simulated,
 }
 
@@ -52,7 +52,7 @@ pub enum OpenError {
     OtherKind {
         /// The directory.
         dir: PathBuf,
-        /// The kind that it has.
+        /// The kind of state that the directory has.
         found: &'static str,
         /// The kind that was requested.
         wanted: &'static str,
@@ -60,7 +60,7 @@ pub enum OpenError {
     /// Another process is planning.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// It could not be read or created.
+    /// The directory could not be read or created.
     #[error("could not open the state directory {dir}")]
     Io {
         /// The directory.
@@ -95,7 +95,7 @@ impl StateKind {
     }
 }
 
-/// A cluster's state directory, open.
+/// An open state directory of a cluster.
 #[derive(Debug)]
 pub struct StateDir {
     root: PathBuf,
@@ -116,7 +116,7 @@ impl StateDir {
     /// Opens the directory of `cluster` below `base`; creates it if `access` is for planning.
     ///
     /// # Errors
-    /// When it has the other kind of state, another process is planning, or it cannot be read or created.
+    /// When the directory has the other kind of state or cannot be read or created, or another process is planning.
     pub fn open(
         base: &Path,
         cluster: &ClusterName,
@@ -164,12 +164,12 @@ impl StateDir {
         Ok(Self { root, durability, lock, log: Mutex::default() })
     }
 
-    /// Its path.
+    /// The path of the directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Whether it was opened for planning.
+    /// Whether the directory was opened for planning, so that this process holds its lock.
     pub fn is_locked(&self) -> bool {
         self.lock.is_some()
     }
@@ -178,7 +178,7 @@ impl StateDir {
         self.log.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    /// Only the planner writes; other processes only create markers.
+    /// Checks that this process may write a path. Without the lock, a process may only write markers, requests and wake-up files.
     fn may_write(&self, path: &str) -> io::Result<()> {
         let is_marker = path.ends_with("/DELETE") || path.ends_with("/UNDELETE");
         let is_call = path == layout::WAKE || path == layout::WAKE_ASKED;
@@ -228,7 +228,7 @@ impl StateDir {
         Err(io::Error::other(message))
     }
 
-    /// Adds the file's path to an error.
+    /// Returns a function that adds the file's path to an error.
     fn of(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
         let path = self.root.join(path);
         move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
@@ -366,7 +366,7 @@ impl Store for StateDir {
         };
         let mut names = Vec::new();
         for entry in entries {
-            // Names that are not UTF-8, and temporary files, were not written by nix8s.
+            // Skip temporary files, and names that are not UTF-8, which nix8s never writes.
             if let Ok(name) = entry?.file_name().into_string()
                 && !name.starts_with('.')
             {

@@ -18,10 +18,11 @@ use super::file;
 use super::file::Durability;
 use super::layout;
 
-/// Enough for the running system, the wanted system, the end of an upgrade and one change that was undone.
+/// How many evaluations are cached for each machine: enough for the running system, the wanted system, the end of an upgrade, and
+/// one change that was undone.
 const EVALUATIONS_MAX: usize = 4;
 
-/// An upgrade over several releases evaluates two Kubernetes versions of the same flake.
+/// How many flake states the index keeps. An upgrade over several releases evaluates two Kubernetes versions of the same flake.
 const STATES_MAX: usize = 2;
 
 /// One evaluation of one machine.
@@ -43,7 +44,7 @@ pub struct Evaluation {
 }
 
 impl Evaluation {
-    /// Takes the output of Nix for one machine apart.
+    /// Splits Nix's output for one machine into the system, its derivation and its contents.
     pub fn new(origin: Origin, mut system: Value) -> Self {
         let mut take = |key| system.as_object_mut().and_then(|fields| fields.remove(key)).unwrap_or_default();
         let derivation = serde_json::from_value(take("derivation")).ok();

@@ -45,7 +45,8 @@ struct Desired<'a> {
     version: Option<&'a Version>,
 }
 
-/// `nodes/<node>/state.json`. It has no times of observations, so it changes only with the machine.
+/// A machine's observed state, as stored in `nodes/<node>/state.json`. The file has no timestamps, so it changes only when the
+/// machine does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     schema: u32,
@@ -53,7 +54,7 @@ pub struct State {
     pub reach: Reach,
     os: Option<Os>,
     system: Option<StorePath>,
-    /// Its Node object.
+    /// The machine's Node object.
     pub node: Option<NodeState>,
     installation: Option<String>,
     joined: Option<Role>,
@@ -69,7 +70,7 @@ pub struct State {
 pub struct NodeState {
     /// The Ready condition.
     pub ready: bool,
-    /// Who cordoned it, if it is cordoned.
+    /// Who cordoned the node, if it is cordoned.
     pub cordon: Cordon,
     /// The kubelet's version.
     pub version: Version,
@@ -136,9 +137,9 @@ pub fn save_former(store: &dyn Store, machine: &Machine) -> io::Result<()> {
 /// The last recorded state of a machine.
 #[derive(Debug, Clone, Default)]
 pub struct Recorded {
-    /// Its last configuration.
+    /// The machine's last configuration.
     pub machine: Option<Machine>,
-    /// Its last observation.
+    /// The machine's last observed state.
     pub state: Option<State>,
 }
 

@@ -1,4 +1,4 @@
-//! The Terraform files that nix8s writes, for providers whose machines need nothing but themselves.
+//! Generates Terraform files for providers whose machines need no other resources.
 
 use std::collections::BTreeSet;
 
@@ -9,18 +9,18 @@ use serde_json::json;
 use crate::model::VmSettings;
 use crate::redacted::reference::has_reference;
 
-/// A provider, and how it describes machines.
+/// A Terraform provider, and how its resources describe a machine.
 #[derive(Debug)]
 pub struct Cloud {
-    /// Its name in `provisioning.terraform.provider`.
+    /// The provider's name in `provisioning.terraform.provider`.
     pub name: &'static str,
     source: &'static str,
     version: &'static str,
-    /// The type of a machine.
+    /// The resource type of a machine.
     resource: &'static str,
-    /// The attribute with its address.
+    /// The resource's attribute with the IP address.
     ip: &'static str,
-    /// Settings as other tools call them, and as this provider does.
+    /// Aliases of settings: the name in other tools, and the name in this provider.
     renamed: &'static [(&'static str, &'static str)],
     /// Settings that are blocks of Terraform, which cannot be written as values.
     blocks: &'static [&'static str],
@@ -28,11 +28,11 @@ pub struct Cloud {
     always: &'static [(&'static str, &'static str, &'static str)],
     /// The system that a machine boots before NixOS is installed on it.
     image: &'static str,
-    /// What matters only until NixOS is installed. A change would replace the machine.
+    /// The attributes for `ignore_changes`. They matter only until NixOS is installed, and a change would replace the machine.
     once: &'static [&'static str],
 }
 
-/// Every provider that files are written for.
+/// The providers for which nix8s generates Terraform files.
 pub const CLOUDS: &[Cloud] = &[Cloud {
     name: "hcloud",
     source: "hetznercloud/hcloud",
@@ -41,7 +41,7 @@ pub const CLOUDS: &[Cloud] = &[Cloud {
     ip: "ipv4_address",
     renamed: &[("instance_type", "server_type"), ("region", "location")],
     blocks: &["network", "public_net"],
-    // Without it, Terraform 1.4 and later detach the network at each apply (documentation of hcloud_server).
+    // Without `alias_ips`, Terraform 1.4 and later detach the network at each apply (documentation of hcloud_server).
     always: &[("network", "alias_ips", "[]")],
     image: "debian-12",
     once: &["image", "ssh_keys", "user_data"],
@@ -58,7 +58,7 @@ pub fn is_private_server(settings: &VmSettings) -> bool {
 }
 
 impl Cloud {
-    /// A machine's settings under the names of this provider.
+    /// Translates a machine's settings to this provider's names, and adds the default image.
     pub fn settings(&self, settings: &VmSettings) -> VmSettings {
         let today = |key: &String| {
             let renamed = self.renamed.iter().find(|(other, _)| other == key);
@@ -70,7 +70,8 @@ impl Cloud {
         settings
     }
 
-    /// The file `main.tf.json` for machines with these settings. Which machines there are is no part of it.
+    /// Renders `main.tf.json` for machines with these settings. The file does not list the machines: they are passed in a
+    /// variable.
     pub fn file<'s>(
         &self,
         backend: Option<&Value>,
@@ -119,7 +120,7 @@ impl Cloud {
         serde_json::to_string_pretty(&file).expect("strings")
     }
 
-    /// A block for each value of a setting, which may be one or a list.
+    /// Renders a `dynamic` block, which expands to one block for each value of the setting: a single object, or a list of objects.
     fn block(&self, key: &str, machines: &[&VmSettings]) -> Value {
         let values = machines.iter().filter_map(|settings| settings.get(key));
         let each =
@@ -141,7 +142,7 @@ impl Cloud {
 /// The attributes that nix8s passes for every machine, in addition to the machine's settings.
 const ALWAYS_GIVEN: &[&str] = &["ip", "name", "role"];
 
-/// What nix8s needs itself, and no setting may replace.
+/// The arguments that nix8s reserves for itself, and that no setting may override.
 pub const RESERVED: &[&str] =
     &["user_data", "lifecycle", "for_each", "count", "provider", "depends_on", "connection", "provisioner"];
 

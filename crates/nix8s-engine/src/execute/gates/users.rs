@@ -15,10 +15,10 @@ use super::HealthCheck;
 use crate::user_secrets;
 use crate::world::World;
 
-/// What env(1) exits with if it cannot start a program, or does not find it. Neither says anything about a machine.
+/// The exit codes of env(1) when it cannot start or cannot find a program. Neither code says anything about a machine's health.
 const NOT_STARTED: [i32; 2] = [126, 127];
 
-/// Runs every check for a machine, until one does not pass.
+/// Runs the user's checks for a machine, and stops at the first check that does not pass.
 pub(super) async fn run_until_failure(world: &World, machine: &Machine) -> Answer {
     for check in &world.cluster.gates.script {
         if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = run_script_check(world, machine, check).await
@@ -35,7 +35,7 @@ pub(super) async fn run_until_failure(world: &World, machine: &Machine) -> Answe
     Answer::Yes
 }
 
-/// Runs every check for a machine.
+/// Runs all of the user's checks for a machine, and returns each result.
 pub(super) async fn run_user_checks(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = Vec::new();
     for check in &world.cluster.gates.script {

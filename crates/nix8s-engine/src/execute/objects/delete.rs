@@ -114,13 +114,13 @@ fn belongs_to_set(live: &Value, set: &str) -> bool {
         || find_release(live).is_some_and(|(_, name)| set.strip_prefix("helm.") == Some(name))
 }
 
-/// Returns a sentence for each object that stays.
+/// Deletes objects in the reverse order of the stages. Returns an explanation for each object that was kept.
 async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Result<Vec<String>, Failure> {
     let mut left = Vec::new();
     for stage in Stage::ALL.into_iter().rev() {
         let of_stage = objects.iter().filter(|id| Stage::of_kind(&id.kind) == stage);
         let live = Live::of(world, of_stage.clone().collect()).await;
-        // The program that cleans up after added kinds may be among the others.
+        // Custom resources are deleted first, because the operator that cleans up after them may be among the other objects.
         let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_added());
         for group in [added, others] {
             let deleted: Vec<_> = stream::iter(&group)
@@ -148,7 +148,7 @@ async fn wait_until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), F
                 Err(KubeError::NotFound { .. }) => None,
                 live => live.map_err(|error| from_kube(&format!("reading {id}"), &error))?,
             };
-            // Otherwise another one of that name was created meanwhile.
+            // An object without a deletion timestamp is a new object that was created under the same name meanwhile.
             let live = live.filter(|live| !live["metadata"]["deletionTimestamp"].is_null());
             ending.extend(live.map(|live| (id, live["metadata"]["finalizers"].to_string())));
         }

@@ -1,4 +1,4 @@
-//! Leaves a set to another tool.
+//! Hands a set of objects over to another tool.
 
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::transfer_to_kubectl;
@@ -10,7 +10,7 @@ use crate::objects::read_object;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// Gives up the fields of all objects, and empties the inventory, so that nix8s can never delete the objects.
+/// Gives up field ownership of all objects, and empties the inventory, so that nix8s can never delete the objects.
 pub async fn hand_over_set(world: &World, name: &str, inventory: &Inventory) -> StepResult {
     for id in inventory.objects.iter().map(|applied| &applied.id) {
         let explain = |error| from_kube(&format!("handing over {id}"), &error);

@@ -38,7 +38,7 @@ pub fn list_objects_with_status(set: &WantedSet) -> Vec<&WantedObject> {
 
 /// Why objects are not ready.
 pub enum Unready {
-    /// They did not become ready in time, or failed for good.
+    /// The objects did not become ready in time, or failed permanently.
     Late(String),
     /// Something else failed.
     Other(Failure),
@@ -59,7 +59,7 @@ impl From<Unready> for Failure {
     }
 }
 
-/// Waits until all of them are ready.
+/// Waits until all objects are ready, for at most `limit`.
 pub async fn until_ready(
     world: &World,
     objects: &[&WantedObject],
@@ -80,7 +80,7 @@ pub async fn until_ready(
     Ok(())
 }
 
-/// The first object that is not ready, why, and whether that will not change.
+/// Finds the first object that is not ready. Returns the reason, and whether the object has failed permanently.
 async fn find_unready_object(
     world: &World,
     objects: &[&WantedObject],
@@ -106,8 +106,8 @@ async fn find_unready_object(
     Ok(None)
 }
 
-/// Why a kind of an established definition cannot be used yet. Discovery lists it a moment later (kube-rs/kube#951),
-/// and a definition that gets a new version stays established all the time.
+/// Explains why a kind of an established CRD cannot be used yet. Discovery lists the kind a moment later (kube-rs/kube#951), and a
+/// CRD that gets a new version stays established all the time.
 async fn find_unserved_kind(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
     for kind in list_defined_kinds(id, live) {
         let answer = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {

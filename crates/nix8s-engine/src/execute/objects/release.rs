@@ -116,7 +116,8 @@ pub async fn change_release(
         .await
 }
 
-/// Helm 3 would reset an autoscaler's replicas if the field left the manifest.
+/// Fits an object to its live state for Helm. The live `spec.replicas` stays in the manifest, because Helm 3 would otherwise reset
+/// an autoscaler's replicas.
 fn fit_for_helm(wanted: &WantedObject, live: Option<&Value>) -> Value {
     let mut object = wanted.fit_to(live);
     if let Some(live) = live
@@ -168,7 +169,7 @@ impl Deployment<'_> {
             fallback.replaced.extend(self.list_changed(ObjectAction::Replace).cloned());
         }
         let manifest = self.refit_deployed_objects().await?;
-        // A shortened manifest no longer is what its chart and values render to.
+        // A shortened manifest no longer matches the rendering of its chart and values.
         let is_whole = manifest.len() == self.release.deployed.len();
         inputs.retain(|number, _| {
             if *number == revision {
@@ -198,7 +199,7 @@ impl Deployment<'_> {
         Ok(manifest)
     }
 
-    /// Returns the manifest, and gives Helm the fields that nix8s still owns.
+    /// Returns the manifest, and transfers the fields that nix8s still owns to Helm.
     async fn prepare_objects(&self) -> Result<Vec<WantedObject>, Failure> {
         let mut manifest = Vec::new();
         for wanted in self.set.objects.iter().filter(|wanted| wanted.is_in_release) {
@@ -255,7 +256,8 @@ impl Deployment<'_> {
         Ok(self.helm.deploy_files(self.planned.method, files, &self.release.input, self.planned.wait))
     }
 
-    /// `replace: true`. Helm's own `--force-replace` cannot change an immutable field.
+    /// Deletes the objects that the plan replaces (`replace: true`). Helm's own `--force-replace` cannot change an immutable
+    /// field.
     async fn delete_immutable_objects(&self) -> Result<(), Failure> {
         for id in self.list_changed(ObjectAction::Replace) {
             if let Some(live) = self.read_live(id).await? {
@@ -284,7 +286,7 @@ impl Deployment<'_> {
         Err(self.explain_unready().await.map_or_else(|| error.clone(), |why| format!("{why} ({error})")))
     }
 
-    /// Helm only says that a hook has failed. The pods say why.
+    /// Explains why a hook is not ready. Helm only says that a hook has failed; the pods say why.
     async fn explain_unready(&self) -> Option<String> {
         let is_running = |id: &ObjectId| {
             self.planned

@@ -1,4 +1,5 @@
-//! Waits until a Helm release is ready, and rolls a failed upgrade back. The inventory has all that a later run needs for that.
+//! Waits until a Helm release is ready, and rolls a failed upgrade back. The inventory has everything that a later run needs for
+//! the rollback.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +29,8 @@ use crate::objects::release::open_helm;
 use crate::objects::release::read_revision;
 use crate::objects::release::read_revisions;
 
-/// Records the release as settled once its objects are ready.
+/// Records the release as settled once its objects are ready. If they do not become ready, the release is rolled back where
+/// possible.
 pub async fn settle_or_roll_back(
     apply: &Apply<'_>,
     wait: Option<Duration>,
@@ -68,7 +70,7 @@ pub async fn fail_release(apply: &Apply<'_>, kept: Inventory, why: String) -> Fa
     }
 }
 
-/// The objects of a revision, by an identity that holds whether or not a manifest names the default namespace.
+/// Indexes the objects of a revision by a key that is the same whether or not the manifest names the default namespace.
 fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<String, Value>, Failure> {
     let objects = stored.revision.parse_objects().map_err(|_| {
         permanent(format!("the manifest of revision {} is not YAML", stored.revision.number()))
@@ -81,7 +83,7 @@ fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<St
     Ok(objects.into_iter().filter_map(with_key).collect())
 }
 
-/// Returns the revision that was restored, or `None` if there is nothing to roll back.
+/// Rolls a release back. Returns the revision that was restored, or `None` if there is nothing to roll back.
 async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>, Failure> {
     let Apply { world, set, settings, .. } = *apply;
     let explain = |error| from_kube("preparing the rollback", &error);
@@ -120,7 +122,8 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
     if !is_whole {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
     }
-    // Helm deletes what only the failed manifest has, and before 4.2 it stops at an object that only the target has.
+    // Helm deletes the objects that are only in the failed manifest. Before 4.2, Helm also fails on an object that is only in the
+    // target manifest.
     let mut deleted = Vec::new();
     for (key, object) in upgraded {
         let new = ObjectId::of(&object)

@@ -1,4 +1,4 @@
-//! Returns objects to what they were before an upgrade that does not become ready.
+//! Rolls objects back after an upgrade that does not become ready.
 
 use std::collections::BTreeSet;
 
@@ -23,10 +23,12 @@ use crate::wanted::WantedSet;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// How much is kept of the objects before an upgrade, in bytes: a Secret may have 1 MiB, with the inventory.
+/// The size limit for the saved earlier objects, in bytes. They share a Secret with the inventory, and a Secret holds at most 1
+/// MiB.
 const EARLIER_MAX: usize = 512 * 1024;
 
-/// What the objects are before these changes. Those that an interrupted upgrade has changed already stay as it found them.
+/// Reads the objects that these changes affect, for a later rollback. Objects that an interrupted upgrade has already saved keep
+/// that saved state. Returns no objects if they exceed [`EARLIER_MAX`], and the upgrade then cannot be rolled back.
 pub async fn read_earlier_objects(
     world: &World,
     before: &Inventory,
@@ -46,7 +48,7 @@ pub async fn read_earlier_objects(
         let live = listed.get(world, id).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
         let object = live.as_ref().map(extract_applied_fields);
-        // An object that nix8s has not applied before stays as it becomes.
+        // An existing object that nix8s has not applied before is not rolled back.
         if object != Some(None) {
             all.push(EarlierObject { id: id.clone(), object: object.flatten() });
         }
@@ -55,17 +57,17 @@ pub async fn read_earlier_objects(
     Ok(if size > EARLIER_MAX { Vec::new() } else { all })
 }
 
-/// Returns the objects to what they were. The inventory then says so.
+/// Restores the earlier objects, updates `kept` to match, and returns the failure to report.
 pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failure {
     let earlier = std::mem::take(&mut kept.earlier);
     for (at, object) in earlier.iter().enumerate().rev() {
         match one(world, object).await {
-            // It was deleted, because it had not been there.
+            // The object was deleted, because it did not exist before the upgrade.
             Ok(None) => kept.objects.retain(|applied| !applied.id.is_same(&object.id)),
             Ok(Some(fields)) => {
                 let entry = kept.objects.iter_mut().find(|applied| applied.id.is_same(&object.id));
                 if let Some(entry) = entry {
-                    // Which configuration had this content is not known, so the next run compares it.
+                    // The configuration that produced this content is unknown, so the next run compares the object again.
                     entry.digests = Some((String::new(), fields));
                 }
             }
@@ -79,7 +81,8 @@ pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failur
     permanent(format!("{why}. Its objects were rolled back"))
 }
 
-/// Returns an object to what it was, or deletes it if it was not there. Returns a digest of the fields that nix8s owns then.
+/// Restores one object, or deletes it if it did not exist before. Returns the digest of the fields that nix8s then owns; `None`
+/// after a deletion.
 async fn one(world: &World, earlier: &EarlierObject) -> Result<Option<String>, Failure> {
     let (objects, id) = (world.ports.kube.objects(), &earlier.id);
     let doing = |error: KubeError| from_kube(&format!("rolling back {id}"), &error);
@@ -96,7 +99,7 @@ async fn one(world: &World, earlier: &EarlierObject) -> Result<Option<String>, F
     if let (Err(KubeError::Refused { message }), Some(live)) = (&applied, &live)
         && is_immutable(message)
     {
-        // The upgrade had replaced it.
+        // The upgrade had replaced the object, so the rollback has to replace it too.
         replace(world, id, live).await?;
         applied = world.kube(REQUEST, objects.apply(object, how)).await;
     }

@@ -34,7 +34,7 @@ pub async fn run_action(
     if action.records_end() {
         return result;
     }
-    // Only the user repeats a procedure.
+    // Failures are permanent, because only the user may retry a procedure.
     result.map_err(|failure| Failure { class: FailureClass::Permanent, ..failure })
 }
 

@@ -17,7 +17,7 @@ use crate::observe::survey::probe_machine;
 use crate::observe::survey::read_trust;
 use crate::world::World;
 
-/// As long as `apply` waits for a restart that repairs a machine.
+/// The time limit of each wait. `apply` waits just as long for a restart that repairs a machine.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 /// The first pause between two checks. Pauses double, because most restarts take seconds and a few take minutes.
 const PAUSE_MIN: Duration = Duration::from_secs(2);

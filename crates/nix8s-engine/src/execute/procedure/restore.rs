@@ -27,7 +27,8 @@ pub async fn send_backup(world: &World, machine: &Machine) -> StepResult {
     run_step(world, "copying the backup", backup::send_archive(machine, archive)).await
 }
 
-/// The machine deletes its copy of the backup during the test, because the copy has the cluster's keys in clear text.
+/// Restores the backup into a temporary directory on a machine, as a test. The machine deletes its copy of the backup during the
+/// test, because the copy has the cluster's keys in clear text.
 pub async fn test_backup(world: &World, machine: &Machine) -> StepResult {
     send_backup(world, machine).await?;
     let output =
@@ -43,7 +44,7 @@ pub async fn write_encryption_keys(world: &World, machine: &Machine) -> StepResu
     run_step(world, "writing the encryption keys", backup::put_keys(machine, keys.clone())).await
 }
 
-/// Returns a note if the Node does not get the address.
+/// Waits until the machine's Node reports the machine's IP address. Returns a note if that does not happen in time.
 pub async fn wait_for_node_address(world: &World, machine: &Machine) -> Option<String> {
     let ip = machine.ip?.to_string();
     let command = backup::list_node_addresses(machine, world.cluster.distribution);

@@ -21,7 +21,8 @@ use super::run_nix;
 use crate::port::ExecError;
 use crate::real::process::Processes;
 
-/// Each further machine takes one or two seconds, and starting an evaluator takes two or three.
+/// The number of machines that justifies another evaluator. Each further machine takes one or two seconds, and starting an
+/// evaluator takes two or three.
 const MACHINES_MIN: usize = 4;
 
 /// The most machines for an evaluator of a user's flake, where each system stays in memory with a fifth of a gigabyte.
@@ -33,7 +34,7 @@ const TRACKED_MAX: usize = 14;
 /// The memory that an evaluator may need, in bytes.
 const MEMORY: u64 = 3 << 29;
 
-/// Clusters are evaluated one after the other, each with all available memory.
+/// Ensures that clusters are evaluated one after the other, each with all available memory.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The result for one machine.

@@ -1,4 +1,4 @@
-//! Finds the wanted systems of a cluster, and evaluates only those that neither the cache nor their machines know.
+//! Finds the wanted systems of a cluster. A system is evaluated only if neither the cache nor its machine has a record of it.
 
 mod evaluators;
 mod flake;
@@ -35,7 +35,7 @@ use crate::state::evaluations::read_evaluations;
 use evaluators::Evaluated;
 use flake::LockedFlake;
 
-/// Why there are no systems.
+/// Why the evaluation returned no systems.
 #[derive(Debug)]
 enum Failed {
     /// Nix has answered with an error, which the caller explains.
@@ -155,8 +155,8 @@ impl Search<'_> {
         Some(&self.states.get(name)?.running()?.path)
     }
 
-    /// Whether a cached system is undamaged and can be believed. A machine may report anything, so its report counts only for the
-    /// system that the machine runs, which nothing has to build.
+    /// Whether a cached system is undamaged and trustworthy. A machine could report anything, so its record is trusted only for
+    /// the system that it already runs, which does not have to be built.
     fn is_usable(&self, name: &MachineName, system: &Value, is_from_machine: bool) -> bool {
         System::deserialize(system)
             .is_ok_and(|system| !is_from_machine || self.find_running_path(name) == Some(&system.path))

@@ -1,6 +1,7 @@
 //! Keeps a record of each running system's evaluation on its machine, so that other computers need not evaluate that system.
 //!
-//! Like the shared record, this file is bookkeeping and no Step. Nothing on the machine reads the file.
+//! Like the shared record, this file is bookkeeping, and writing it is not a step of a plan. Nothing on the machine reads the
+//! file.
 
 use std::collections::BTreeMap;
 use std::path::Path;

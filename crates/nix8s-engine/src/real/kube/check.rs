@@ -19,7 +19,7 @@ use crate::port::KubeError;
 /// The start of rustls's message when it does not accept a server's certificate.
 const NOT_VERIFIED: &str = "invalid peer certificate";
 
-/// Uses a kubeconfig for a request that the API server answers only to authorised users.
+/// Tests a kubeconfig with a request that the API server answers only for authorised users.
 ///
 /// # Errors
 /// When the API server does not answer, so that nothing is known.
@@ -36,10 +36,10 @@ pub async fn check_kubeconfig(kept: Option<&[u8]>, cluster: &Cluster) -> Result<
         Ok(_) => Ok(KubeconfigSeen::Works),
         Err(why) => match failure::classify_error("list of nodes", &why) {
             KubeError::NotAccepted { .. } | KubeError::Forbidden { .. } => Ok(KubeconfigSeen::Stale),
-            // The certificate is from another authority: the kubeconfig's cluster no longer exists.
+            // The server's certificate is from another CA, so the kubeconfig's cluster no longer exists.
             KubeError::NotReached { why } if why.contains(NOT_VERIFIED) => Ok(KubeconfigSeen::Stale),
-            // Other servers may answer: the caller asks them too, and then knows whether to fetch a kubeconfig for
-            // another one.
+            // Other API servers may answer. The caller tries them too, and then knows whether to fetch a kubeconfig for another
+            // server.
             KubeError::NotReached { .. } | KubeError::Unreachable | KubeError::Refused { .. }
                 if kubeconfig::list_server_urls(cluster).len() > 1 =>
             {
@@ -54,7 +54,8 @@ async fn list_one_node(client: Client) -> kube::Result<ObjectList<PartialObjectM
     Api::all(client).list_metadata(&ListParams::default().limit(1)).await
 }
 
-/// A cluster whose configured address changes is used at the previous address until it answers at the new one.
+/// Checks a kubeconfig whose address is no longer configured. The previous address stays in use until the cluster answers at a new
+/// address.
 async fn check_new_address(kept: &[u8], cluster: &Cluster) -> KubeconfigSeen {
     let answers = async |server: Option<&str>| match client::from_kubeconfig(kept, server).await {
         Ok(client) => list_one_node(client).await.is_ok(),

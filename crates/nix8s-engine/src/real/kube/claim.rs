@@ -47,7 +47,7 @@ pub(super) async fn take_lease(
     }
 }
 
-/// Leaves the Lease to others, if `me` has it.
+/// Releases the Lease, if `me` holds it.
 pub(super) async fn release_lease(client: &Client, me: &str) -> Result<(), KubeError> {
     let api: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
     let is_mine = |lease: &Lease| holder(lease).is_some_and(|(_, id)| id == id_of(me));
@@ -56,14 +56,14 @@ pub(super) async fn release_lease(client: &Client, me: &str) -> Result<(), KubeE
         let there = api.get_opt(NAME).await.map_err(|why| classify_lease_error(&why))?;
         let Some(lease) = there.filter(is_mine) else { return Ok(()) };
         match write(&api, Some(lease), me, None).await {
-            // The last renewal came in between.
+            // This run's last renewal has changed the Lease since it was read.
             Err(Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS_MAX => conflicts += 1,
             written => return written.map_err(|why| classify_lease_error(&why)),
         }
     }
 }
 
-/// The host and the id of who has the Lease, or had it last.
+/// The host and the id of the Lease's current or last holder.
 fn holder(lease: &Lease) -> Option<(&str, &str)> {
     let holder = lease.spec.as_ref()?.holder_identity.as_deref().filter(|holder| !holder.is_empty())?;
     Some(holder.rsplit_once('/').unwrap_or((holder, "")))
@@ -73,7 +73,7 @@ fn id_of(me: &str) -> &str {
     me.rsplit_once('/').map_or(me, |(_, id)| id)
 }
 
-/// Who has the Lease, if that is not `me`.
+/// Finds another run that holds the Lease; `None` if the Lease is released, expired, or held by `me`.
 fn find_other_holder(lease: &Lease, me: &str, outlived: Option<&str>) -> Option<Claimed> {
     let (host, id) = holder(lease)?;
     lease.spec.as_ref()?.renew_time.as_ref()?;
@@ -82,7 +82,7 @@ fn find_other_holder(lease: &Lease, me: &str, outlived: Option<&str>) -> Option<
     (!is_free).then(|| Claimed::Others { host: host.to_owned(), version })
 }
 
-/// Writes the Lease, if it is still as it was read.
+/// Creates the Lease, or replaces it if it has not changed since it was read.
 async fn write(
     api: &Api<Lease>,
     there: Option<Lease>,

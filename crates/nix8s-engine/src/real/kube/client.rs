@@ -15,23 +15,22 @@ const CONNECT: Duration = Duration::from_secs(10);
 /// How long an answer, or its next part, may take. Less than the limit of every call ([`crate::world::REQUEST`]).
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// Why there is no client.
+/// Why no client can be created from a kubeconfig.
 #[derive(Debug, thiserror::Error)]
 pub enum NoClient {
-    /// It is not YAML, or not a kubeconfig.
+    /// The text is not YAML, or not a kubeconfig.
     #[error("it is not a kubeconfig: {0}")]
     NotAKubeconfig(String),
     /// A field is missing.
     #[error("it has no {0}")]
     Lacks(&'static str),
-    /// It uses external files or programs, or an insecure connection.
+    /// The kubeconfig uses external files or programs, or an insecure connection.
     #[error("it has {0}, which nix8s does not use")]
     Unused(&'static str),
 }
 
-/// A client that trusts only the authority in this kubeconfig and uses only its credentials. It connects to the server
-/// in the file, or to another one of the same cluster (`elsewhere`). Proxies and other settings from the environment
-/// are ignored.
+/// Creates a client that trusts only this kubeconfig's CA and uses only its credentials. The client connects to the server in the
+/// file, or to another server of the same cluster (`elsewhere`). Proxies and other settings from the environment are ignored.
 ///
 /// # Errors
 /// When the kubeconfig cannot be read, or refers to other files, to programs, or to an unverified connection.

@@ -1,4 +1,4 @@
-//! etcd members of k3s, which removes them itself when an annotation of the Node requests it.
+//! Removes etcd members of k3s. k3s removes a member itself when an annotation of the Node requests that.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use super::failure;
 use super::node;
 use crate::port::KubeError;
 
-/// Requests the removal.
+/// The annotation that requests the removal.
 const REMOVE: &str = "etcd.k3s.cattle.io/remove";
-/// Set by k3s: the name of the member that was removed.
+/// The annotation in which k3s names the member that it has removed.
 const REMOVED: &str = "etcd.k3s.cattle.io/removed-node-name";
-/// The name of the current or last member on this node.
+/// The annotation with the name of the current or last member on this node.
 const MEMBER: &str = "etcd.k3s.cattle.io/node-name";
 
 /// How often the node is checked: k3s reacts to the annotation, and etcd answers within a second.
@@ -26,16 +26,15 @@ const POLL: Duration = Duration::from_secs(2);
 /// The state of a removal, according to a node's annotations.
 #[derive(Debug, PartialEq, Eq)]
 enum Removal {
-    /// It was not requested, or the request and its answer were about an earlier member.
+    /// The removal was not requested, or the request and its answer were about an earlier member.
     NotAsked,
-    /// k3s has not removed it yet.
+    /// The removal was requested, and k3s has not removed the member yet.
     Asked,
     /// The member that was on this node is removed.
     Done,
 }
 
-/// Asks k3s to remove the member on this node, and waits until it reports that this is done. The caller sets the time
-/// limit.
+/// Asks k3s to remove the member on this node, and waits until k3s reports the removal. The caller sets the time limit.
 pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     loop {
@@ -56,8 +55,8 @@ pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), Ku
     }
 }
 
-/// Earlier releases of k3s keep the request after they have answered it; newer ones (v1.35.1) remove it (`sync` in
-/// pkg/etcd/member_controller.go). So only the answer counts.
+/// Reads the state of a removal. Only k3s's answer shows that the removal is done: earlier k3s releases keep the request
+/// annotation after answering, and newer releases (v1.35.1) remove it (`sync` in pkg/etcd/member_controller.go).
 fn read_removal_state(annotations: &BTreeMap<String, String>) -> Removal {
     let asked = annotations.get(REMOVE).is_some_and(|value| value == "true");
     match annotations.get(REMOVED).filter(|member| !member.is_empty()) {

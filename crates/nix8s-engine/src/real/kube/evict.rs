@@ -17,7 +17,7 @@ use crate::port::Pod;
 /// The cause in the API server's answer when a budget blocks an eviction.
 const BUDGET: &str = "DisruptionBudget";
 
-/// The cause for every object in a namespace that is being deleted, pods included.
+/// The cause in the API server's answer for any object in a terminating namespace, including pods.
 const NAMESPACE_ENDS: &str = "NamespaceTerminating";
 
 /// The API server's messages for a pod with another uid: before the deletion starts, and during the deletion.
@@ -26,7 +26,7 @@ const OTHER_UID: &[&str] = &["the UID in the precondition", "UID in precondition
 /// Requests a pod's eviction once.
 pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<Evicted, KubeError> {
     if pod.ending {
-        // Evicting it again would count as a second disruption for its budget.
+        // Evicting a terminating pod would count as a second disruption for its budget.
         return Ok(Evicted::Gone);
     }
     let api: Api<v1::Pod> = Api::namespaced(client.clone(), &pod.namespace);
@@ -35,8 +35,9 @@ pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<Evicted, KubeError>
     classify_answer(pod, asked)
 }
 
-/// The Eviction object. Without an apiVersion, every API server reads it as its own: policy/v1, or policy/v1beta1
-/// before 1.22. The type in the kube crate names the options in a way that API servers ignore (`delete_options`).
+/// Builds the Eviction object. Without an apiVersion, each API server reads the object in the version that it supports: policy/v1,
+/// or policy/v1beta1 before 1.22. The kube crate's type serialises the options under a name that API servers ignore
+/// (`delete_options`).
 fn build_eviction(pod: &Pod) -> Value {
     json!({
         "metadata": { "namespace": pod.namespace, "name": pod.name },

@@ -5,7 +5,7 @@ use kube::core::Status;
 
 use crate::port::KubeError;
 
-/// The result of a failed request about `what`.
+/// Converts the error of a request into a [`KubeError`]. `what` names the requested object.
 pub fn classify_error(what: &str, error: &Error) -> KubeError {
     match error {
         Error::Api(status) => refused(what, status),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::failure;
 use crate::port::KubeError;
 
-/// The version and the API's address from its ClusterConfiguration, if there is one.
+/// Reads the Kubernetes version and the API endpoint from kubeadm's ClusterConfiguration, if the cluster has one.
 pub async fn read_version_and_endpoint(
     client: &Client,
 ) -> Result<(Option<Version>, Option<String>), KubeError> {

@@ -25,9 +25,9 @@ use crate::port::KubeError;
 
 /// Changes a node's metadata.
 ///
-/// First it removes labels and annotations and changes taints; then it applies labels and annotations, together with
-/// the annotation that lists what nix8s manages. If a run ends in between, that list names too much, and the next plan
-/// corrects it.
+/// A first request removes labels and annotations, and changes taints. A second request applies labels and annotations, together
+/// with the annotation that lists the keys that nix8s manages. If a run ends in between, that list has too many keys, and the next
+/// plan corrects it.
 pub async fn patch_node_metadata(
     client: &Client,
     name: &MachineName,

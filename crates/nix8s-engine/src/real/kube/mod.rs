@@ -45,7 +45,7 @@ use crate::port::Store;
 use crate::state::layout::KUBECONFIG;
 pub use check::check_kubeconfig;
 
-/// Objects in one response: kubectl's value. A node with its images takes about ten kilobytes.
+/// The number of objects in one page of a list, as in kubectl. A node with its images takes about ten kilobytes.
 const PAGE: u32 = 500;
 
 /// How often a change is retried when another client has changed the object since it was read. Kubelets write every few
@@ -86,7 +86,7 @@ impl Api {
         }
     }
 
-    /// Also tries these servers when the one in the kubeconfig does not answer.
+    /// Sets fallback servers, which are tried when the server in the kubeconfig does not answer.
     pub fn or_at(self, servers: BTreeSet<String>) -> Self {
         Self { servers, ..self }
     }
@@ -123,14 +123,14 @@ impl Api {
         self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether there are other servers than the one in the kubeconfig, which may be that of a removed control plane.
+    /// Whether there are fallback servers besides the kubeconfig's server, which may belong to a removed control plane.
     fn is_served_elsewhere(&self) -> bool {
         let text = self.store.read(KUBECONFIG).ok().flatten().unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         self.servers.iter().any(|server| !text.contains(server.as_str()))
     }
 
-    /// The nodes from the first other control plane that answers; later requests go to it.
+    /// Lists the nodes through the first fallback server that answers. Later requests go to that server.
     async fn list_nodes_via_fallback(&self) -> Option<BTreeMap<MachineName, NodeSeen>> {
         let text = self.store.read(KUBECONFIG).ok()??;
         let ask = async |server: &String| {
@@ -153,7 +153,7 @@ impl Kube for Api {
             Err(why) if self.is_served_elsewhere() => self.list_nodes_via_fallback().await.ok_or(why)?,
             answer => answer?,
         };
-        // Versions of k3s and k0s contain their names.
+        // The versions of k3s and k0s have a build suffix, and kubeadm's versions have none.
         let is_kubeadm =
             nodes.values().any(|node| node.version.build.is_none() && node.version != Version::NONE);
         let (kubeadm, endpoint) = if is_kubeadm {
@@ -207,7 +207,7 @@ impl Kube for Api {
 
     async fn claim(&self, me: &str, outlived: Option<&str>) -> Result<Claimed, KubeError> {
         match claim::take_lease(&self.client().await?, me, outlived).await {
-            // While a control plane restarts, others would take the Lease over.
+            // Without a fallback, other runs would take the Lease over while one control plane restarts.
             Err(why @ (KubeError::Unreachable | KubeError::NotReached { .. }))
                 if self.is_served_elsewhere() =>
             {

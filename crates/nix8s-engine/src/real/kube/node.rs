@@ -139,8 +139,7 @@ pub async fn delete(client: &Client, name: &MachineName, uid: &str) -> Result<()
     }
 }
 
-/// Reads a node, lets `decide` choose a change (`None`: nothing), and applies it if the node has not changed since;
-/// otherwise reads it again.
+/// Reads a node, and applies the patch that `decide` returns, if any. If the node has changed meanwhile, it is read again.
 pub async fn update_node(
     client: &Client,
     name: &MachineName,
@@ -219,8 +218,8 @@ fn cordoned(node: &Node) -> Cordon {
     }
 }
 
-/// A kubelet's version, without the suffix that cloud providers add (`v1.31.4-eks-aeac579`). Those of machines that nix8s
-/// installs can always be read.
+/// Parses a kubelet's version, without the suffix that cloud providers add (`v1.31.4-eks-aeac579`). An unreadable version becomes
+/// [`Version::NONE`], which never happens on machines that nix8s installs.
 fn version(text: &str) -> Version {
     let numbers = text.strip_prefix('v').unwrap_or(text);
     let end = numbers.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(numbers.len());

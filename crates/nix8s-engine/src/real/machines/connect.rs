@@ -59,8 +59,7 @@ impl Connections {
         Arc::clone(links.entry(name.clone()).or_default())
     }
 
-    /// The SSH server that is connected to first: that of a jump host, which many machines may share, or the machine's
-    /// own.
+    /// The SSH server of the first hop: a jump host, which many machines may share, or else the machine itself.
     fn server(&self, name: &MachineName, ssh: &Ssh) -> Arc<Server> {
         let key = ssh.jump.clone().unwrap_or_else(|| name.to_string());
         let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
@@ -84,19 +83,19 @@ impl Drop for Connections {
     }
 }
 
-/// What makes ssh close the shared connection to a machine.
+/// The arguments that make ssh close the shared connection to a machine.
 const CLOSE: [&str; 2] = ["-O", "exit"];
 
-/// What is known of the connection to a machine.
+/// The known state of the connection to a machine.
 #[derive(Debug, Default)]
 pub(super) struct Link {
-    /// The last command line that used the shared connection, up to the machine.
+    /// The last ssh command line that used the shared connection, without the remote command.
     line: Mutex<Vec<String>>,
-    /// When it last answered, if nothing has failed since: a shared connection stays open for a while from then on.
+    /// When the machine last answered, if nothing has failed since. A shared connection stays open for a while from then on.
     answered: Mutex<Option<Instant>>,
-    /// Something has failed: the shared connection may be dead.
+    /// Whether a command has failed, so that the shared connection may be dead.
     is_doubtful: AtomicBool,
-    /// The machine accepts the keys that OpenSSH finds by itself, and not the deploy key.
+    /// Whether the machine accepts the keys that OpenSSH finds by itself, instead of the deploy key.
     pub(super) is_theirs: AtomicBool,
 }
 
@@ -129,7 +128,7 @@ impl Watched {
         Self(Some(link))
     }
 
-    /// The command finished.
+    /// Disarms the guard, because the command has finished.
     pub(super) fn trust(mut self) {
         self.0 = None;
     }
@@ -158,7 +157,8 @@ impl Default for Server {
 }
 
 impl Server {
-    /// The server accepts fewer connections than assumed: this slot is not used again, unless it is the last.
+    /// Lowers the limit of a server that accepts fewer connections than assumed: this slot is not used again, unless it is the
+    /// last slot.
     fn drop_slot(&self, turn: SemaphorePermit<'_>) {
         let less = |room: usize| (room > 1).then(|| room - 1);
         if self.room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok() {
@@ -171,18 +171,17 @@ impl Server {
 pub(super) struct Errand<'a, Make> {
     /// The connection to use.
     pub(super) connection: Connection,
-    /// Builds the ssh command, from its arguments up to the machine.
+    /// Builds the command from ssh's arguments, which end with the destination.
     pub(super) make: Make,
-    /// Its standard input, all of it for the machine. Without input, the remote command may run twice.
+    /// The stdin of ssh, which is all passed to the machine. Without input, the remote command may run twice.
     pub(super) input: Input<'a>,
-    /// Whether it logs in, possibly with a deploy key.
+    /// Whether ssh logs in, possibly with a deploy key.
     pub(super) logs_in: bool,
 }
 
 impl Machines {
-    /// Runs ssh. If the connection is closed before ssh has read any of the input for the machine, the remote command
-    /// cannot have run, and it is retried after a growing pause. An output belongs to a command that ran, or to one
-    /// with an unknown result.
+    /// Runs ssh. If the connection is closed before ssh has read any input, the remote command cannot have run, and is retried
+    /// with exponential backoff. An `Output` means that the command ran, or that its result is unknown.
     pub(super) async fn reach(
         &self,
         target: &Target<'_>,
@@ -214,7 +213,7 @@ impl Machines {
             let mut running = std::pin::pin!(self.here.feed(&command, input, &mut *stop));
             let ended = match tokio::time::timeout(CONNECT_TIMEOUT, &mut running).await {
                 Ok(ended) => ended,
-                // By now it is connected, or ssh gives up.
+                // By now ssh has connected or is giving up, so the slot is released.
                 Err(_) => {
                     turn = None;
                     running.await
@@ -252,7 +251,8 @@ impl Machines {
         }
     }
 
-    /// `ssh` and its arguments up to the machine, with the agent that holds the deploy key, if there is one.
+    /// Builds the ssh command line without the remote command. `key` is the socket of the agent with the deploy key, if there is
+    /// one.
     fn line(
         &self,
         target: &Target<'_>,

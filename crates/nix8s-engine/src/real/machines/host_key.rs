@@ -1,4 +1,4 @@
-//! Host keys that machines show, and that the user accepts.
+//! Fetches the host keys that machines present, and records the keys that the user accepts.
 
 use std::io;
 use std::io::Read as _;
@@ -21,7 +21,7 @@ use crate::real::private::Private;
 use crate::state::file;
 
 impl Machines {
-    /// The host key that a machine shows.
+    /// Fetches the fingerprint of the host key that a machine presents.
     pub(super) async fn shown(&self, target: &Target<'_>) -> Option<String> {
         let file = Private::new().ok()?;
         let found = self.fetch_host_key(target, known_hosts::KINDS[0], &file.path().join("keys")).await;
@@ -45,10 +45,10 @@ impl Machines {
         Some((known_hosts::find_fingerprint(&output)?, lines))
     }
 
-    /// Records the host key of a machine, if it is the one that the user named.
+    /// Records the host key of a machine, if the key has the fingerprint that the user named.
     ///
     /// # Errors
-    /// With the obstacle, or with the fingerprint of the key that the machine shows instead.
+    /// When the key cannot be fetched or saved, is pinned in the configuration, or has another fingerprint.
     pub async fn accept(&self, name: &MachineName, ssh: &Ssh, fingerprint: &str) -> Result<(), NotAccepted> {
         let host = ssh.host.as_deref().ok_or(NotAccepted::Exec(ExecError::NoAddress))?;
         if ssh.host_key.is_some() {
@@ -101,7 +101,7 @@ pub enum NotAccepted {
     /// The machine could not be asked.
     #[error("{0}")]
     Exec(ExecError),
-    /// It showed no host key.
+    /// The machine presented no host key.
     #[error("the machine does not answer, so its host key cannot be read")]
     Silent,
     /// The machine presents a different host key.
@@ -110,7 +110,7 @@ pub enum NotAccepted {
         /// The fingerprint of that key.
         fingerprint: String,
     },
-    /// The configuration already sets its host key.
+    /// The configuration already pins the machine's host key.
     #[error("the host key is pinned in `ssh.hostKey`: change the key there")]
     Configured,
     /// A file could not be read or written.
