@@ -1,5 +1,5 @@
-//! Images: a kernel, its initrd and its arguments, in a directory with the name of the machine. Directories in it have those for other
-//! kinds of processors.
+//! Boot images. An image is a kernel, an initrd and kernel arguments, in a directory that is named after the machine.
+//! Subdirectories hold the images for other CPU architectures.
 
 use std::fs::File;
 use std::io;
@@ -13,10 +13,11 @@ use nix8s_core::syntax::text;
 use crate::kernel::Cpu;
 use crate::kernel::Header;
 
-/// The image for unknown machines, and for those without an image of their own.
+/// The name of the image for unknown machines, and for machines without an image of their own.
 pub const ANY: &str = "installer";
 
-/// Kernels cut their command line at 2,048 characters, of which loaders add a few.
+/// The maximum length of the kernel arguments. Kernels truncate their command line at 2,048 characters, and boot loaders add a few
+/// characters.
 pub const ARGUMENTS_MAX: usize = 2000;
 
 /// A file of an image.
@@ -24,7 +25,7 @@ pub const ARGUMENTS_MAX: usize = 2000;
 pub enum Part {
     /// The kernel.
     Kernel,
-    /// Its initrd.
+    /// The initrd.
     Initrd,
 }
 
@@ -49,14 +50,14 @@ impl Part {
 /// An image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
-    /// Its name in URLs.
+    /// The image's name in URLs.
     pub name: MachineName,
     /// The kernel's arguments.
     pub arguments: String,
-    /// The machine that it is for, or `ANY`.
+    /// The machine that the image is for, or `ANY`.
     whose: MachineName,
     directory: PathBuf,
-    /// The header of its kernel, if that has one.
+    /// The kernel's PE header, if the kernel has such a header.
     pub header: Option<Header>,
 }
 
@@ -66,17 +67,17 @@ pub struct Images {
     all: Vec<Image>,
 }
 
-/// Directories in that of an image, with the same for another processor. `nix8s pxe images` makes them.
+/// The subdirectories of an image that hold the same image for another CPU architecture. `nix8s pxe images` creates them.
 const OTHERS: [&str; 2] = ["aarch64", "x86_64"];
 
-/// How much of a kernel is read to know its processor.
+/// How many bytes of a kernel are read to find its CPU architecture.
 const HEADER: u64 = 4096;
 
 impl Images {
-    /// Reads the images in a directory. There are none if it does not exist.
+    /// Reads the images in a directory. A missing directory has no images.
     ///
     /// # Errors
-    /// When it cannot be read, or an image's arguments for the kernel are not one line.
+    /// When the directory cannot be read, or an image's kernel arguments are not one line.
     pub fn read(directory: &Path) -> io::Result<Self> {
         let mut images = Self::default();
         let entries = match std::fs::read_dir(directory) {
@@ -121,7 +122,7 @@ impl Images {
         Ok(())
     }
 
-    /// The first image of these machines that runs on this processor.
+    /// Finds an image that runs on this CPU, trying the machine names in order.
     pub fn first<'a>(&self, machines: impl IntoIterator<Item = &'a str>, cpu: Option<Cpu>) -> Option<&Image> {
         let fits = |image: &&Image| image.header.zip(cpu).is_none_or(|(header, cpu)| header.cpu == cpu);
         machines
@@ -129,7 +130,7 @@ impl Images {
             .find_map(|machine| self.all.iter().filter(fits).find(|image| image.whose.as_str() == machine))
     }
 
-    /// The path of a file in an image. Only for images that were found, so that no name leads outside of the directory.
+    /// The path of a file in an image. Only known images have paths, so that no name can lead outside the directory.
     pub fn path(&self, name: &str, part: Part) -> Option<PathBuf> {
         let image = self.all.iter().find(|image| image.name.as_str() == name)?;
         Some(image.directory.join(part.as_str()))
@@ -141,7 +142,8 @@ impl Images {
     }
 }
 
-/// Arguments as one line. `None` if there are several, because each further line would be a command in the script.
+/// Parses kernel arguments. Returns `None` if they are too long or span several lines, because each further line would be a
+/// command in the script.
 fn parse_kernel_arguments(text: &str) -> Option<String> {
     let text = text.trim();
     let is_plain = text.chars().all(|c| !c.is_control()) && text.len() <= ARGUMENTS_MAX;

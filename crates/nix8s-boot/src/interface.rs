@@ -10,11 +10,11 @@ use nix::net::if_::if_nametoindex;
 /// An interface of this computer with one of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Interface {
-    /// Its name.
+    /// The interface's name.
     pub name: String,
     /// The address and its network.
     pub net: Ipv4Net,
-    /// The kernel's number for it. Sockets are bound to that, and an interface that is made again has a new one.
+    /// The kernel's interface index. Sockets are bound to the index, and a recreated interface has a new index.
     pub(crate) index: u32,
     is_up: bool,
 }
@@ -22,11 +22,11 @@ pub struct Interface {
 /// Whether sockets that were opened on an interface work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
-    /// They work.
+    /// The sockets work.
     Usable,
-    /// It is down or has no address. They work again when that ends.
+    /// The interface is down or has no address. The sockets work again when the interface is back.
     Down,
-    /// It was made again or has another address, which needs new sockets.
+    /// The interface was recreated or has another address, so new sockets are needed.
     Replaced,
 }
 
@@ -36,7 +36,7 @@ impl Interface {
         self.net.addr()
     }
 
-    /// What has become of it.
+    /// Checks whether the interface is still usable.
     pub fn condition(&self) -> Condition {
         list_interfaces(Some(&self.name)).map_or(Condition::Usable, |there| self.find_condition(&there))
     }
@@ -54,7 +54,7 @@ impl Interface {
 /// Why no interface was found.
 #[derive(Debug, thiserror::Error)]
 pub enum NoInterface {
-    /// The operating system did not list them.
+    /// The operating system could not list the interfaces.
     #[error("could not list the network interfaces of this computer")]
     List(#[source] std::io::Error),
     /// No interface matches.
@@ -78,7 +78,8 @@ fn format_interfaces(there: &[Interface]) -> String {
     if all.is_empty() { "none with an IPv4 address".to_owned() } else { all.join(", ") }
 }
 
-/// Finds the interface with this name or address, or the only one. The loopback interface is only used if the user names it.
+/// Finds the interface with this name or address, or else the only interface. The loopback interface is only used if the user
+/// names it.
 pub fn find(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
     choose_interface(list_interfaces(name).map_err(NoInterface::List)?, name, ip)
 }
@@ -115,7 +116,7 @@ fn choose_interface(
         |it: &&Interface| name.is_none_or(|name| it.name == name) && ip.is_none_or(|ip| it.ip() == ip);
     let mut found = there.iter().filter(is_it);
     match (found.next(), found.next()) {
-        // A name is enough: of several addresses, the first one is the source of broadcasts.
+        // A name is unambiguous even if the interface has several addresses: the first address is the source of broadcasts.
         (Some(first), None) => Ok(first.clone()),
         (Some(first), Some(_)) if name.is_some() => Ok(first.clone()),
         (Some(_), Some(_)) => Err(NoInterface::Several { there }),

@@ -19,19 +19,19 @@ use serde::de::DeserializeOwned;
 /// How much a file may grow, beyond twice its size, before it is rewritten.
 const SLACK: u64 = 4 << 20;
 
-/// The file, open for appending. Only one process may have it.
+/// A journal file, open for appending. Only one process may have the file open.
 #[derive(Debug)]
 pub struct Journal<T> {
     path: PathBuf,
     file: File,
     bytes: u64,
-    /// The size at which it is worth rewriting.
+    /// The size at which the file is worth rewriting.
     long: u64,
     entries: PhantomData<T>,
 }
 
-/// Calls `each` for every entry of a file, the oldest first. Returns whether lines were skipped, which a full disk or a loss of power
-/// leaves incomplete.
+/// Calls `each` for every entry of a file, the oldest first. Returns whether damaged lines were skipped: a full disk or a loss of
+/// power leaves incomplete lines.
 ///
 /// # Errors
 /// When the file exists and cannot be read.
@@ -56,7 +56,7 @@ impl<T: Serialize> Journal<T> {
     /// Opens a file, or creates it.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// When the file cannot be written.
     pub fn open(path: &Path) -> io::Result<Self> {
         let file = File::options().create(true).append(true).mode(0o600).open(path)?;
         sync_directory_of(path)?;
@@ -89,12 +89,12 @@ impl<T: Serialize> Journal<T> {
         self.file.sync_data()
     }
 
-    /// Whether it has grown so much that it should be rewritten.
+    /// Whether the file has grown so much that it should be rewritten.
     pub fn is_long(&self) -> bool {
         self.bytes >= self.long
     }
 
-    /// Replaces all entries with those that still matter. If that fails, the file stays as it is, which loses nothing.
+    /// Compacts the journal: replaces all entries with `entries`. If that fails, the file stays unchanged, and nothing is lost.
     pub fn rewrite(&mut self, entries: impl IntoIterator<Item = T>) {
         let new = self.path.with_extension("new");
         if self.replace(&new, entries).is_err() {
@@ -117,7 +117,7 @@ impl<T: Serialize> Journal<T> {
     }
 }
 
-/// The line break comes first: a full disk may have left half a line, which must not damage this one.
+/// Writes an entry. The line break comes first: a full disk may have left half a line, which must not damage the new line.
 fn write_line(entry: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
     to.write_all(b"\n")?;
     Ok(serde_json::to_writer(to, entry)?)

@@ -1,18 +1,18 @@
-//! What a kernel runs on, and whether it is signed: by the header that UEFI reads (PE).
+//! Reads a kernel's CPU architecture, and whether the kernel is signed, from the PE header that UEFI uses.
 
 use std::fmt;
 
-/// A kind of processor.
+/// A CPU architecture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cpu {
-    /// Intel's and AMD's.
+    /// x86, from Intel or AMD.
     X86,
     /// 64-bit ARM.
     Arm64,
 }
 
 impl fmt::Display for Cpu {
-    /// The name that `system` in the configuration has for it.
+    /// Writes the architecture as a value of `system` in the configuration.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::X86 => "x86_64-linux",
@@ -22,7 +22,7 @@ impl fmt::Display for Cpu {
 }
 
 impl Cpu {
-    /// What a build of iPXE runs on, by its setting `buildarch`. The one for BIOS is i386.
+    /// Parses iPXE's setting `buildarch`. The BIOS build of iPXE reports i386.
     pub fn of_ipxe(name: &str) -> Option<Self> {
         match name {
             "i386" | "x86_64" => Some(Self::X86),
@@ -32,20 +32,20 @@ impl Cpu {
     }
 }
 
-/// What the header of a kernel says.
+/// The facts in a kernel's PE header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header {
-    /// The processor that it is for.
+    /// The CPU architecture that the kernel is built for.
     pub cpu: Cpu,
-    /// Whether it has a signature. Only the firmware knows whether it trusts that.
+    /// Whether the kernel has a signature. Only the firmware knows whether the signature is trusted.
     pub is_signed: bool,
 }
 
-/// Where a 64-bit header has the size of its signatures (PE format, "Optional Header Data Directories").
+/// The offset of the size of the signatures in a 64-bit header (PE format, "Optional Header Data Directories").
 const SIGNATURES: usize = 172;
 
 impl Header {
-    /// Reads the beginning of a kernel. `None` if it has no such header.
+    /// Parses the first bytes of a kernel. Returns `None` if they have no PE header for a known architecture.
     pub fn of(begin: &[u8]) -> Option<Self> {
         let at = u32::from_le_bytes(*begin.get(0x3c..)?.first_chunk()?);
         let header = begin.get(usize::try_from(at).ok()?..)?;

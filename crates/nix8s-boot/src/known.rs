@@ -22,7 +22,7 @@ use crate::reports::AcceptedReport;
 pub enum Boots {
     /// An installer, which waits for nix8s.
     Installer,
-    /// The system on its disk.
+    /// The system on the machine's disk.
     Disk,
     /// A system that reports the hardware of the machine.
     Discovery,
@@ -33,28 +33,28 @@ pub enum Boots {
 /// The state of a machine, as far as it matters for booting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Life {
-    /// It was never installed.
+    /// The machine was never installed.
     New,
     /// The installation with this id was started, and its result is not known yet.
     Installing(String),
-    /// It is installed.
+    /// The machine is installed.
     Installed,
-    /// It is installed, and the user has approved another installation.
+    /// The machine is installed, and the user has approved a reinstallation.
     Approved,
-    /// It is not installed by network boot, for this reason.
+    /// Network boot must not install the machine, for this reason.
     LeftAlone(String),
 }
 
 /// A configured machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Known {
-    /// Its cluster.
+    /// The machine's cluster.
     pub cluster: ClusterName,
-    /// Its name.
+    /// The machine's name.
     pub name: MachineName,
-    /// Its address.
+    /// The machine's IPv4 address.
     pub ip: Option<Ipv4Addr>,
-    /// Its state.
+    /// The machine's installation state.
     pub life: Life,
 }
 
@@ -65,23 +65,24 @@ pub struct Fleet {
     pub machines: BTreeMap<MacAddr, Known>,
     /// Addresses of machines without a MAC address, and virtual addresses.
     pub taken: Vec<Ipv4Addr>,
-    /// Further network cards of configured machines, as these reported them, each with the configured one.
+    /// Maps the other MAC addresses that configured machines have reported to each machine's configured MAC address.
     pub others: BTreeMap<MacAddr, MacAddr>,
     /// Machines whose installers have found the identity mark on a disk, and when.
     pub marked: BTreeMap<MacAddr, Timestamp>,
-    /// Who may log in to installers.
+    /// The public keys that may log in to installers.
     pub logins: Logins,
 }
 
 /// The deploy keys of the clusters whose secrets could be read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Logins {
-    /// The public key of each; `None` if it has not been generated yet.
+    /// The public key of each cluster; `None` if the key has not been generated yet.
     pub of: BTreeMap<ClusterName, Option<PublicKey>>,
 }
 
 impl Logins {
-    /// The keys for a machine of this cluster, or for an unknown one. `None` if they do not exist yet: nix8s could not log in.
+    /// The keys for a machine of this cluster, or the keys of all clusters for an unknown machine. `None` if the keys have not
+    /// been generated yet, so that nix8s could not log in.
     pub fn keys(&self, cluster: Option<&ClusterName>) -> Option<Vec<PublicKey>> {
         let wanted = || self.of.iter().filter(|(name, _)| cluster.is_none_or(|cluster| cluster == *name));
         let keys: Vec<PublicKey> = wanted().filter_map(|(_, key)| key.clone()).collect();
@@ -105,15 +106,16 @@ impl Fleet {
         }
     }
 
-    /// Leaves the machines of all other clusters to their disks: their state is not in this directory.
+    /// Makes the machines of all other clusters boot from their disks, because the state of those clusters is not in this
+    /// directory.
     pub fn keep_only(&mut self, cluster: &ClusterName) {
         for known in self.machines.values_mut().filter(|known| known.cluster != *cluster) {
             known.life = Life::LeftAlone(format!("this server is for the cluster {cluster}"));
         }
     }
 
-    /// Adds what machines have reported: their marks, and all their cards. Firmware tries each card, and some loaders only see the one
-    /// that they were started from.
+    /// Adds the identity marks and all MAC addresses that machines have reported. Firmware tries each network card, and some
+    /// loaders only see the card that they were started from.
     pub fn with_reports<'a>(mut self, reports: impl IntoIterator<Item = &'a AcceptedReport>) -> Self {
         for accepted in reports {
             let known = accepted.cards().find(|mac| self.machines.contains_key(mac));
@@ -128,7 +130,7 @@ impl Fleet {
         self
     }
 
-    /// What the machine with this configured card boots, and the reason for messages.
+    /// Decides what the machine with this configured MAC address boots, and returns the reason for messages.
     pub fn boots(&self, mac: MacAddr, discovers: Discovers) -> (Boots, String) {
         let because = |boots, why: &str| (boots, why.to_owned());
         let is_marked = self.marked.contains_key(&mac);
@@ -150,7 +152,7 @@ impl Fleet {
         }
     }
 
-    /// The configured card of the machine with this card; the same one if the machine is not known.
+    /// Maps any MAC address of a machine to its configured MAC address. An unknown address is returned unchanged.
     pub fn configured(&self, mac: MacAddr) -> MacAddr {
         self.others.get(&mac).copied().unwrap_or(mac)
     }
@@ -198,7 +200,7 @@ fn classify_life(machine: &Machine, history: &History, approved: &BTreeSet<Machi
 /// Whether unknown machines boot the discovery image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Discovers {
-    /// Unknown machines boot it.
+    /// Unknown machines boot the discovery image.
     Yes,
     /// Unknown machines boot nothing, for this reason.
     No(&'static str),

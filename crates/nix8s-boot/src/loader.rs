@@ -1,12 +1,13 @@
-//! Loaders: the first program that firmware loads, by its architecture (option 93, RFC 4578 and the list of IANA).
+//! Boot loaders. A loader is the first program that firmware loads, and is chosen by the client architecture (DHCP option 93, RFC
+//! 4578 and the IANA registry).
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// File names of loaders, the best first: the signed ones work with and without Secure Boot, and those that use the firmware's own
-/// driver work with any card.
+/// File names of loaders, in order of preference: signed loaders work with and without Secure Boot, and loaders that use the
+/// firmware's own driver work with any network card.
 type Names = &'static [&'static str];
 
 /// Loaders by the architecture numbers of firmware. The names are those of iPXE's `ipxeboot.tar.gz` and of distributions' packages.
@@ -37,7 +38,7 @@ pub const RASPBERRY: &str = "raspberry";
 /// The first script of iPXE.
 pub const SCRIPT: &str = "autoexec.ipxe";
 
-/// The size limit of all loaders together. iPXE with every driver has 1 MB, the firmware of a Raspberry Pi 30.
+/// The size limit of all loaders together. iPXE with every driver has 1 MB, and the firmware of a Raspberry Pi has 30 MB.
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The name of an architecture in messages.
@@ -46,7 +47,7 @@ pub fn describe_architecture(number: u16) -> String {
     known.map_or_else(|| format!("architecture {number}"), |(_, name, _)| (*name).to_owned())
 }
 
-/// The available loaders, in memory. A requested name is never opened as a path, so that none leads outside of the
+/// The available loaders, in memory. A requested name is never opened as a path, so that no request can reach outside the
 /// directory.
 #[derive(Debug, Clone, Default)]
 pub struct Loaders {
@@ -54,10 +55,10 @@ pub struct Loaders {
 }
 
 impl Loaders {
-    /// Adds the loaders in a directory, for architectures that have none yet.
+    /// Adds the loaders in a directory, for architectures that have no loader yet.
     ///
     /// # Errors
-    /// When one exists and cannot be read, or they are too large.
+    /// When a loader exists and cannot be read, or the loaders are too large.
     pub fn read(&mut self, directory: &Path) -> io::Result<()> {
         for (numbers, _, names) in LOADERS {
             let best = names.iter().find(|name| directory.join(name).is_file());

@@ -76,23 +76,23 @@ impl From<Problem> for &str {
 }
 
 impl News {
-    /// A request and its answer, of a sender that is not named yet.
+    /// Creates a log entry for a request and its answer, without a sender.
     pub fn new(asked: impl Into<String>, got: impl Into<String>, why: impl Into<String>) -> Self {
         let (asked, got, why) = (asked.into(), got.into(), why.into());
         Self { mac: None, ip: None, machine: None, asked, got, why, problem: None }
     }
 
-    /// Names the sender by its card, and by its name if it is configured.
+    /// Sets the sender's MAC address, and its machine name if it is configured.
     pub fn of(self, mac: MacAddr, machine: Option<MachineName>) -> Self {
         Self { mac: Some(mac), machine, ..self }
     }
 
-    /// Names the sender by its address.
+    /// Sets the sender's IP address.
     pub fn at(self, ip: IpAddr) -> Self {
         Self { ip: Some(ip), ..self }
     }
 
-    /// Marks it as a problem.
+    /// Marks the entry as a problem.
     pub fn is(self, problem: Problem) -> Self {
         Self { problem: Some(problem), ..self }
     }

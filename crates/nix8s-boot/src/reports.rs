@@ -17,27 +17,28 @@ use serde::Serialize;
 use crate::journal;
 use crate::journal::Journal;
 
-/// How many bytes of reports are kept before unknown machines are refused: enough for 10,000 with a dozen disks or cards.
+/// How many bytes of reports are kept before unknown machines are refused: enough for 10,000 machines with a dozen disks or
+/// network cards.
 const BYTES_MAX: usize = 24 << 20;
 
 /// A report that was accepted, and its sender.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AcceptedReport {
-    /// The card that the machine booted from, or the one in its configuration.
+    /// The MAC address that the machine booted from, or its configured MAC address.
     pub mac: MacAddr,
     /// The machine and its cluster, if it is configured.
     pub machine: Option<(ClusterName, MachineName)>,
     /// The address of the sender.
     pub ip: IpAddr,
-    /// The time of its arrival.
+    /// When the report arrived.
     pub at: Timestamp,
     /// The report.
     pub report: Report,
 }
 
 impl AcceptedReport {
-    /// All network cards of the machine.
+    /// The MAC addresses of all network cards of the machine.
     pub fn cards(&self) -> impl Iterator<Item = MacAddr> {
         self.report.hardware.nics.iter().filter_map(|nic| nic.mac.parse().ok()).chain([self.mac])
     }
@@ -49,17 +50,17 @@ impl AcceptedReport {
 pub enum Change {
     /// A machine has reported.
     Reported(Arc<AcceptedReport>),
-    /// The report of the machine with this card no longer counts.
+    /// The report of the machine with this MAC address is discarded.
     Forgotten(MacAddr),
 }
 
-/// The reports, by network card.
+/// The reports, by MAC address.
 #[derive(Debug, Default)]
 pub struct Reports {
-    /// Each with its size as JSON.
+    /// Each report with the size of its JSON, in bytes.
     all: BTreeMap<MacAddr, (Arc<AcceptedReport>, usize)>,
     bytes: usize,
-    /// The number of changes since they were read.
+    /// The number of changes that have been applied, including the changes read from the journal.
     pub changes: u64,
     /// Whether the journal had damaged lines.
     pub was_damaged: bool,
@@ -69,25 +70,25 @@ impl Reports {
     /// Reads a journal.
     ///
     /// # Errors
-    /// When it exists and cannot be read.
+    /// When the journal exists and cannot be read.
     pub fn read(path: &Path) -> io::Result<Self> {
         let mut reports = Self::default();
         reports.was_damaged = journal::read(path, |change| reports.apply(&change))?;
         Ok(reports)
     }
 
-    /// All reports, by network card.
+    /// All reports, sorted by MAC address.
     pub fn all(&self) -> Vec<Arc<AcceptedReport>> {
         self.all.values().map(|(report, _)| Arc::clone(report)).collect()
     }
 
-    /// Whether there is room for a report. Configured machines always have it, and none is removed to make it.
+    /// Whether there is room for a report. The report of a configured machine always fits, and no report is evicted to make room.
     pub fn has_room(&self, accepted: &AcceptedReport) -> bool {
         let replaced = self.all.get(&accepted.mac).map_or(0, |(_, bytes)| *bytes);
         accepted.machine.is_some() || self.bytes - replaced < BYTES_MAX
     }
 
-    /// Takes over a change that is in the journal.
+    /// Applies a change that is already in the journal.
     pub fn apply(&mut self, change: &Change) {
         let before = match change {
             Change::Reported(accepted) => {

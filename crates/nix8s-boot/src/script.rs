@@ -1,5 +1,5 @@
-//! Scripts for iPXE, which loads everything after the loader, and the same for U-Boot. Strings in them are constants, or of types that
-//! cannot contain a command.
+//! Boot scripts for iPXE, which loads everything after the loader, and the equivalent menus for U-Boot. The strings in a script
+//! are constants, or have types that cannot contain a command.
 
 use std::net::SocketAddrV4;
 
@@ -8,18 +8,18 @@ use nix8s_core::model::MacAddr;
 /// What a machine does next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
-    /// It boots a kernel of the server.
+    /// The machine boots a kernel from this server.
     Linux {
-        /// A line for its console.
+        /// A line for the machine's console.
         title: String,
         /// The name of the image.
         image: String,
         /// The kernel's arguments.
         arguments: String,
     },
-    /// It asks again in a while, for this reason.
+    /// The machine waits and asks again, for this reason.
     Wait(&'static str),
-    /// It continues with its next boot device, after this line on its console.
+    /// The machine prints this line on its console, and continues with its next boot device.
     Next(String),
 }
 
@@ -33,8 +33,8 @@ impl Start {
         }
     }
 
-    /// The menu for U-Boot, in which an unchanged iPXE hangs: that waits for interrupts, and U-Boot has none (ipxe/ipxe#1442). Without
-    /// a menu, U-Boot continues with its next boot device.
+    /// Renders the menu for U-Boot. An unpatched iPXE hangs under U-Boot, because iPXE waits for interrupts and U-Boot has none
+    /// (ipxe/ipxe#1442). Without a menu, U-Boot continues with its next boot device.
     pub fn for_u_boot(&self) -> Option<String> {
         let Self::Linux { title, image, arguments } = self else { return None };
         Some(format!(
@@ -43,8 +43,9 @@ impl Start {
     }
 }
 
-/// The first script of every iPXE, however it was started: it requests the script for this machine. It also sends the
-/// cards that it did not boot from, because the configuration may have one of those, what it runs on, and whether Secure Boot is on.
+/// Renders the script that iPXE runs first, however it was started. The script requests the boot script for this machine. It sends
+/// the CPU architecture, the Secure Boot state and the other MAC addresses, because the configuration may name a network card that
+/// the machine did not boot from.
 pub fn render_first_script(server: SocketAddrV4) -> String {
     let others: Vec<String> = (0..CARDS).map(|card| format!("${{net{card}/mac:hexhyp}}")).collect();
     format!(
@@ -57,10 +58,10 @@ pub fn render_first_script(server: SocketAddrV4) -> String {
     )
 }
 
-/// The number of network cards that are sent.
+/// The number of MAC addresses that the first script sends.
 const CARDS: usize = 4;
 
-/// Loads a kernel and its initrd from the server.
+/// Renders a script that loads a kernel and its initrd from the server.
 fn render_linux_script(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> String {
     let files = format!("http://{server}/image/{image}");
     // UEFI finds the initrd by its name in the arguments.
@@ -75,8 +76,8 @@ fn render_linux_script(server: SocketAddrV4, title: &str, image: &str, arguments
     )
 }
 
-/// Continues with the next boot device. A BIOS gets the first disk, because some hang when a loader exits. UEFI gets an
-/// error, because some firmware opens its menu after a success.
+/// Renders a script that continues with the next boot device. On a BIOS it boots the first disk, because some BIOSes hang when a
+/// loader exits. On UEFI it exits with an error, because some firmware opens its menu after a success.
 fn render_disk_boot_script(title: &str) -> String {
     format!(
         "#!ipxe\n\
@@ -86,7 +87,7 @@ fn render_disk_boot_script(title: &str) -> String {
     )
 }
 
-/// Starts again from the first script, without the files that were loaded so far.
+/// Renders a script that frees the files loaded so far, and starts again from the first script.
 fn render_retry_script(what: &str, server: SocketAddrV4) -> String {
     format!(
         ":failed\n\

@@ -28,9 +28,10 @@ use crate::tls::Identity;
 
 /// The longest packet that DHCP clients send.
 const PACKET_MAX: usize = 2048;
-/// Room for a packet of each of some thousand machines. The kernel reduces it to `net.core.rmem_max`.
+/// The socket buffer size: room for one packet from each of several thousand machines. The kernel caps the size at
+/// `net.core.rmem_max`.
 const BUFFER: usize = 4 << 20;
-/// Connections that wait to be accepted.
+/// How many connections may wait to be accepted.
 const BACKLOG: i32 = 4096;
 
 /// A socket that could not be opened.
@@ -102,7 +103,7 @@ pub fn drop_privileges() -> io::Result<()> {
 
 fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
-    // Ignores machines on other networks, and sends broadcasts to this one.
+    // Binding to the device ignores machines on other networks, and sends broadcasts to this network.
     #[cfg(target_os = "linux")]
     socket.bind_device(Some(interface.name.as_bytes()))?;
     #[cfg(not(target_os = "linux"))]

@@ -1,4 +1,4 @@
-//! What the server knows, and how it stores and reports changes. All protocols share it.
+//! The server state that all protocols share, and how its changes are stored and reported.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -36,13 +36,14 @@ const ISSUED: &str = "issued.jsonl";
 /// The journal of reports.
 pub const REPORTS: &str = "reports.jsonl";
 
-/// How many reports may wait for the disk. Each has a connection, of which there are fewer.
+/// How many reports may wait to be written. Each waiting report holds a connection, and the limit on connections is lower.
 const WAITING_MAX: usize = 8192;
 
-/// Acts on changes of reports before they are recorded: trusts the host keys of configured machines, or no longer.
+/// A callback that runs before changes of reports are recorded. It trusts the host keys of configured machines, or revokes that
+/// trust.
 pub type Trust = Box<dyn Fn(&[Change]) -> io::Result<()> + Send>;
 
-/// What a machine was given.
+/// A lease or a token that was issued to a machine.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Issued {
@@ -62,32 +63,32 @@ impl Issued {
     }
 }
 
-/// A change, and who waits until it is on disk.
+/// A change, and the channel that is notified when the change is on disk.
 type Waiting = (Change, oneshot::Sender<Result<(), String>>);
 
 /// A journal that could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("could not open {}", path.display())]
 pub struct NotOpened {
-    /// Its path.
+    /// The journal's path.
     pub path: PathBuf,
     /// The cause.
     #[source]
     pub source: io::Error,
 }
 
-/// How often things have happened since the server started.
+/// Counters of answers and problems since the server started.
 #[derive(Debug, Clone, Default)]
 pub struct Counts {
     /// Answers to machines, by what they got.
     pub answers: BTreeMap<String, u64>,
     /// Problems, by kind.
     pub problems: BTreeMap<Problem, u64>,
-    /// News that was dropped because its reader was too slow.
+    /// The number of log entries that were dropped because their reader was too slow.
     pub dropped: u64,
 }
 
-/// The server: what it knows, where it stores that, and who receives its news.
+/// The boot server: its state, its journals, and the channel for its log entries.
 pub struct Server {
     state: Mutex<State>,
     /// Locked before `state`.
@@ -104,7 +105,7 @@ impl Server {
     /// Creates a server with the leases, tokens and reports in a directory, which no other server may use.
     ///
     /// # Errors
-    /// When they cannot be read or written.
+    /// When the journals cannot be read or written.
     pub fn open(
         directory: &Path,
         mut state: State,
@@ -134,13 +135,13 @@ impl Server {
         let reports = Arc::new(Mutex::new(reports));
         let (waiting, queue) = mpsc::sync_channel(WAITING_MAX);
         let written = Arc::clone(&reports);
-        // It ends when the server is dropped.
+        // The thread ends when the server is dropped.
         thread::spawn(move || write(&queue, journal, &written, &trust));
         let (state, issued, counts) = (Mutex::new(state), Mutex::new(issued), Mutex::default());
         Ok(Self { state, issued, reports, waiting, counts, news, damaged })
     }
 
-    /// Calls a function with the locked state. It must not block, because all requests need the state.
+    /// Calls a function with the locked state. The function must not block, because all requests need the state.
     pub fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         work(&mut lock(&self.state))
     }
@@ -161,24 +162,25 @@ impl Server {
         }
     }
 
-    /// Counts and reports news. If the reader is too slow, news is dropped, so that no machine waits.
+    /// Counts a log entry and sends it to the reader. If the reader is too slow, the entry is dropped, so that no machine waits.
     pub fn tell(&self, news: News) {
         let mut counts = lock(&self.counts);
         if let Some(problem) = news.problem {
             *counts.problems.entry(problem).or_default() += 1;
         } else if news.mac.is_some() {
-            // Other news has file names that clients choose, so their number is unlimited.
+            // Entries without a MAC address are not counted: they contain file names that clients choose, so the number of
+            // counters would be unlimited.
             *counts.answers.entry(news.got.clone()).or_default() += 1;
         }
         counts.dropped += u64::from(self.news.try_send(news).is_err());
     }
 
-    /// How often things have happened.
+    /// A copy of the counters.
     pub fn counts(&self) -> Counts {
         lock(&self.counts).clone()
     }
 
-    /// Decides what a machine starts, with a new token. `None` if there are no random numbers.
+    /// Decides what a machine boots, and issues a new token. Returns `None` if there are no random numbers.
     pub(crate) fn start(&self, booting: &Booting<'_>) -> Option<Start> {
         let mut token = [0; 16];
         getrandom::fill(&mut token).ok()?;
@@ -214,7 +216,7 @@ impl Server {
     }
 }
 
-/// Records changes of reports. All that have arrived during one write share the next one, and its wait for the disk.
+/// Writes changes of reports to the journal. All changes that arrive during one write share the next write and its fsync.
 fn write(
     queue: &mpsc::Receiver<Waiting>,
     mut journal: Journal<Change>,
@@ -239,7 +241,7 @@ fn write(
     }
 }
 
-/// Locks what threads share. A thread that panicked has left it whole.
+/// Locks a mutex and ignores poisoning: a thread that panicked has left the data consistent.
 pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

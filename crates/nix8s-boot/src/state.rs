@@ -41,10 +41,11 @@ use crate::token::Tokens;
 use crate::token::Usage;
 use crate::trial::Trial;
 
-/// Unused offers after which the firmware probably listens to the first server only: it asks at 0, 4, 12 and 28 seconds.
+/// The number of ignored offers after which the firmware probably listens to the first server only. Firmware asks at 0, 4, 12 and
+/// 28 seconds.
 const IGNORED_OFFERS: u32 = 3;
 
-/// Why offers are not used, with and without another DHCP server in sight.
+/// The explanations for ignored offers: `ONE_SERVER` if another DHCP server was seen, and `NO_SERVER` if not.
 const ONE_SERVER: &str = "its firmware seems to receive only the other DHCP server's answers: `nix8s pxe settings` prints the settings for that server";
 const NO_SERVER: &str =
     "no DHCP server seems to give it an address: start one, or set `provisioning.pxe.dhcp.range`";
@@ -61,20 +62,20 @@ pub struct Settings {
     pub http: SocketAddrV4,
     /// The address of the HTTPS server.
     pub https: SocketAddrV4,
-    /// The digest of its certificate.
+    /// The digest of the HTTPS server's certificate.
     pub pin: String,
     /// Whether TFTP is on.
     pub tftp: bool,
     /// Whether unknown machines boot the discovery image.
     pub discovers: bool,
-    /// The time limit between the script for a machine and its report.
+    /// How long a machine may take from fetching its boot script to sending its report.
     pub boot_timeout: Duration,
 }
 
 /// What a machine boots, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Choice {
-    /// What it boots.
+    /// The boot target.
     boots: Boots,
     /// The reason, for messages.
     why: String,
@@ -85,13 +86,13 @@ struct Choice {
 /// A machine that asks for its script.
 #[derive(Debug, Clone, Copy)]
 pub struct Booting<'a> {
-    /// The name of the program that asks.
+    /// The name of the boot loader that sends the request.
     pub loader: &'static str,
-    /// The card that it boots from.
+    /// The MAC address of the network card that the machine boots from.
     pub mac: MacAddr,
-    /// Its other cards.
+    /// The machine's other MAC addresses.
     pub others: &'a [MacAddr],
-    /// Its processor, if its loader says it.
+    /// The machine's CPU architecture, if the loader reports it.
     pub cpu: Option<Cpu>,
     /// Whether Secure Boot is on.
     pub is_secure: bool,
@@ -100,7 +101,7 @@ pub struct Booting<'a> {
 /// The state of the server.
 #[derive(Debug)]
 pub struct State {
-    /// Its settings.
+    /// The server's settings.
     pub settings: Settings,
     /// Loaders, and the first script.
     pub loaders: Loaders,
@@ -110,9 +111,9 @@ pub struct State {
     pub leases: Leases,
     /// The machines.
     pub fleet: Fleet,
-    /// Machines that were sent to a disk of which it is not known that it boots.
+    /// Machines that were told to boot from a disk that is not known to be bootable.
     tried: BTreeMap<MacAddr, Trial>,
-    /// The number of offers since the last one that a card used.
+    /// For each MAC address, the number of offers since the client last used an offer.
     ignored: LruCache<MacAddr, u32>,
     /// Whether a client has chosen another DHCP server.
     other_server: bool,
@@ -169,14 +170,14 @@ impl State {
         self.machine(mac).map(|known| known.name.clone())
     }
 
-    /// Notes that an installer has found the identity mark, and returns whether the machine is to boot its disk instead.
+    /// Records that an installer has found the identity mark, and returns whether the machine should boot from its disk instead.
     pub fn send_to_disk(&mut self, accepted: &AcceptedReport) -> bool {
         let mac = self.fleet.configured(accepted.mac);
         self.fleet.marked.insert(mac, accepted.at);
         !self.machine(mac).is_some_and(|known| matches!(known.life, Life::Approved | Life::Installing(_)))
     }
 
-    /// Decides what a machine boots, when this client asks with this card.
+    /// Decides what a machine boots, for a request from this client and this network card.
     fn choose(&mut self, card: MacAddr, client: Client, now: Timestamp) -> Choice {
         let mac = self.fleet.configured(card);
         let known = self.fleet.machines.get(&mac);
@@ -269,7 +270,8 @@ impl State {
         (answer, Some(news))
     }
 
-    /// Counts offers that were not accepted. They only matter next to another DHCP server, which a client may prefer.
+    /// Counts an offer, and returns whether the client has ignored too many offers. Offers are only counted in proxy mode, where a
+    /// client may prefer the other DHCP server.
     fn count_ignored_offer(&mut self, packet: &Packet, port: Port) -> bool {
         if self.settings.dhcp.mode != DhcpMode::Proxy
             || port == Port::Boot
@@ -305,7 +307,7 @@ impl State {
         }
     }
 
-    /// What a machine starts. `token` is unique to this boot.
+    /// Decides what a machine does after it has requested its boot script. `token` is unique to this boot.
     pub fn start(&mut self, booting: &Booting<'_>, token: String, now: Timestamp) -> (Start, News) {
         let mut configured =
             [&booting.mac].into_iter().chain(booting.others).map(|mac| self.fleet.configured(*mac));
@@ -381,9 +383,9 @@ impl State {
 enum Missing {
     /// There is nothing to boot.
     Boot,
-    /// There is no loader for its architecture.
+    /// There is no loader for the client's architecture.
     Loader,
-    /// It needs TFTP, which is off.
+    /// The client needs TFTP, which is off.
     Tftp,
 }
 

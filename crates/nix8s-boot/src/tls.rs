@@ -24,7 +24,7 @@ impl Identity {
     /// Reads a certificate and its key from PEM.
     ///
     /// # Errors
-    /// When one is missing, or they do not belong together.
+    /// When the certificate or the key is missing, or they do not belong together.
     pub fn of(pem: &Redacted) -> io::Result<Self> {
         let pem = pem.expose().as_bytes();
         let certificate = CertificateDer::from_pem_slice(pem).map_err(io::Error::other)?;
@@ -35,7 +35,7 @@ impl Identity {
         let config = builder
             .and_then(|builder| builder.with_no_client_auth().with_single_cert(vec![certificate], key));
         let mut config = config.map_err(io::Error::other)?;
-        // An installer connects once.
+        // Session tickets are useless, because an installer connects once.
         config.send_tls13_tickets = 0;
         Ok(Self { pin, config: Arc::new(config) })
     }

@@ -1,7 +1,8 @@
 //! Tokens prove that a report comes from the current boot of a machine.
 //!
-//! A token is in a script that is sent over HTTP, so everyone on the boot network can read it. It is therefore valid for one card,
-//! one boot and one report, and expires after the boot timeout. If two host keys are reported with it, neither is trusted.
+//! A token is in a script that is sent over HTTP, so everyone on the boot network can read the token. It is therefore valid for
+//! one MAC address, one boot and one report, and expires after the boot timeout. If two host keys are reported with one token,
+//! neither key is trusted.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -19,55 +20,55 @@ const UNKNOWN_MAX: NonZeroUsize = NonZeroUsize::new(16_384).expect("it is not ze
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
-    /// The machine's card.
+    /// The machine's MAC address.
     pub mac: MacAddr,
     /// Whether the machine is configured.
     pub is_configured: bool,
     /// The random text.
     pub text: String,
-    /// When it expires.
+    /// When the token expires.
     pub until: Timestamp,
-    /// What has become of it.
+    /// Whether and how the token was used.
     pub usage: Usage,
 }
 
-/// What has become of a token.
+/// Whether and how a token was used.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Usage {
     /// No report has come yet.
     Unused,
-    /// It has expired without a report, which was reported.
+    /// The token has expired without a report, and the user has been told.
     Late,
-    /// It belongs to this report.
+    /// The token was used for this report.
     Used(Claim),
-    /// Two machines have used it.
+    /// Two machines have used the token.
     Contested,
 }
 
-/// What identifies a report.
+/// The values that identify a report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Claim {
-    /// The host key in it.
+    /// The host key in the report.
     pub host_key: String,
-    /// The digest of its sender's address and its content.
+    /// The digest of the sender's address and the report's content.
     pub digest: String,
 }
 
 /// Why a report is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// It is not the token of the last boot.
+    /// The token is not from the machine's last boot.
     #[error("the token is not from this machine's last boot")]
     Wrong,
-    /// It has expired: booting took too long, or the token was kept for another use.
+    /// The token has expired: booting took too long, or the token was kept for another use.
     #[error("the token has expired: the machine took longer than provisioning.pxe.bootTimeout")]
     Ended,
-    /// It was used for another report with the same host key.
+    /// The token was used for another report with the same host key.
     #[error("the token was used already")]
     Used,
-    /// It was used for a report with another host key.
+    /// The token was used for a report with another host key.
     #[error(
         "two machines have used its token, so neither is trusted: find out who else is on the network, \
          and reboot the machine"
@@ -75,7 +76,7 @@ pub enum Refused {
     Contested,
 }
 
-/// The issued tokens. However many unknown machines ask, those of configured ones stay.
+/// The issued tokens. Requests from unknown machines never evict the tokens of configured machines.
 #[derive(Debug)]
 pub struct Tokens {
     configured: BTreeMap<MacAddr, Token>,
@@ -89,7 +90,7 @@ impl Default for Tokens {
 }
 
 impl Tokens {
-    /// Adds a token. An earlier one of the same machine becomes invalid.
+    /// Adds a token. An earlier token of the same machine becomes invalid.
     pub fn put(&mut self, token: Token) {
         self.configured.remove(&token.mac);
         self.unknown.pop(&token.mac);
@@ -105,7 +106,7 @@ impl Tokens {
         self.configured.get(&mac).or_else(|| self.unknown.peek(&mac))
     }
 
-    /// All tokens, in the order in which they would be added again.
+    /// All tokens, in an order that keeps the eviction order if they are added again.
     pub fn iter(&self) -> impl Iterator<Item = &Token> {
         self.configured.values().chain(self.unknown.iter().rev().map(|(_, token)| token))
     }
@@ -113,7 +114,7 @@ impl Tokens {
     /// Uses a token for a report. The same report may come again, because the answer may be lost.
     ///
     /// # Errors
-    /// When it is invalid or expired, or belongs to another report.
+    /// When the token is invalid or expired, or belongs to another report.
     pub fn take(&mut self, mac: MacAddr, text: &str, claim: Claim, now: Timestamp) -> Result<(), Refused> {
         let token = self.configured.get_mut(&mac).or_else(|| self.unknown.peek_mut(&mac));
         let token = token.filter(|token| token.text == text).ok_or(Refused::Wrong)?;
@@ -133,7 +134,7 @@ impl Tokens {
         Ok(())
     }
 
-    /// Machines that did not report in time, each returned once.
+    /// Marks unused tokens that have expired as late, and returns their machines. Each machine is returned only once.
     pub fn late(&mut self, now: Timestamp) -> Vec<MacAddr> {
         let all = self.configured.values_mut().chain(self.unknown.iter_mut().map(|(_, token)| token));
         let late = all.filter(|token| token.until < now && token.usage == Usage::Unused);

@@ -1,4 +1,5 @@
-//! Finds out whether a machine that was sent to its disk has booted from it: otherwise its firmware starts over.
+//! Detects whether a machine has failed to boot from its disk. After such a failure, the firmware starts over and repeats its
+//! first request.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -12,11 +13,12 @@ const ONE_ATTEMPT: SignedDuration = SignedDuration::from_mins(2);
 /// A machine that asks again later than this has probably run its system meanwhile.
 const STARTED: SignedDuration = SignedDuration::from_mins(15);
 
-/// A boot in which a machine was sent to its disk.
+/// An attempt of a machine to boot from its disk.
 #[derive(Debug)]
 pub struct Trial {
     installation: String,
-    /// The first request. Firmware goes on with its other cards and protocols, for a minute each, before it tries the disk.
+    /// The sender of the first request. Firmware tries its other network cards and protocols, for a minute each, before it tries
+    /// the disk.
     first: (MacAddr, Client),
     at: Timestamp,
     /// Whether the firmware has started over.
@@ -24,7 +26,7 @@ pub struct Trial {
 }
 
 impl Trial {
-    /// The trial of an installation after a request.
+    /// Updates the trial of an installation for a new request, or starts a new trial.
     pub fn after(
         before: Option<Self>,
         installation: String,

@@ -40,7 +40,7 @@ const TOKEN: &str = "files/var/lib/rancher/k3s/server/token";
 
 /// The content of a backup.
 pub struct Content<'a> {
-    /// Its description.
+    /// The backup's description.
     pub manifest: &'a Manifest,
     /// The resolved configuration.
     pub configuration: &'a Value,
@@ -73,7 +73,7 @@ pub fn write_backup(out: impl Write, recipients: &[String], content: &Content<'_
     tar.into_inner()?.finish()?.finish()?.flush()
 }
 
-/// The header of a file that only its owner can read when it is unpacked.
+/// Builds the tar header of a file that only its owner can read after unpacking.
 fn header(size: u64) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_size(size);
@@ -84,7 +84,7 @@ fn header(size: u64) -> tar::Header {
 /// Decrypts a backup while it is read.
 ///
 /// # Errors
-/// When it is not a backup, or is encrypted for another recipient.
+/// When the file is not a backup, or is encrypted for another recipient.
 pub fn open_decrypted(file: File, keys: &[Box<dyn Identity>]) -> io::Result<impl Read + use<>> {
     let decryptor = Decryptor::new_buffered(BufReader::new(file)).map_err(io::Error::other)?;
     decryptor.decrypt(keys.iter().map(AsRef::as_ref)).map_err(io::Error::other)
@@ -92,7 +92,7 @@ pub fn open_decrypted(file: File, keys: &[Box<dyn Identity>]) -> io::Result<impl
 
 /// The content of a backup that nix8s shows.
 pub struct BackupContent {
-    /// Its description.
+    /// The backup's description.
     pub manifest: Manifest,
     /// The configuration of the cluster.
     pub configuration: Value,
@@ -107,7 +107,7 @@ pub struct BackupContent {
 /// Reads a decrypted backup from start to end, and checks that it is complete.
 ///
 /// # Errors
-/// When it is damaged or incomplete, or is not a backup.
+/// When the file is damaged or incomplete, or is not a backup.
 pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
     let wrong = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let (mut manifest, mut configuration, mut etcd, mut token) = (None, Value::Null, None, None);
@@ -158,7 +158,8 @@ fn read_manifest(entry: impl Read) -> io::Result<Manifest> {
     })
 }
 
-/// Whether a file in a backup of kubeadm or k0s has the keys of encrypted objects: all others are authorities, or the key of service accounts.
+/// Whether a file in a kubeadm or k0s backup holds the keys for encryption at rest. All other files belong to certificate
+/// authorities, or are the service account key.
 pub fn is_file_of_keys(path: &str) -> bool {
     !Path::new(path)
         .extension()
@@ -175,7 +176,7 @@ fn has_valid_checksum(snapshot: &mut impl Read, size: u64) -> io::Result<bool> {
     Ok(bytes == hash.finalize().as_slice())
 }
 
-/// Hashes the bytes that are written through it.
+/// A writer that hashes the bytes that pass through it.
 struct Hashing<'h, W>(&'h mut Sha256, W);
 
 impl<W: Write> Write for Hashing<'_, W> {

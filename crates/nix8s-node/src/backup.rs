@@ -24,7 +24,7 @@ use crate::archive;
 use crate::archive::Content;
 use crate::error::NodeError;
 
-/// The directory of a snapshot until it has been read.
+/// The temporary directory that holds the etcd snapshot until it has been read.
 const DIRECTORY: &str = "/var/lib/nix8s/backup";
 
 /// k3s keeps its certificate authorities in etcd, encrypted with this token.
@@ -54,7 +54,7 @@ const K0S: [&str; 8] = [
     "/var/lib/k0s/pki/sa.pub",
 ];
 
-/// A directory that only root can read, and that is removed when this is dropped.
+/// A temporary directory that only root can read. It is removed on drop.
 pub struct Directory(PathBuf);
 
 impl Directory {
@@ -69,7 +69,7 @@ impl Directory {
         Ok(Self(at))
     }
 
-    /// Fails if its disk has no room for this many bytes: it may be the disk of etcd, which must not fill up.
+    /// Fails if the directory's disk has no room for this many bytes. The disk may be etcd's, which must not fill up.
     pub fn has_room_for(&self, bytes: u64) -> Result<(), NodeError> {
         let cannot = |error: rustix::io::Errno| failed("could not check the free disk space").because(error);
         let disk = rustix::fs::statvfs(&self.0).map_err(cannot)?;
@@ -81,7 +81,7 @@ impl Directory {
         Err(failed(format!("{} has {free} MB free, but {needed} MB are needed", self.0.display())))
     }
 
-    /// The path of a file in it.
+    /// The path of a file in the directory.
     pub fn at(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
@@ -89,7 +89,7 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        // The next run removes it again.
+        // If this fails, the next run removes the directory.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -106,7 +106,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     if !probe.datastore {
         return Err(failed("this machine has no etcd"));
     }
-    // The alarm is part of the data, and Kubernetes could not start on it.
+    // etcd's NOSPACE alarm would be part of the snapshot, and Kubernetes could not start from such a snapshot.
     if probe.etcd_data.is_some_and(|data| data.is_full) {
         return Err(failed(
             "etcd is full, so its backup could not be restored: run `nix8s apply` to free space",
@@ -119,7 +119,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     let directory = Directory::new(machine, DIRECTORY)?;
     let database = machine.at(wanted.distribution.row().etcd_data).join("member/snap/db");
     directory.has_room_for(fs::metadata(database).map_or(0, |database| database.len()).saturating_mul(2))?;
-    // What is created while the snapshot is written may be missing in it.
+    // The time is taken first, because objects that are created while the snapshot is written may be missing from it.
     let at = Timestamp::now();
     let (etcd, files): (PathBuf, &[&str]) = match wanted.distribution {
         Distribution::K3s => (snapshot_with_k3s(machine, &directory)?, &K3S),
@@ -155,7 +155,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     Ok(())
 }
 
-/// The file with the keys by which the API server encrypts objects in etcd, if it does. k3s keeps its own in etcd.
+/// The path of the API server's EncryptionConfiguration, if objects are encrypted at rest. k3s keeps its keys in etcd.
 pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<String> {
     const FLAG: &str = "encryption-provider-config";
     let read = |path: &str| fs::read_to_string(machine.at(path)).ok();
@@ -173,7 +173,7 @@ pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<
     }
 }
 
-/// Fails if k3s still runs with a former token: the saved one would not fit the data, which has the new one.
+/// Fails if k3s still runs with an old token: the backup would contain the old token, but the data uses the new token.
 fn ensure_token_is_current(machine: &Machine) -> Result<(), NodeError> {
     let read = |path: &str| fs::read_to_string(machine.at(path)).ok().map(Redacted::new);
     // Servers that nix8s did not install have no file with the token.
@@ -200,7 +200,7 @@ fn snapshot_with_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf
     let cannot = |error: io::Error| failed("could not find the k3s snapshot").because(error);
     fs::create_dir(&saved).map_err(cannot)?;
     let dir = format!("--etcd-snapshot-dir={}", text(&saved));
-    // `etcd-snapshot-compress` in the server's configuration would make an archive of it.
+    // `etcd-snapshot-compress` in the server's configuration would otherwise compress the snapshot.
     let plain = "--etcd-snapshot-compress=false";
     machine.run(&["k3s", "etcd-snapshot", "save", "--name=nix8s", plain, &dir])?;
     let found = fs::read_dir(&saved).map_err(cannot)?.filter_map(Result::ok).find(|entry| {
@@ -211,12 +211,12 @@ fn snapshot_with_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf
         .ok_or_else(|| failed("k3s created no snapshot: `journalctl -u k3s` on the machine shows why"))?;
     fs::hard_link(found.path(), &kept).map_err(cannot)?;
     let name = found.file_name().to_string_lossy().into_owned();
-    // A record that stays does no harm.
+    // A leftover snapshot record does no harm.
     let _ = machine.status(&["k3s", "etcd-snapshot", "delete", &dir, &name]);
     Ok(kept)
 }
 
-/// Saves a snapshot to the file in the second argument; the first is the machine's root.
+/// A script that saves a snapshot to the file in its second argument. The first argument is the machine's root directory.
 const SAVE: &str = r#"
 etcd_find "$1" || { echo "etcd does not answer on this machine" >&2; exit 69; }
 ETCDCTL_API=3 etcd_ctl snapshot save "$2""#;

@@ -1,4 +1,5 @@
-//! Creates certificates: self-signed ones, and authorities that are signed by the previous one, so that its clients trust them too.
+//! Creates CA certificates. A new CA is self-signed, and can also be cross-signed by the previous CA, so that clients of the
+//! previous CA trust it too.
 
 pub mod request;
 
@@ -46,42 +47,42 @@ use x509_cert::spki::SubjectPublicKeyInfoOwned;
 use x509_cert::time::Time;
 use x509_cert::time::Validity;
 
-/// How long an authority is valid: as long as those of k3s and kubeadm.
+/// How long a CA is valid: ten years, like the CAs of k3s and kubeadm.
 const VALID: SignedDuration = SignedDuration::from_hours(3650 * 24);
 
-/// The clocks of machines differ a little, and a certificate that is not valid yet is refused.
+/// How far certificates are backdated: the clocks of machines differ a little, and a certificate that is not valid yet is refused.
 const BEFORE_NOW: SignedDuration = SignedDuration::from_hours(1);
 
-/// id-ecPublicKey and secp256r1 (RFC 5480); how certificates are signed (RFC 5758, RFC 4055).
+/// The OIDs of id-ecPublicKey and secp256r1 (RFC 5480), and of the signature algorithms (RFC 5758, RFC 4055).
 const EC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
 const ECDSA_SHA256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.2");
 const ECDSA_SHA384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.3");
 const RSA_SHA256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.11");
 
-/// A new authority.
+/// A new certificate authority (CA).
 pub struct Authority {
-    /// Its certificate, signed by the previous authority, in PEM.
+    /// The CA's certificate, cross-signed by the previous CA, in PEM.
     pub vouched: String,
-    /// Its self-signed certificate.
+    /// The CA's self-signed certificate, in PEM.
     pub own: String,
-    /// Its key, in PEM.
+    /// The CA's private key, in PEM.
     pub key: Redacted,
 }
 
-/// Why no authority could be created.
+/// Why a CA could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum NotMade {
-    /// The certificate of the previous one is invalid.
+    /// The certificate of the previous CA is invalid.
     #[error("its current certificate cannot be used")]
     Certificate(#[from] der::Error),
-    /// The key of the previous one is invalid.
+    /// The key of the previous CA is invalid.
     #[error(
         "its current key does not match its certificate, or is not RSA or ECDSA (P-256, P-384) as created by \
          k3s and kubeadm"
     )]
     Key,
-    /// The certificate is signed by another authority.
+    /// The certificate is signed by another CA.
     #[error("it has no self-signed certificate")]
     NotAlone,
     /// There are no random numbers.
@@ -92,21 +93,21 @@ pub enum NotMade {
 /// Why kubeadm cannot create a working cluster with the user's certificate authority.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnusableAuthority {
-    /// kubeadm publishes the certificate file.
+    /// The file is not a certificate, or contains a private key, which kubeadm would publish with the file.
     #[error("pki.caCert must be a PEM certificate, without a private key")]
     NoCertificate,
-    /// The controller manager would not start, and the API server would accept all clients of the parent CA.
+    /// The file is a chain: the controller manager would not start, and the API server would accept all clients of the parent CA.
     #[error(
         "pki.caCert has several certificates: keep only the certificate of the CA that signs, without its chain"
     )]
     Chain,
-    /// Clients would refuse every certificate that it signs.
+    /// The certificate is not a CA certificate, so clients would refuse every certificate that it signs.
     #[error("pki.caCert is not the certificate of a CA: its basic constraints need CA:TRUE")]
     NotAuthority,
-    /// It is not valid now.
+    /// The certificate has expired, or is not valid yet.
     #[error("pki.caCert has expired, or is not valid yet")]
     NotValidNow,
-    /// kubeadm would take an unreadable key for a CA that signs elsewhere.
+    /// The key is unusable. kubeadm would treat a CA with an unreadable key as an external CA.
     #[error(
         "pki.caKey must be the private key of pki.caCert, as PEM without a passphrase: RSA with 2048 to 4096 bits, \
          or ECDSA with P-256 or P-384"
@@ -114,7 +115,7 @@ pub enum UnusableAuthority {
     Key,
 }
 
-/// Checks the user's CA certificate, and its key if the key is at hand.
+/// Checks the user's CA certificate, and its key if the key is given.
 pub fn check_own_authority(
     certificate: &str,
     key: Option<&Redacted>,
@@ -145,7 +146,7 @@ pub fn check_own_authority(
     if key.is_none_or(fits) { Ok(()) } else { Err(UnusableAuthority::Key) }
 }
 
-/// The blocks whose label ends with `label`. OpenSSL writes other blocks and plain text into the same files.
+/// Lists the PEM blocks whose label ends with `label`. OpenSSL writes other blocks and plain text into the same files.
 fn list_pem_blocks<'a>(text: &'a str, label: &str) -> Vec<&'a str> {
     let end = format!("{label}-----");
     let cut = |(start, _)| {
@@ -161,11 +162,11 @@ fn list_pem_blocks<'a>(text: &'a str, label: &str) -> Vec<&'a str> {
 struct Issuer<'a> {
     name: &'a Name,
     key: &'a Key,
-    /// The identifier of the key in its own certificate: programs may use it to find the next certificate in a chain.
+    /// The subject key identifier in the issuer's certificate. Clients may use it to find the next certificate in a chain.
     id: Option<SubjectKeyIdentifier>,
 }
 
-/// Creates the successor of an authority, whose certificate and key are given in PEM.
+/// Creates the successor of a CA, whose certificate and key are given in PEM.
 pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result<Authority, NotMade> {
     let before = Certificate::load_pem_chain(certificate.as_bytes())?;
     let before = &before.first().ok_or(NotMade::Key)?.tbs_certificate;
@@ -195,7 +196,7 @@ pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotM
     ))
 }
 
-/// After a rotation: the authority's certificate that does not depend on the previous authority.
+/// Extracts the new CA's self-signed certificate from the bundle that a rotation has left.
 pub fn extract_standalone_certificate(certificates: &str) -> Result<String, NotMade> {
     let all = Certificate::load_pem_chain(certificates.as_bytes())?;
     let key = |one: &Certificate| one.tbs_certificate.subject_public_key_info.clone();
@@ -213,7 +214,7 @@ enum Key {
 }
 
 impl Key {
-    /// A new key, and its PEM.
+    /// Generates a key, and returns it with its PEM.
     fn generate(random: &SystemRandom) -> Result<(Self, Redacted), NotMade> {
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA, random).map_err(|_| NotMade::Random)?;
         let pair =
@@ -222,7 +223,7 @@ impl Key {
         Ok((Self::Ecdsa(ECDSA_SHA256, pair), Redacted::new(text.map_err(der::Error::from)?)))
     }
 
-    /// The key in a PEM file of k3s or kubeadm (SEC 1, PKCS #1) or of this module (PKCS #8).
+    /// Parses a PEM key that k3s or kubeadm (SEC 1, PKCS #1) or this module (PKCS #8) has written.
     fn read(key: &Redacted, public: &[u8], random: &SystemRandom) -> Result<Self, NotMade> {
         let (label, document) = pem::decode_vec(key.expose().as_bytes()).map_err(|_| NotMade::Key)?;
         let ecdsa = |curve: &'static EcdsaSigningAlgorithm, signs| {
@@ -274,7 +275,7 @@ impl Key {
     }
 }
 
-/// The private number in an ECPrivateKey (RFC 5915), whose other fields are optional.
+/// Extracts the private scalar from an ECPrivateKey (RFC 5915), whose other fields are optional.
 fn private_part(document: &[u8]) -> der::Result<Vec<u8>> {
     SliceReader::new(document)?.sequence(|fields| {
         u8::decode(fields)?;
@@ -284,7 +285,7 @@ fn private_part(document: &[u8]) -> der::Result<Vec<u8>> {
     })
 }
 
-/// The certificate of an authority with this public key (ECDSA, P-256), in PEM.
+/// Issues a CA certificate for this public key (ECDSA, P-256), in PEM.
 fn issue_ca_certificate(
     name: &Name,
     key: &[u8],
@@ -319,7 +320,7 @@ fn issue_ca_certificate(
         .to_pem(LineEnding::LF)?)
 }
 
-/// The extensions of an authority's certificate (RFC 5280, 4.2.1).
+/// Builds the extensions of a CA certificate (RFC 5280, 4.2.1).
 fn extensions(name: &Name, key: &[u8], issuer: Option<SubjectKeyIdentifier>) -> der::Result<Vec<Extension>> {
     let signs = KeyUsages::DigitalSignature | KeyUsages::KeyEncipherment | KeyUsages::KeyCertSign;
     // Any identifier works that is always the same for a key.

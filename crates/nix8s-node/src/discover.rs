@@ -1,4 +1,4 @@
-//! Collects this machine's hardware: reads the files below `/proc`, `/sys` and `/dev` that core needs.
+//! Discovers this machine's hardware: reads the files below `/proc`, `/sys` and `/dev` that `nix8s-core` parses.
 
 use std::fs;
 use std::io::Read;
@@ -15,7 +15,8 @@ use super::machine::Machine;
 use super::report::report_hardware;
 use crate::error::NodeError;
 
-/// The files there are much shorter, except for cpuinfo of a machine with many processors.
+/// The maximum size that is read from a file. All files are much shorter, except `/proc/cpuinfo` on a machine with many
+/// processors.
 const BYTES_MAX: u64 = 4 << 20;
 
 /// Prints the hardware as JSON, and reports it to the boot server that started this machine, if there is one.

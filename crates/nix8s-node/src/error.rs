@@ -1,19 +1,19 @@
-//! The errors of the program on machines.
+//! The errors of the binary that runs on machines.
 
 use std::error::Error;
 
-/// Why a verb did not succeed. nix8s reads the kind from the exit code.
+/// Why a subcommand did not succeed. nix8s reads the kind from the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The arguments or the standard input are wrong.
     Usage,
     /// The standard input cannot be read.
     File,
-    /// The verb failed.
+    /// The subcommand failed.
     Failed,
-    /// The machine refused the verb and changed nothing.
+    /// The machine refused the subcommand and changed nothing.
     Refused,
-    /// The machine has returned to its previous system.
+    /// The machine has rolled back to its previous system.
     RolledBack,
 }
 
@@ -30,7 +30,7 @@ impl ErrorKind {
     }
 }
 
-/// The error that ended a verb.
+/// The error that ended a subcommand.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct NodeError {

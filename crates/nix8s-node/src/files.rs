@@ -41,7 +41,7 @@ fn is_managed(path: &str) -> bool {
     path.strip_prefix(MANAGED).is_some_and(|rest| rest.split('/').all(plain))
 }
 
-/// Writes a file.
+/// Writes a file in nix8s's directory, and refuses any other path.
 pub fn write_managed_file(machine: &Machine, path: &str, bytes: &[u8]) -> Result<(), NodeError> {
     if !is_managed(path) {
         return Err(NodeError::new(ErrorKind::Refused, format!("{path:?} is not below {MANAGED}")));
@@ -76,7 +76,7 @@ fn wait_for_watchers(machine: &Machine) {
     }
 }
 
-/// Prints a file.
+/// Prints a file in nix8s's directory, the saved token or an admin kubeconfig, and refuses any other path.
 pub fn print_file(machine: &Machine, path: &str) -> Result<(), NodeError> {
     if !is_managed(path)
         && path != SAVED_TOKEN
@@ -115,7 +115,7 @@ pub fn write_secrets(machine: &Machine, payload: &Redacted) -> Result<(), NodeEr
     }
     for (path, file) in &files {
         let at = machine.at(path);
-        // An unchanged file keeps its time, so that a program which started later is known to have read it.
+        // An unchanged file keeps its modification time, so that a program that started after that time is known to have read it.
         let is_there = fs::read(&at).is_ok_and(|there| there == file.text.expose().as_bytes());
         if is_there && fs::metadata(&at).is_ok_and(|there| there.permissions().mode() & 0o7777 == file.mode) {
             continue;

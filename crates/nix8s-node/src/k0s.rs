@@ -1,4 +1,4 @@
-//! Controls k0s on this machine: what it does when it starts.
+//! Controls whether k0s on this machine starts a new cluster, joins a cluster, or keeps its data.
 
 use std::fs;
 use std::io;
@@ -45,7 +45,7 @@ pub fn keep_existing_data(machine: &Machine) -> Result<(), NodeError> {
     write(machine, ROLE_FILE, "stay\n")
 }
 
-/// Restarts k0s so that its kubelet asks for new certificates: with this token, which is empty on a control plane.
+/// Restarts k0s so that its kubelet requests new certificates with this token. The token is empty on a control plane.
 pub fn log_in_again(machine: &Machine, token: &Redacted) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k0s.service"])?;
     if !token.expose().is_empty() {
@@ -55,10 +55,12 @@ pub fn log_in_again(machine: &Machine, token: &Redacted) -> Result<(), NodeError
     machine.run(&["sh", "-c", LOGS_IN])
 }
 
-/// Makes k0s ask for new certificates for its kubelet, which it does only without its kubeconfig (k0s, pkg/component/worker/utils.go).
+/// Makes k0s request new kubelet certificates. k0s only does that if the kubelet's kubeconfig is missing (k0s,
+/// pkg/component/worker/utils.go).
 ///
-/// The kubelet's key is removed: a request is named after its key, so the same key would get the earlier certificate again (Kubernetes,
-/// pkg/kubelet/certificate/bootstrap). The certificate stays, so that the next run notices an expired one if this one is interrupted.
+/// The kubelet's key is removed: a certificate signing request is named after its key, so the same key would get the earlier
+/// certificate again (Kubernetes, pkg/kubelet/certificate/bootstrap). The certificate stays, so that the next run notices an
+/// expired certificate if this run is interrupted.
 pub fn forget_kubelet(machine: &Machine) -> Result<(), NodeError> {
     const CLIENT: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
     const END: &str = "-----END CERTIFICATE-----\n";
@@ -84,7 +86,7 @@ fn write(machine: &Machine, path: &str, text: &str) -> Result<(), NodeError> {
     written.map_err(|error| failed(format!("could not write {path}")).because(error))
 }
 
-/// Restarts k0s, because one that is trying to join with an earlier token does not stop by itself.
+/// Restarts k0s. A start is not enough, because a k0s that is trying to join with an earlier token does not stop by itself.
 fn start(machine: &Machine) -> Result<(), NodeError> {
     machine.run(&["systemctl", "restart", "--no-block", "k0s.service"])
 }

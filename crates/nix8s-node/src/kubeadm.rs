@@ -1,9 +1,9 @@
-//! Runs kubeadm on this machine to its end, even if the connection breaks.
+//! Runs kubeadm on this machine to completion, even if the ssh connection breaks.
 //!
-//! kubeadm runs in a systemd unit that exists only once: nothing would complete half a control plane, and two processes
-//! that change the same files would damage them. Its output goes to the journal, and is printed from there. It does not
-//! get our own output (`--pipe` of systemd-run): that breaks with the connection, and a Go program dies when it cannot
-//! write to it, even if SIGPIPE is ignored.
+//! kubeadm runs in a systemd unit, of which only one instance can exist: nothing would complete a half-built control plane, and
+//! two processes that change the same files would damage them. kubeadm's output goes to the journal, and is printed from there.
+//! `--pipe` of systemd-run is not used: the pipe breaks with the connection, and a Go program dies when it cannot write its
+//! output, even if SIGPIPE is ignored.
 
 pub mod etcd;
 pub mod keys;
@@ -23,7 +23,7 @@ use super::machine::Machine;
 use super::switch::find_own_program;
 use crate::error::NodeError;
 
-/// Runs kubeadm with these arguments: that of the running system, or of another system on this machine.
+/// Runs kubeadm with these arguments. The binary comes from the system `of`, or else from the running system.
 pub fn run_kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) -> Result<(), NodeError> {
     is_free(machine)?;
     match arguments {
@@ -47,8 +47,8 @@ pub fn init_cluster(machine: &Machine, arguments: &[&str]) -> Result<(), NodeErr
     run_in_unit(machine, "init", &[&["sh", "-c", etcd::INIT, "sh"], arguments].concat(), &[])
 }
 
-/// The failed checks that `kubeadm upgrade` should ignore: those that were configured for joining the cluster, or for
-/// initialising it. kubeadm repeats these checks and reads neither file.
+/// Builds the flag with the preflight checks that `kubeadm upgrade` should ignore: the checks that the join or init configuration
+/// ignores. An upgrade repeats these checks, but reads neither file.
 fn ignored_checks(machine: &Machine) -> String {
     let texts = [JOIN, INIT].into_iter().filter_map(|path| fs::read_to_string(machine.at(path)).ok());
     let texts: Vec<String> = texts.collect();
@@ -59,7 +59,7 @@ fn ignored_checks(machine: &Machine) -> String {
         .flatten()
         .filter_map(|error| error.as_str().map(str::to_owned))
         .collect();
-    // This check starts a pod, for which there is no place if this node is drained and all others are tainted
+    // The check `CreateJob` starts a pod, which cannot be scheduled if this node is drained and all other nodes are tainted
     // (kubeadm, phases/upgrade/health.go). kubeadm refuses other names next to `all`.
     if !errors.iter().any(|error| error.eq_ignore_ascii_case("all")) {
         errors.insert("CreateJob".to_owned());
@@ -73,11 +73,11 @@ const JOIN: &str = "/etc/kubernetes/kubeadm-join.json";
 /// The configuration for initialising the cluster: JSON documents.
 const INIT: &str = "/etc/kubernetes/kubeadm.yaml";
 
-/// In memory, so that it is gone after a reboot.
+/// The join configuration with its secrets. The file is in memory, so that it is gone after a reboot.
 const WITH_SECRETS: &str = "/run/nix8s/kubeadm-join.json";
 
-/// Joins the cluster. The token is in a file that only root can read, for as long as joining takes, and in no process
-/// list and no unit.
+/// Joins the cluster. The token is in a file that only root can read, for as long as joining takes. It appears in no process list
+/// and in no unit.
 pub fn join_cluster(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
     is_free(machine)?;
     // kubeadm starts the kubelet, but not the container runtime. Runtimes other than containerd have another unit.
@@ -100,7 +100,7 @@ pub fn join_cluster(machine: &Machine, arguments: &str) -> Result<(), NodeError>
     }
 }
 
-/// Renews the certificates, and restarts the programs that use them.
+/// The script that renews the certificates, and restarts the programs that use them.
 const RENEW: &str = include_str!("kubeadm/renew.sh");
 
 /// Renews the certificates of this control plane.
@@ -109,7 +109,7 @@ pub fn renew_certificates(machine: &Machine) -> Result<(), NodeError> {
     run_in_unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &find_own_program()?], &[])
 }
 
-/// Checks that kubeadm is not running. systemd also ensures that when it starts the unit.
+/// Checks that kubeadm is not running. systemd also refuses to start a second instance of the unit.
 pub fn is_free(machine: &Machine) -> Result<(), NodeError> {
     match machine.status(&["systemctl", "is-active", "--quiet", &format!("{UNIT}.service")])? {
         0 => Err(failed(BUSY)),
@@ -117,7 +117,7 @@ pub fn is_free(machine: &Machine) -> Result<(), NodeError> {
     }
 }
 
-/// Runs kubeadm and waits for its end.
+/// Runs kubeadm and waits until it exits.
 pub fn run(machine: &Machine, argv: &[&str]) -> Result<(), NodeError> {
     run_with(machine, argv, &[])
 }
@@ -130,7 +130,8 @@ fn run_with(machine: &Machine, argv: &[&str], properties: &[&str]) -> Result<(),
 fn run_in_unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
     // A unit has systemd's own PATH, and kubeadm calls crictl, iptables, kubelet and more.
     let path = format!("--setenv=PATH={}", machine::build_search_path(std::env::var("PATH").ok().as_deref()));
-    // Whatever kubeadm wrote is completed, even if the connection is lost.
+    // During a CA rotation, the files that kubeadm writes need certificate chains. The unit adds them, even if the connection is
+    // lost.
     let completes =
         format!("--property=ExecStopPost=\"{}\" on-node kubeadm-authorities complete", find_own_program()?);
     let proxies = list_proxy_options(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()));
@@ -144,8 +145,8 @@ fn run_in_unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]
     Err(failed(format!("{what}; `journalctl -u {UNIT}` on the machine has its full output")))
 }
 
-/// The proxy variables, which kubeadm passes on to the control plane's pods. They are given by name: every user of the
-/// machine can read their values in NixOS's configuration, but they need not be in a process list.
+/// Lists the systemd-run options for the proxy variables, which kubeadm passes on to the control plane's pods. Only the names are
+/// passed: every user of the machine can read the values in the NixOS configuration, but they need not be in a process list.
 fn list_proxy_options(names: impl Iterator<Item = String>) -> Vec<String> {
     let is_proxy = |name: &String| name.to_lowercase().ends_with("_proxy");
     let mut all: Vec<String> = names.filter(is_proxy).map(|name| format!("--setenv={name}")).collect();

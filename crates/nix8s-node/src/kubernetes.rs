@@ -1,4 +1,4 @@
-//! Kubernetes on the machine itself: health checks, leaving the cluster, asking etcd.
+//! Kubernetes operations on the machine itself: running health checks, leaving the cluster, and querying etcd.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -49,7 +49,8 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<()
     for HttpGate { url, expect } in &asked.http {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "10", "--output", "/dev/null"]);
-        // The URL may have a password, so it is no argument. It is short enough for the buffer of a pipe.
+        // The URL may contain a password, so it is passed on stdin and not as an argument. It is short enough for the buffer of a
+        // pipe.
         let settings = std::io::pipe().and_then(|(reader, mut writer)| {
             writeln!(writer, "url = {}", nix8s_core::tool::curl::quote_value(url)).map(|()| reader)
         });
@@ -65,7 +66,7 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<()
     Ok(())
 }
 
-/// The programs with which a system checks its own settings (`nix8s.healthChecks`).
+/// The directory of the programs with which a system checks its own settings (`nix8s.healthChecks`).
 const CHECKS: &str = "/etc/nix8s/checks";
 
 /// Runs the programs in a directory. Returns the name of each program that has failed, with the last line of its output.
@@ -95,9 +96,9 @@ fn capture_output(command: &mut Command) -> String {
     }
 }
 
-/// k3s exits when its member is removed from etcd, and systemd restarts it five seconds later: it would join as another
-/// member, which is dead as soon as the machine is cleaned. This file prevents the restart. It is in memory, so it is
-/// gone after a reboot.
+/// The systemd drop-in that prevents k3s from restarting. k3s exits when its member is removed from etcd, and systemd would
+/// restart it five seconds later. k3s would then join as a new member, which is dead as soon as the machine is cleaned. The file
+/// is in memory, so it is gone after a reboot.
 const STAYS_OUT: &str = "/run/systemd/system/k3s.service.d/nix8s-leaves.conf";
 
 /// Prevents k3s from restarting automatically.
@@ -112,8 +113,8 @@ pub fn stay_out(machine: &Machine) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Allows k3s to restart automatically, and starts it if it has exited: this machine gets new membership data, so it
-/// stays in the cluster. Until then its probe reports no membership data.
+/// Allows k3s to restart automatically, and starts k3s if it has exited. A machine that gets new membership data stays in the
+/// cluster. Until then, its probe reports no membership data.
 pub fn come_back(machine: &Machine) -> Result<(), NodeError> {
     match fs::remove_file(machine.at(STAYS_OUT)) {
         Ok(()) => {
@@ -125,7 +126,7 @@ pub fn come_back(machine: &Machine) -> Result<(), NodeError> {
     }
 }
 
-/// Removes the certificates of k3s, which creates new ones when it starts. k3s is started even if that fails.
+/// Removes the certificates of k3s, which creates new certificates when it starts. k3s is started even if the removal fails.
 pub fn renew_k3s(machine: &Machine) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let rotated = machine.run(&["k3s", "certificate", "rotate"]);
@@ -135,7 +136,7 @@ pub fn renew_k3s(machine: &Machine) -> Result<(), NodeError> {
 
 const K3S_AGENT: &str = "/var/lib/rancher/k3s/agent";
 
-/// Files that a distribution leaves behind. Data of workloads is in other directories, and stays.
+/// The files that k3s leaves behind. Data of workloads is in other directories, and stays.
 const K3S: [&str; 7] = [
     STAYS_OUT,
     K3S_AGENT,
@@ -155,8 +156,8 @@ const KUBEADM: [&str; 5] = [
     tool::kubeadm::FORMER_AUTHORITY,
 ];
 
-/// containerd watches this directory: 2.x exits when it is removed, and 1.7 does not notice networks in a new one
-/// (internal/cri/server/cni_conf_syncer.go).
+/// The directory of CNI configurations, which is emptied instead of removed. containerd watches it: 2.x exits when the directory
+/// is removed, and 1.7 does not notice networks in a recreated directory (internal/cri/server/cni_conf_syncer.go).
 const NETWORKS: &str = "/etc/cni/net.d";
 
 /// Stops the distribution and removes its state.
@@ -182,9 +183,9 @@ fn remove_state(
             kubeadm::is_free(machine)?;
             (&[&["systemctl", "stop", "kubelet.service"], &["kubeadm", "reset", "--force"]], &KUBEADM)
         }
-        // A program of the machine's system, which removes all state too. `k0s reset` does not work on NixOS: it
-        // deletes users of the system, tries to remove a read-only unit, and leaves etcd's data behind if that is on
-        // its own disk (k0s, pkg/cleanup).
+        // `nix8s-clean-k0s` is part of the machine's system, and also removes all state. `k0s reset` does not work on NixOS: it
+        // deletes system users, tries to remove a read-only unit, and leaves etcd's data behind if the data is on its own disk
+        // (k0s, pkg/cleanup).
         Distribution::K0s => (&[&["nix8s-clean-k0s"]], &[tool::k0s::NEXT_AUTHORITIES]),
     };
     let mut wrong = Vec::new();
@@ -197,7 +198,8 @@ fn remove_state(
     if !wrong.is_empty() {
         return Err(failed(format!("nothing was removed: {}", wrong.join("; "))));
     }
-    // The bridge has an address from the pod network of the former Node, and the next one may get another (flannel-io/flannel#820).
+    // The bridge has an address from the pod CIDR of the former Node, and the next Node may get another CIDR
+    // (flannel-io/flannel#820).
     if distribution == Distribution::Kubeadm && machine.at("/sys/class/net/cni0").exists() {
         machine.run(&["ip", "link", "delete", "cni0"])?;
     }
@@ -254,8 +256,8 @@ pub fn run_etcdctl(machine: &Machine, arguments: &[String]) -> Result<(), NodeEr
     }
 }
 
-/// Runs etcdctl with all arguments but the first, which is the machine's root; exits with [`SILENT`] if no etcd
-/// answers.
+/// A script that runs etcdctl with all arguments but the first, which is the machine's root directory. It exits with [`SILENT`] if
+/// no etcd answers.
 const ETCDCTL: &str = r#"
 etcd_find "$1" || exit 69
 shift

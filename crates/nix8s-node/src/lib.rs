@@ -1,8 +1,8 @@
-//! The program that runs on machines. nix8s copies `nix8s-node` to each machine and calls it over SSH; users do not run
-//! it. The command line has the same verbs as `nix8s on-node`.
+//! The binary that runs on machines. nix8s copies `nix8s-node` to each machine and calls it over SSH; users do not run it. Its
+//! command line has the same subcommands as `nix8s on-node`.
 //!
-//! Each verb is a small task on the machine itself, as root: writing files atomically, checking that this is the planned
-//! machine, or switching systems with automatic rollback. Core makes the decisions, and this crate carries them out.
+//! Each subcommand is a small task on the machine itself, as root: writing files atomically, checking that this is the planned
+//! machine, or switching systems with automatic rollback. `nix8s-core` makes the decisions, and this crate carries them out.
 
 pub mod archive;
 mod authority;
@@ -290,10 +290,10 @@ struct Again {
     node: String,
 }
 
-/// Runs a verb.
+/// Runs a subcommand.
 ///
 /// # Errors
-/// If the machine refuses the verb, or the verb fails.
+/// If the machine refuses the subcommand, or the subcommand fails.
 pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
     let machine = Machine::new(args.root.clone());
     let subject = find_exclusive_subject(&args.verb);
@@ -325,7 +325,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::ConfirmSwitch { nonce } => switch::confirm_switch(&machine, nonce),
         Verb::ConfirmBoot { system } => switch::confirm_boot(&machine, system),
         Verb::Activated { nonce } => {
-            // systemd sets the name of a signal if one ended the process.
+            // If a signal ended the process, `EXIT_STATUS` is the signal's name and not a number.
             let status = std::env::var("EXIT_STATUS").ok().and_then(|status| status.parse().ok());
             switch::handle_activation_end(&machine, nonce, status)
         }
@@ -390,7 +390,7 @@ fn starts_kubernetes(verb: &Verb) -> bool {
         || matches!(verb, Verb::Kubeadm { arguments, .. } if arguments.first().is_some_and(|word| word == "init"))
 }
 
-/// The data that a verb needs for itself.
+/// The name of the lock that a subcommand must hold, if it needs exclusive access to some data.
 fn find_exclusive_subject(verb: &Verb) -> Option<&'static str> {
     let needs_datastore = matches!(
         verb,
@@ -422,7 +422,8 @@ fn confirm(machine: &Machine) -> Result<(), NodeError> {
     Err(NodeError::new(ErrorKind::Refused, differs.join("; ")))
 }
 
-/// Gives the planned disk the path that its system was evaluated with. A link of an earlier attempt is removed in any case.
+/// Links the planned disk to the path that the machine's system was evaluated with. A link from an earlier attempt is removed in
+/// any case.
 fn link_rule_disk(machine: &Machine, device: Option<&str>) -> Result<(), NodeError> {
     let link = machine.at(RULE_DISK);
     let _ = std::fs::remove_file(&link);

@@ -1,4 +1,5 @@
-//! Selects the system for every boot, or only for the next one (core's `tool::boot_loader` reads the menus).
+//! Selects the system that the boot loader starts, for every boot or only for the next boot. `tool::boot_loader` in `nix8s-core`
+//! parses the boot menus.
 
 use std::fs;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub const VARIABLES: [&str; 2] = ["--setenv=LOCALE_ARCHIVE", "--setenv=NIXOS_NO_
 /// The systemd unit that writes the boot loader.
 const BOOT_LOADER: &str = "nix8s-boot-loader";
 
-/// Boots this system from now on, and cancels the choice for the next boot only.
+/// Makes this system the boot default, and cancels any one-shot boot entry.
 pub fn make_default(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
     set_profile(machine, system)?;
     install(machine, system)?;
@@ -25,8 +26,8 @@ pub fn make_default(machine: &Machine, system: &StorePath) -> Result<(), NodeErr
     Ok(())
 }
 
-/// Boots this system from now on, after a rollback from the system `from`. The generations of `from` are
-/// deleted, because its kernel may have filled up the boot partition.
+/// Makes this system the boot default after a rollback from the system `from`. The generations of `from` are deleted, because its
+/// kernel may have filled up the boot partition.
 pub fn return_to(machine: &Machine, system: &StorePath, from: &StorePath) -> Result<(), NodeError> {
     set_profile(machine, system)?;
     // If the same system was only rebooted, there is no generation to delete.
@@ -64,9 +65,10 @@ fn set_profile(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
     machine.run(&["nix-env", "--profile", PROFILE, "--set", system.as_str()])
 }
 
-/// Writes the boot loader in a systemd service, because the machine could not boot with an incomplete one.
+/// Installs the boot loader. This runs in a systemd service, because the machine could not boot if the installation were
+/// interrupted.
 fn install(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
-    // Another one may still be running after a lost connection.
+    // An earlier installation may still be running after a lost connection.
     while machine.status(&["systemctl", "--quiet", "is-active", &format!("{BOOT_LOADER}.service")])? == 0 {
         std::thread::sleep(Duration::from_millis(200));
     }
@@ -80,8 +82,8 @@ fn install(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
     }
 }
 
-/// Removes the default that the firmware stores (key `d` in the menu of systemd-boot, `bootctl set-default`) if it
-/// selects another system: it takes precedence over the one that NixOS has just written.
+/// Removes the default entry that the firmware stores (key `d` in the menu of systemd-boot, `bootctl set-default`) if it selects
+/// another system. The firmware's default takes precedence over the default that NixOS has just written.
 fn clear_firmware_default(machine: &Machine, system: &StorePath) {
     let entries = entries(machine, system);
     // Without an entry of systemd-boot for the system, another boot loader starts this machine.
@@ -90,7 +92,7 @@ fn clear_firmware_default(machine: &Machine, system: &StorePath) {
     }
     for (variable, command) in boot_loader::FIRMWARE_DEFAULTS {
         let Ok(bytes) = fs::read(machine.at(variable)) else { continue };
-        // Some releases of NixOS store their default there.
+        // Some releases of NixOS store their own default in this variable.
         if !entries.contains(&boot_loader::decode_firmware_variable(&bytes)) {
             is_done(machine, &["bootctl", command, ""]);
         }
@@ -110,7 +112,7 @@ fn starts_once(machine: &Machine, system: &StorePath) -> bool {
     is_listed
 }
 
-/// Cancels the choice for the next boot, if that boot has not happened, or used another disk.
+/// Cancels the one-shot boot entry. It is still set if the boot has not happened, or has used another disk.
 fn forget(machine: &Machine) {
     for place in menus(machine) {
         let environment = machine.at(place).join(boot_loader::ENVIRONMENT);

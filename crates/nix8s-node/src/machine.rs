@@ -29,8 +29,8 @@ const RUNNING: &str = "/run/current-system";
 /// The link to the system that was booted.
 const BOOTED: &str = "/run/booted-system";
 
-/// The directories of NixOS's programs. Processes that systemd starts for us do not find them, because systemd's own
-/// PATH is fixed when it is compiled.
+/// The directories of NixOS's programs. They are missing from the PATH of processes that systemd starts, because systemd's PATH is
+/// fixed at compile time.
 const PROGRAMS: &str = "/run/current-system/sw/bin:/nix/var/nix/profiles/system/sw/bin";
 
 pub struct Machine {
@@ -38,12 +38,12 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Tests use another root than `/`.
+    /// Creates a machine whose files are below `root`. Only tests use a root other than `/`.
     pub fn new(root: PathBuf) -> Self {
         Self { root }
     }
 
-    /// The real path of a path on the machine.
+    /// Resolves an absolute path on the machine against the root directory.
     pub fn at(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
@@ -69,7 +69,7 @@ impl Machine {
         self.system_at(PROFILE)
     }
 
-    /// The system that a link finally leads to; the store is below the same root.
+    /// Resolves a symlink to the store path of a system. The store is below the same root directory.
     fn system_at(&self, link: &str) -> Option<StorePath> {
         let found = fs::canonicalize(self.at(link)).ok()?;
         let root = fs::canonicalize(&self.root).ok()?;
@@ -95,8 +95,8 @@ impl Machine {
         self.boot(&self.at(system.as_str()))
     }
 
-    /// Whether NixOS would refuse to replace the running system by this one without a reboot. An unreadable file does
-    /// not prevent it, as in NixOS.
+    /// Whether NixOS would refuse to switch from the running system to `wanted` without a reboot. As in NixOS, an unreadable
+    /// `switch-inhibitors` file does not prevent the switch.
     pub fn is_inhibited(&self, wanted: &StorePath) -> bool {
         let of = |system: &str| -> Inhibitors {
             let text = fs::read_to_string(self.at(system).join("switch-inhibitors")).unwrap_or_default();
@@ -116,12 +116,12 @@ impl Machine {
         Boot { links: ["kernel", "initrd", "kernel-modules", "kernel-params"].map(link).to_vec() }
     }
 
-    /// Writes a file whole or not at all, with mode 0600; it is durable when this returns.
+    /// Writes a file atomically, with mode 0600. The file is durable when this returns.
     pub fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         self.write_as(path, file::PRIVATE, bytes)
     }
 
-    /// Writes a file whole or not at all, with this mode from the moment that it appears.
+    /// Writes a file atomically. The file has this mode from the moment that it appears.
     pub fn write_as(&self, path: &str, mode: u32, bytes: &[u8]) -> io::Result<()> {
         file::replace(&self.at(path), mode, bytes)
     }
@@ -134,12 +134,13 @@ impl Machine {
         }
     }
 
-    /// Runs a program, and returns its exit status. Its output goes to stderr, because stdout is for answers.
+    /// Runs a program, and returns its exit status. Its output goes to stderr, because stdout is reserved for the response to
+    /// nix8s.
     pub fn status(&self, argv: &[&str]) -> Result<i32, NodeError> {
         self.status_with(argv, io::stderr().into())
     }
 
-    /// Runs a program whose output is the answer, and returns its exit status.
+    /// Runs a program whose stdout is the response to nix8s, and returns its exit status.
     pub fn answer_with(&self, argv: &[&str]) -> Result<i32, NodeError> {
         self.status_with(argv, Stdio::inherit())
     }
@@ -160,17 +161,17 @@ impl Machine {
         String::from_utf8(output.stdout).ok()
     }
 
-    /// Runs a program as a systemd service with these properties (options of systemd-run), so that it survives this
-    /// process and its connection; returns its exit status and its last lines. Its output goes to the journal, and is
-    /// printed from there. It does not get our own output (`--pipe` of systemd-run): that breaks with the connection,
-    /// and programs die when they cannot write to it.
+    /// Runs a program as a systemd service with these properties (options of systemd-run), so that it survives this process and
+    /// the ssh connection. Returns the exit status and the last lines of output. The output goes to the journal, and is printed
+    /// from there. `--pipe` of systemd-run is not used: the pipe breaks with the connection, and programs die when they cannot
+    /// write to it.
     pub fn service(
         &self,
         unit: &str,
         properties: &[&str],
         argv: &[&str],
     ) -> Result<(i32, String), NodeError> {
-        // The identifier of this run's lines: the unit's journal also has those of earlier runs.
+        // A unique syslog identifier selects this run's lines: the unit's journal also has the lines of earlier runs.
         let name = format!("{unit}-{}", std::process::id());
         let identifier = format!("--property=SyslogIdentifier={name}");
         let how = [
@@ -199,7 +200,7 @@ impl Machine {
             &identifier,
         ];
         let log = self.output_of(&show).unwrap_or_default();
-        // The reader may be gone.
+        // The ssh connection may be gone.
         let _ = io::stderr().write_all(log.as_bytes());
         Ok((status, last_lines(&log)))
     }

@@ -6,7 +6,7 @@ use crate::machine::Machine;
 /// The units of kubeadm and k0s start when this file appears. k3s waits for its usual role file.
 pub const TURN_FILE: &str = "/var/lib/nix8s/turn";
 
-/// Whether the running system starts Kubernetes itself.
+/// Whether the running system has the user's own Kubernetes units.
 pub fn is_installed(machine: &Machine) -> bool {
     machine.at("/etc/nix8s/own-kubernetes").exists()
 }

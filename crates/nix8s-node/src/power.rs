@@ -13,11 +13,12 @@ use super::record;
 use crate::error::ErrorKind;
 use crate::error::NodeError;
 
-/// Exists while the machine is about to reboot or shut down, so that nothing else starts in the last seconds. The file is gone after
-/// the boot.
+/// A marker file that exists while the machine is about to reboot or shut down, so that nothing else starts in the last seconds.
+/// The file is gone after the boot.
 pub const BOOTS: &str = "/run/nix8s/boots";
 
-/// Ends the boot with this ID. The caller repeats the command until another boot answers.
+/// Reboots the machine if it still has this boot ID. The caller repeats the command until the machine answers with another boot
+/// ID.
 pub fn reboot(machine: &Machine, boot: &str) -> Result<(), NodeError> {
     if machine.boot_id()? != boot {
         println!("{HAS_REBOOTED}");
@@ -43,7 +44,7 @@ pub fn send_wake_on_lan(mac: MacAddr, broadcast: Ipv4Addr) -> Result<(), NodeErr
     sent.map_err(|error| failed(format!("could not send a packet to {broadcast}")).because(error))
 }
 
-/// Reboots after a second, so that the answer is sent first.
+/// Reboots after a second, so that the response to nix8s is sent first.
 pub fn reboot_soon(machine: &Machine) -> Result<(), NodeError> {
     schedule_systemctl(machine, "reboot")
 }

@@ -1,5 +1,5 @@
-//! The state of a switch on the machine, in files that are each written whole: the unconfirmed switch, and the result
-//! of the last one.
+//! The state of a system switch on the machine, in two files that are written atomically: the unconfirmed switch, and the result
+//! of the last switch.
 
 use std::fs;
 use std::fs::File;
@@ -17,17 +17,17 @@ use crate::error::NodeError;
 
 const ENDED: &str = "/var/lib/nix8s/switch/ended.json";
 
-/// In memory, so that a machine rolls back even if its disk cannot be written.
+/// The lock file. It is in memory, so that a machine can roll back even if its disk cannot be written.
 const LOCK: &str = "/run/nix8s-switch.lock";
 
-/// Only one process at a time may read and write the files: the one that holds this lock.
+/// Waits for the lock on the state files. Only the process that holds this lock may read and write them.
 pub fn lock(machine: &Machine) -> Result<File, NodeError> {
     let file = lock_file(machine)?;
     flock(&file, FlockOperation::LockExclusive).map_err(|error| not_locked(error.into()))?;
     Ok(file)
 }
 
-/// Takes the lock of the files, if it is free; `None` if another process holds it.
+/// Takes the lock on the state files. Returns `None` if another process holds it.
 pub fn try_lock(machine: &Machine) -> Result<Option<File>, NodeError> {
     let file = lock_file(machine)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -109,7 +109,7 @@ pub fn record_pending_switch(machine: &Machine, unconfirmed: &PendingSwitch) -> 
     write(machine, UNCONFIRMED, unconfirmed)
 }
 
-/// The nonce of the last switch, if no other has started since it ended.
+/// The nonce of the last switch that has ended, if no other switch has started since.
 pub fn read_finished_nonce(machine: &Machine) -> Result<Option<String>, NodeError> {
     let ended = read_switch_result(machine)?;
     Ok(if pending_switch(machine)?.is_none() { ended.map(|ended| ended.nonce) } else { None })

@@ -18,25 +18,26 @@ use super::failed;
 use super::machine::Machine;
 use crate::error::NodeError;
 
-/// As long as a token is valid by default: the address may come late, and the server may be restarting.
+/// How long the report is retried, which is a token's default lifetime. The machine may get its address late, and the server may
+/// be restarting.
 const TRYING: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_secs(3);
 /// How long the server may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The boot server's answers are shorter.
+/// How many bytes of a response are read. The boot server's responses are shorter.
 const ANSWER_MAX: u64 = 4096;
 
 /// The program that restarts NixOS.
 const REBOOT: &str = "/run/current-system/sw/bin/reboot";
 
-/// What the server tells an installer.
+/// What an installer does after the server's response.
 enum Next {
     Wait,
-    /// It restarts, for this reason.
+    /// The installer reboots, for this reason.
     Reboot(String),
 }
 
-/// Reports, if the kernel's arguments contain the server's address.
+/// Sends the report, if the kernel command line contains the boot server's address.
 pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), NodeError> {
     let read = |path| std::fs::read_to_string(machine.at(path));
     let arguments = read("/proc/cmdline").unwrap_or_default();
@@ -44,7 +45,7 @@ pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), No
     let key = "/etc/ssh/ssh_host_ed25519_key.pub";
     let host_key = read(key).map_err(|error| failed(format!("could not read {key}")).because(error))?;
     let host_key = host_key.try_into().map_err(|why: String| failed(format!("{key}: {why}")))?;
-    // Disks that cannot be read keep the machine here, where `apply` reports them and erases nothing.
+    // If the disks cannot be read, the machine stays in the installer, where `apply` reports the disks and erases nothing.
     let is_installed = machine.probe().is_ok_and(|probe| probe.mark.is_some_and(|mark| mark.booted));
     let body = serde_json::to_string(&Report { hardware, host_key, is_installed }).expect("plain data");
     let (began, mut said) = (Instant::now(), String::new());
@@ -69,7 +70,7 @@ pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), No
     }
 }
 
-/// Whether the server has refused the report, or is another one.
+/// Whether a retry is pointless: the server has refused the report, or is not the pinned server.
 fn is_final(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData)
 }
@@ -93,7 +94,7 @@ fn send(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
         Some("205") => {
             Ok(Next::Reboot("it is already installed, and a reinstallation is not approved".to_owned()))
         }
-        // The next boot gets a new token. In a large rack, the downloads alone can outlast one.
+        // The next boot gets a new token. In a large rack, the downloads alone can outlast a token.
         Some("403") => Ok(Next::Reboot(why.to_owned())),
         Some("400" | "409") => Err(io::Error::new(io::ErrorKind::PermissionDenied, why)),
         _ => Err(io::Error::other(why)),

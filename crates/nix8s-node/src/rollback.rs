@@ -1,4 +1,4 @@
-//! The timers that roll a machine back to its previous system if the new one is not confirmed.
+//! The timers that roll a machine back to its previous system if the new system is not confirmed.
 
 use nix8s_core::switch::PendingSwitch;
 
@@ -6,17 +6,17 @@ use super::machine::Machine;
 use super::switch::find_own_program;
 use crate::error::NodeError;
 
-/// The timer for the whole window of a switch.
+/// The name of the timer that covers the whole confirmation window of a switch.
 pub fn window_timer_name(nonce: &str) -> String {
     format!("nix8s-roll-back-{nonce}")
 }
 
-/// The timer for a system that is activated and only needs its confirmation.
+/// The name of the shorter timer for a system that is activated and only needs its confirmation.
 pub fn confirmation_timer_name(nonce: &str) -> String {
     format!("{}-soon", window_timer_name(nonce))
 }
 
-/// Starts one of the timers.
+/// Starts a timer that rolls the switch back after this many seconds.
 pub fn start_timer(
     machine: &Machine,
     unconfirmed: &PendingSwitch,

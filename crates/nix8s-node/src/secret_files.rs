@@ -1,4 +1,4 @@
-//! Keeps the user's secret files. Every intention is recorded before it is carried out, so an interrupted delivery loses neither a file
+//! Manages the user's secret files. Every change is recorded before it is made, so an interrupted delivery forgets neither a file
 //! that has to be deleted nor a unit that has to be restarted.
 
 use std::collections::BTreeSet;
@@ -16,12 +16,12 @@ use crate::failed;
 use crate::file;
 use crate::machine::Machine;
 
-/// The files that nix8s has written.
+/// The list of the files that nix8s has written.
 const FILES: &str = "/var/lib/nix8s/secret-files/files.json";
 /// The probe reports [`DIGEST`] only if the files still have these checksums.
 const SUMS: &str = "/var/lib/nix8s/secret-files/sums";
 const DIGEST: &str = "/var/lib/nix8s/secret-files/digest";
-/// A reboot restarts all units, and deletes this list.
+/// The list of units that need a restart. A reboot restarts all units, and deletes this list.
 const STALE_UNITS: &str = "/run/nix8s-stale-units";
 
 /// Writes the files of the parcel, and deletes the files of earlier parcels.
@@ -39,7 +39,7 @@ pub fn write_parcel(machine: &Machine, parcel: &Parcel) -> Result<(), NodeError>
     for (file, content) in
         parcel.files.iter().filter(|(file, _)| earlier.iter().all(|other| other.path != file.path))
     {
-        // Users used to write the keys of k3s's bucket by hand.
+        // Files in nix8s's own directory may be replaced, because users used to write the keys of k3s's S3 bucket there by hand.
         let may_replace = has_content(file, content) || file.path.starts_with("/var/lib/nix8s/");
         if machine.at(&file.path).symlink_metadata().is_ok_and(|found| found.is_symlink() || !may_replace) {
             return Err(failed(format!(
@@ -106,7 +106,7 @@ fn write_file(machine: &Machine, file: &SecretFile, content: &str) -> Result<(),
         .map_err(|error| failed(format!("could not write {}", file.path)).because(error))
 }
 
-/// The owner of a file must be able to reach the file, whatever the umask is.
+/// Creates the missing parent directories with mode 0755, so that the file's owner can reach the file whatever the umask is.
 fn make_parents(path: &Path) -> io::Result<()> {
     let Some(parent) = path.parent().filter(|parent| !parent.exists()) else { return Ok(()) };
     make_parents(parent)?;
@@ -114,7 +114,8 @@ fn make_parents(path: &Path) -> io::Result<()> {
     fs::set_permissions(parent, fs::Permissions::from_mode(0o755))
 }
 
-/// An inactive unit reads its files when it starts, and nix8s must not start it. A failed unit may have failed because of the file.
+/// Whether a unit must be restarted for a changed file. An inactive unit reads its files when it starts, and nix8s must not start
+/// it. A failed unit may have failed because of the file.
 fn needs_restart(machine: &Machine, unit: &str) -> bool {
     machine
         .output_of(&["systemctl", "show", "--property=ActiveState", "--value", "--", unit])
@@ -141,7 +142,8 @@ fn note_stale_units<'a>(
     write_record(machine, STALE_UNITS, &lines.into_iter().collect::<String>())
 }
 
-/// Restarts the noted units, or forgets them if none of them has failed since.
+/// Restarts the units whose secret files have changed. With `forget`, checks that these units are active, and deletes their list
+/// instead.
 pub fn settle_units(machine: &Machine, forget: bool) -> Result<(), NodeError> {
     for unit in fs::read_to_string(machine.at(STALE_UNITS))
         .unwrap_or_default()

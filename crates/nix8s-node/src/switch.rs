@@ -1,7 +1,7 @@
-//! Activates a system with automatic rollback (rule 12; core's `switch` decides).
+//! Activates a system with automatic rollback (rule 12). The module `switch` of `nix8s-core` makes the decisions.
 //!
-//! Systemd runs everything that must survive the connection: the activation as a service, the rollback as a timer. All
-//! the data that they need is in files under /var/lib/nix8s/switch, each written whole.
+//! systemd runs everything that must survive the ssh connection: the activation as a service, and the rollback as a timer. All the
+//! data that they need is in files under /var/lib/nix8s/switch, which are written atomically.
 
 use std::fs;
 
@@ -28,7 +28,7 @@ use super::rollback;
 use crate::error::ErrorKind;
 use crate::error::NodeError;
 
-/// Keeps the previous system from being garbage-collected while it may still be needed.
+/// The directory of the GC roots that keep the previous and the new system while they may still be needed.
 const ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
 
 /// How a system is switched to.
@@ -91,7 +91,8 @@ pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeErr
     if !activate.is_file() {
         return Err(failed(format!("{to} is not a NixOS system, or is not on this machine")));
     }
-    // The switch may have ended with a boot into a system that nix8s does not manage, which does not record that.
+    // The last switch may have ended with a boot into a system that nix8s does not manage, and such a system does not record the
+    // result.
     match resume_after_reboot(machine) {
         Ok(_) => {}
         // A rollback to a working system must not depend on the state of another switch.
@@ -171,7 +172,7 @@ fn keep(machine: &Machine, name: &str, system: &StorePath) -> Result<(), NodeErr
 /// Activates a system without rebooting. The default for booting does not change until the confirmation.
 fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Result<(), NodeError> {
     let activated = activate(machine, unconfirmed)?;
-    // An activation that hung and was stopped by the rollback has the same result as a successful one.
+    // An activation that hung and was stopped by the rollback has the same exit status as a successful activation.
     if !has_unconfirmed_switch(machine, &unconfirmed.nonce)? {
         return went_back(machine, unconfirmed);
     }
@@ -197,9 +198,9 @@ fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Resul
     }
 }
 
-/// Called by systemd when an activation has ended, even if the process that started it is gone. After a successful
-/// activation, a nix8s that reaches the machine confirms within seconds, so a shorter timer is started. The timer for
-/// the whole window keeps running, in case this one cannot be started.
+/// Handles the end of an activation. systemd calls this even if the process that started the activation is gone. After a
+/// successful activation, a nix8s that reaches the machine confirms within seconds, so a shorter timer is started. The timer for
+/// the whole window keeps running, in case the shorter timer cannot be started.
 pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<(), NodeError> {
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
     let Some(_lock) = record::try_lock(machine)? else { return Ok(()) };
@@ -258,9 +259,9 @@ fn boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError>
     Ok(())
 }
 
-/// Selects the new system for the next boot only, and the previous one for all others: if the new system does not come
-/// up, restarting the machine is enough. If the boot loader does not support that, this returns `false`, and only the
-/// rollback selects the previous system again.
+/// Selects the new system for the next boot only, and the previous system for all other boots: if the new system does not come up,
+/// restarting the machine is enough. If the boot loader does not support that, this returns `false`, and only the rollback selects
+/// the previous system again.
 fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<bool, NodeError> {
     if unconfirmed.to != unconfirmed.default {
         if loader::start_once(machine, &unconfirmed.to, &unconfirmed.default)? {
@@ -276,15 +277,14 @@ fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Resul
     Ok(false)
 }
 
-/// The error of a switch that was rolled back, with the reason.
+/// Always returns the error for a switch that was rolled back, with the recorded reason.
 fn went_back(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
     let ended = record::read_switch_result(machine)?.filter(|ended| ended.nonce == unconfirmed.nonce);
     let why = ended.and_then(|ended| ended.back).unwrap_or_else(|| "it is rolling back".to_owned());
     Err(NodeError::new(ErrorKind::RolledBack, why))
 }
 
-/// Makes a system the default for booting; the running system does not change. Nothing is tried, so no rollback is
-/// needed.
+/// Makes a system the default for booting. The running system does not change, so no rollback is needed.
 fn only_boot(machine: &Machine, to: &StorePath) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
     if let Some(other) = record::pending_switch(machine)? {
@@ -369,7 +369,7 @@ pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Result<(), NodeErr
     confirm_switch(machine, &unconfirmed.nonce)
 }
 
-/// Called by the timer, because there was no confirmation.
+/// Rolls a switch back. The timer calls this when no confirmation has arrived.
 pub fn roll_back(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
     go_back(machine, nonce, "it was not confirmed over a new connection")?;
     Ok(())
@@ -407,8 +407,8 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
         Back::Reboot => {
             match loader::return_to(machine, &unconfirmed.default, &unconfirmed.to) {
                 Ok(()) => record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()))?,
-                // A system that came up only partly may fail to write the boot loader: the previous one, which boots
-                // next, import it.
+                // A system that came up only partly may fail to write the boot loader. The previous system boots next anyway, and
+                // finishes the rollback.
                 Err(error) if unconfirmed.once => eprintln!("{error}"),
                 Err(error) => return Err(error),
             }
@@ -419,11 +419,11 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Called at boot, and before every command that depends on a switch: if the machine has rebooted since the switch, the
-/// switch either waits once more for its confirmation, or was undone by the reboot itself.
+/// Updates a pending switch after a reboot: the switch either waits for its confirmation again, or was undone by the reboot
+/// itself. This is called at boot, and before every command that depends on a switch.
 pub fn resume_after_reboot(machine: &Machine) -> Result<(), NodeError> {
     let boot = machine.boot_id()?;
-    // This must not take the lock: an activation starts the boot units too, and the rollback, which holds the lock,
+    // This first check must not take the lock: an activation starts the boot units too, and the rollback, which holds the lock,
     // waits for the activation.
     if record::last_pending_switch(machine)?.is_none_or(|unconfirmed| unconfirmed.boot == boot) {
         return Ok(());

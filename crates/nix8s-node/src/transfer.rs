@@ -1,7 +1,8 @@
 //! Transfers store paths between two machines, neither of which trusts the other.
 //!
-//! The sender writes the archives of the paths that nix8s has ordered, and reads nothing. The receiver puts the archives into a
-//! local binary cache, next to descriptions that come only from nix8s. Nix imports a path only if its archive has the described hash.
+//! The sender writes the Nix archives (NARs) of the paths that nix8s has requested, and reads nothing. The receiver puts the
+//! archives into a local binary cache, next to narinfo files whose content comes only from nix8s. Nix imports a path only if its
+//! archive has the hash in the narinfo file.
 
 mod connection;
 
@@ -43,7 +44,7 @@ const WORK_FACTOR: u8 = 1;
 /// How long the receiver waits for the next bytes. The sender needs no limit, because nix8s ends the sender with the receiver.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// Prints those of the paths that are not in the store.
+/// Prints each of these paths that is not in the store.
 pub fn print_missing_paths(machine: &Machine, paths: &[String]) -> Result<(), NodeError> {
     let check = ["nix-store", "--check-validity", "--print-invalid"];
     match machine

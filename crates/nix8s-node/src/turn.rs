@@ -18,10 +18,10 @@ use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
 
-/// A restore gives up after waiting ten minutes for the API server.
+/// How long a command waits for the lock: a little longer than the ten minutes for which a restore waits for the API server.
 const PATIENCE: Duration = Duration::from_secs(660);
 
-/// Waits until no earlier command works on this subject. The turn lasts until the returned file is closed.
+/// Waits until no earlier command holds the lock for this subject. The lock is held until the returned file is closed.
 pub fn wait_for_turn(machine: &Machine, subject: &str) -> Result<File, NodeError> {
     let path = machine.at(&format!("/run/nix8s-{subject}.lock"));
     let cannot = |error: io::Error| failed(format!("could not lock {}", path.display())).because(error);
@@ -49,7 +49,7 @@ enum Turn {
 
 fn join_queue(path: &Path, ticket: &str) -> io::Result<File> {
     path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    // Any user who can open the file could hold the lock.
+    // The file is private, because any user who can open it could hold the lock.
     let mut options = File::options();
     let lock = options.write(true).create(true).truncate(false).mode(crate::file::PRIVATE).open(path)?;
     fs::write(path, ticket)?;

@@ -1,4 +1,4 @@
-//! Changes a world by hand, for experiments: what a person in the server room could do, or accidents.
+//! Changes a simulated world directly, for experiments: actions of a person in the server room, and accidents.
 //!
 //! Each function works on an open [`Simulation`](crate::Simulation); its world keeps the change.
 
@@ -27,7 +27,7 @@ pub fn power_on(world: &mut World, name: &MachineName) {
     world.reboot(name);
 }
 
-/// The disk with a control plane's etcd data is replaced by a blank one.
+/// Replaces the disk that holds a control plane's etcd data with a blank disk.
 pub fn lose_data(world: &mut World, name: &MachineName) {
     if let Some(host) = world.host_mut(name) {
         host.kube.datastore = None;
@@ -46,7 +46,7 @@ pub fn reconnect_machine(world: &mut World, name: &MachineName) {
     world.reconnect(name);
 }
 
-/// The user cordons a node.
+/// Cordons a node as a user would.
 pub fn cordon_node(world: &mut World, name: &MachineName) {
     let now = world.now;
     if let Some(node) = world.node_mut(name)
@@ -56,7 +56,7 @@ pub fn cordon_node(world: &mut World, name: &MachineName) {
     }
 }
 
-/// The user uncordons a node.
+/// Uncordons a node as a user would.
 pub fn uncordon_node(world: &mut World, name: &MachineName) {
     if let Some(node) = world.node_mut(name) {
         node.unschedulable = None;
@@ -64,7 +64,7 @@ pub fn uncordon_node(world: &mut World, name: &MachineName) {
     }
 }
 
-/// The user deletes a Node object: its kubelet is orphaned.
+/// Deletes a Node object as a user would, which leaves its kubelet orphaned.
 pub fn delete_node(world: &mut World, name: &MachineName) {
     world.remove_node(name);
     world.lose_pods(name);
@@ -84,7 +84,7 @@ pub fn foreign_os(world: &mut World, name: &MachineName, os: &str) {
     world.refresh(name);
 }
 
-/// Gives a machine these quirks, in place of those that it had.
+/// Replaces the quirks of a machine.
 pub fn set_quirks(world: &mut World, name: &MachineName, quirks: impl IntoIterator<Item = Quirk>) {
     if let Some(host) = world.host_mut(name) {
         host.quirks = quirks.into_iter().collect();
@@ -128,7 +128,7 @@ pub fn half_install(world: &mut World, name: &MachineName) {
     host.os = host.boot_target();
 }
 
-/// Replaces a machine by another one at the same address, with other hardware and another host key.
+/// Replaces a machine with a different machine at the same address, with other hardware and another host key.
 pub fn replace_machine(world: &mut World, name: &MachineName) {
     if let Some(host) = world.host_mut(name) {
         host.key_known = false;
@@ -136,7 +136,7 @@ pub fn replace_machine(world: &mut World, name: &MachineName) {
     }
 }
 
-/// The user adds a Node that nix8s does not manage.
+/// Adds a Node that nix8s does not manage, as a copy of the Node `like`.
 pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
     if let Some(node) = world.nodes.get(like) {
         let mut node = node.clone();
@@ -147,7 +147,7 @@ pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
     }
 }
 
-/// Replaces a machine by another one with blank disks, which answers as an installer.
+/// Replaces a machine with a new machine that has blank disks and runs an installer.
 pub fn replace_blank(world: &mut World, machine: &nix8s_core::model::Machine) {
     let before = world.hosts.get(&machine.name);
     let seed = world.seed.wrapping_add(crate::random::hash_text(before.map_or("", |m| &m.uuid)));
@@ -159,7 +159,7 @@ pub fn replace_blank(world: &mut World, machine: &nix8s_core::model::Machine) {
     world.add_host(crate::world::host::Host { uuid: format!("new-{}", host.uuid), up_at, failed, ..host });
 }
 
-/// Replaces a machine's system disk by a blank one; the machine answers as an installer.
+/// Replaces a machine's system disk with a blank disk. The machine then runs an installer.
 pub fn new_system_disk(world: &mut World, machine: &nix8s_core::model::Machine) {
     let Some(before) = world.hosts.get(&machine.name).cloned() else { return };
     replace_blank(world, machine);

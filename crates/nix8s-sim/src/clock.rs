@@ -1,4 +1,4 @@
-//! Simulated time. Without a pace it is the paused clock of tokio, which jumps whenever nothing runs.
+//! Simulated time. Without a pace, this is tokio's paused clock, which jumps ahead whenever no task can run.
 
 mod paced;
 

@@ -1,5 +1,4 @@
-//! Generates clusters from a seed, in the form that the configuration's resolution returns, of every size and
-//! kind.
+//! Generates clusters of every size and kind from a seed, in the form of a resolved configuration.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -92,12 +91,12 @@ pub fn build_cluster(shape: &Shape) -> Cluster {
     ];
     let all = roles.into_iter().flat_map(|(role, count)| (1..=count).map(move |at| build_machine(role, at)));
     let machines: BTreeMap<MachineName, Arc<Machine>> = all.map(|m| (m.name.clone(), Arc::new(m))).collect();
-    // A cluster of kubeadm without one never loses its first control plane.
+    // kubeadm always gets a virtual IP: without it, a kubeadm cluster can never lose its first control plane.
     let is_kubeadm = shape.distribution == Distribution::Kubeadm;
     let vip = (shape.control_planes > 1 || is_kubeadm).then_some(IpAddr::V4(Ipv4Addr::new(10, 255, 0, 1)));
     let usual = Cluster::bare("sim", machines);
     Cluster {
-        // Those with several control planes are upgraded with a backup first.
+        // Clusters with several control planes are backed up before an upgrade.
         backup: Backup { is_on: shape.control_planes > 1, ..Backup::default() },
         distribution: shape.distribution,
         version: minor_version(shape.minor),
@@ -166,8 +165,8 @@ pub fn generate_cluster(random: &mut Random) -> Cluster {
     cluster
 }
 
-/// Some scripts, in the order in which the configuration's resolution returns them: those of phases by the
-/// order of their phase.
+/// Generates random scripts, in the order of a resolved configuration: the scripts of phases are sorted by the order of their
+/// phase.
 pub fn generate_scripts(random: &mut Random, content: &str) -> Vec<Script> {
     let phases =
         BUILT_IN.iter().map(|(name, order)| Moment::Phase { name: (*name).to_owned(), order: *order });
@@ -238,7 +237,7 @@ fn vary(machine: &mut Machine, random: &mut Random) {
     }
 }
 
-/// Some labels, taints and annotations.
+/// Generates random labels, taints and annotations.
 pub fn generate_metadata(random: &mut Random) -> NodeMeta {
     let value = format!("v{}", random.between(1, 3));
     NodeMeta {

@@ -37,8 +37,8 @@ pub struct Journal {
     dir: PathBuf,
     file: File,
     written: Ms,
-    /// Why the file ends earlier than the world: from then on, the world exists only in memory, and nix8s
-    /// must not record anything about it.
+    /// The write error after which the file is behind the world. From then on, the world exists only in memory, and nix8s must not
+    /// record anything about it.
     broken: Option<(io::ErrorKind, String)>,
 }
 
@@ -47,7 +47,7 @@ pub struct Journal {
 struct Line<'a> {
     /// The world's time.
     t: Ms,
-    /// The changed records; those without a value were deleted.
+    /// The changed records. A record without a value was deleted.
     r: Vec<Record<'a>>,
 }
 
@@ -94,8 +94,8 @@ impl Journal {
         let mut world = World::new(Arc::clone(fleet), 0, 0);
         let mut any = false;
         for line in text.split_inclusive(|b| *b == b'\n') {
-            // The last line may be incomplete, or complete without a newline. The first one was written
-            // before the file got its name.
+            // The last line may be incomplete, or complete without a newline. The first line is always complete, because it was
+            // written before the file was renamed into place.
             let is_torn = line.last() != Some(&b'\n') && any;
             let line: Line<'_> = match serde_json::from_slice(line) {
                 Ok(line) => line,

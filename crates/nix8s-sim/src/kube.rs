@@ -32,7 +32,7 @@ fn not_found(node: &MachineName) -> KubeError {
 }
 
 impl SimKube {
-    /// One call: it takes time, may fail, and works only if an API server answers.
+    /// Simulates one API call, which takes time, may fail, and works only if an API server answers.
     pub(crate) async fn call<R>(
         &self,
         what: &str,

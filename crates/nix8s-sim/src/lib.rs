@@ -1,16 +1,16 @@
-//! A simulated world behind the same ports as the real one: machines, disks, boot, networks, services, etcd,
-//! an API server, pods, time, and faults; all random values derive from one seed.
+//! A simulated world behind the same ports as the real world: machines, disks, boot, networks, services, etcd, an API server,
+//! pods, time, and faults. All random values derive from one seed.
 //!
-//! [`open_simulation`] opens the world in a state directory (`--simulate`); [`Simulation::new`] creates one in memory.
-//! `nix8s_engine` works through [`Simulation::ports`]. Time is that of tokio: without a pace the runtime must
-//! be current-thread with a paused clock, and time jumps whenever nothing runs; with a pace, one real second
-//! of waiting is [`clock::PACE`] virtual seconds times the pace.
+//! [`open_simulation`] opens the world in a state directory (`--simulate`), and [`Simulation::new`] creates a world in memory.
+//! `nix8s_engine` works through [`Simulation::ports`]. Time comes from tokio. Without a pace, the runtime must be current-thread
+//! with a paused clock, and time jumps whenever nothing runs. With a pace, one real second of waiting is [`clock::PACE`] virtual
+//! seconds times the pace.
 //!
 //! [`alter`] changes the world by hand. [`check`] watches every change from outside. [`explore`] runs a whole life of
 //! a generated cluster from a seed.
 //!
-//! With `NIX8S_SIM_KILL_AT=N`, the process kills itself (SIGKILL) at the N-th moment; every call of a port
-//! has two, before and after its effect.
+//! With `NIX8S_SIM_KILL_AT=N`, the process kills itself (SIGKILL) at the N-th kill point. Every call of a port has two kill
+//! points, before and after its effect.
 
 pub mod alter;
 pub mod check;
@@ -55,13 +55,13 @@ use world::World;
 /// Options of a simulation.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// The seed of all random values; an existing world keeps its own.
+    /// The seed of all random values. An existing world keeps its own seed.
     pub seed: u64,
     /// The level of faults.
     pub faults: fault::Level,
     /// The acceleration of real time: see [`clock::PACE`]. `None`: time jumps.
     pub pace: Option<f64>,
-    /// The earliest time that the clock may show, for example that of the last event.
+    /// The earliest time that the clock may show, for example the time of the last event.
     pub not_before: Option<jiff::Timestamp>,
 }
 
@@ -74,9 +74,8 @@ pub struct Simulation {
     shared: Arc<Shared>,
 }
 
-/// Opens the world in a state directory, or creates one in which every machine answers as an installer with
-/// blank disks. Machines that were added to the configuration since then are created. Must be called inside
-/// the tokio runtime.
+/// Opens the world in a state directory, or creates a world in which every machine runs an installer and has blank disks. Machines
+/// that were added to the configuration since the last command are created. Must be called inside the tokio runtime.
 ///
 /// # Errors
 /// If the directory cannot be read or written, or its world is damaged.
@@ -120,7 +119,7 @@ impl Simulation {
             kube: Arc::new(kube::SimKube { shared: shared() }),
             clock: Arc::clone(&self.shared.clock) as Arc<dyn nix8s_engine::port::Clock>,
             store: Arc::new(store::SimStore { inner: store, shared: shared() }),
-            // Each run gets other nonces and ids, like a real one.
+            // Each run gets different nonces and ids, like a real run.
             rng: Arc::new(SimRng(Mutex::new(self.shared.with(|w| w.random("rng"))))),
         }
     }
@@ -144,7 +143,7 @@ impl Simulation {
     /// Ends the work of a command: stores the current state of the world without its history.
     ///
     /// # Errors
-    /// If the world could not be written. The stored one is complete even so.
+    /// If the world could not be written. The stored world is still complete.
     pub fn close(&self) -> io::Result<()> {
         self.shared.compact()
     }

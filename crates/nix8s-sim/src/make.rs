@@ -102,14 +102,14 @@ pub fn world(fleet: &Arc<Cluster>, seed: u64, now: Ms) -> World {
     world
 }
 
-/// Creates the hardware for machines that were added to the configuration. If nix8s does not install them,
-/// the user has installed NixOS. If the machine at the address still has a name that is no longer configured,
-/// no new one is created: after its removal it gets the new name.
+/// Creates the hardware for machines that were added to the configuration. If nix8s does not install a machine, the simulated user
+/// installs NixOS on it. If a machine's address belongs to a host whose name is no longer configured, no new host is created: that
+/// host gets the new name after it has left the cluster.
 pub fn add_missing_hosts(world: &mut World) {
     let fleet = Arc::clone(&world.fleet);
     world.awaits_name = false;
     for machine in fleet.machines.values() {
-        // Terraform and Lima create theirs.
+        // Terraform and Lima create their own machines.
         if world.hosts.contains_key(&machine.name) || machine.provisioner.creates() {
             continue;
         }

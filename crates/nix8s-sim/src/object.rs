@@ -35,13 +35,13 @@ const OF_THE_CLUSTER: &[&str] = &[
     "MutatingWebhookConfiguration",
 ];
 
-/// The output of `nix8s objects`: inline objects from the configuration, and one placeholder for those from
-/// files and charts, which the simulation does not read.
+/// The output of `nix8s objects`: the inline objects of the configuration, and one placeholder for each set of files or charts,
+/// which the simulation does not read.
 pub fn render_objects(world: &World) -> Printed {
     let set = |set: &ObjectSet| {
         let objects = match &set.source {
             ObjectSource::Objects(objects) => objects.iter().cloned().map(without_secrets).collect(),
-            // Named after its set, because the simulation recognises a pod network by that name.
+            // The placeholder is named after its set, because the simulation recognises a pod network by that name.
             _ => vec![json!({
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
@@ -54,7 +54,7 @@ pub fn render_objects(world: &World) -> Printed {
     Printed { version: 1, sets: world.fleet.objects.iter().map(set).collect() }
 }
 
-/// A Secret with digests instead of values: this world has no secrets.
+/// Replaces the values of a Secret with their digests, so that the simulated world holds no secrets.
 fn without_secrets(mut object: Value) -> Value {
     let is_secret = object["kind"] == "Secret";
     for key in ["data", "stringData"].into_iter().filter(|_| is_secret) {

@@ -1,4 +1,5 @@
-//! Random numbers that depend on a seed and a purpose, so that an additional call does not change any others.
+//! Random numbers that depend on a seed and a purpose, so that an additional draw for one purpose does not change the numbers for
+//! other purposes.
 
 /// Mixes 64 bits (the finaliser of SplitMix64).
 pub fn mix_bits(value: u64) -> u64 {

@@ -30,11 +30,11 @@ pub struct Shared {
 /// How the process that uses the ports is killed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Death {
-    /// It is not killed.
+    /// The process is not killed.
     Never,
-    /// The ports stop answering at this moment (each call has two: before and after its effect).
+    /// The ports stop answering at the kill point with this number. Each call has two kill points: before and after its effect.
     Silent(u64),
-    /// The process kills itself (SIGKILL) at this moment.
+    /// The process kills itself (SIGKILL) at the kill point with this number.
     Kill(u64),
 }
 
@@ -81,7 +81,7 @@ impl Shared {
         result
     }
 
-    /// Fails if the world could not be stored: everything after that is lost with this process.
+    /// Fails if the world could not be stored. All changes after such a failure are lost when this process ends.
     pub(crate) fn holds(&self) -> std::io::Result<()> {
         self.journal.as_ref().map_or(Ok(()), |journal| locked(journal).holds())
     }
@@ -102,15 +102,14 @@ impl Shared {
         }
     }
 
-    /// One of the two moments of a call at which the process may be killed. Never returns if it is.
+    /// Passes one of the two kill points of a call. Never returns if the process is killed there.
     pub(crate) async fn moment(&self) {
         if self.moment_now() {
             std::future::pending::<()>().await;
         }
     }
 
-    /// One of the two moments at which the process may be killed, for a call that cannot wait. Returns
-    /// whether it was killed.
+    /// Passes a kill point in a call that cannot wait. Returns whether the process was killed.
     pub(crate) fn moment_now(&self) -> bool {
         let mut life = locked(&self.life);
         if life.dead {

@@ -1,5 +1,4 @@
-//! The state directory in the simulation: writes can fail, and the process can be killed before and after
-//! them.
+//! The state directory in the simulation: a write can fail, and the process can be killed before and after each write.
 
 use std::io;
 use std::sync::Arc;

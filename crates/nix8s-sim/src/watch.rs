@@ -27,7 +27,7 @@ pub struct Watch {
     ready: BTreeSet<MachineName>,
 }
 
-/// The outages of something.
+/// The outages of the API server or of one workload.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Outages {
     /// The number of outages.
@@ -41,8 +41,8 @@ pub struct Outages {
 }
 
 impl Outages {
-    /// Records whether it is available now; `back`: the latest time at which it returned, if that was
-    /// earlier.
+    /// Records whether the service is available now. `back` is the latest time at which the service returned, if that was before
+    /// `now`.
     fn note(&mut self, now: Ms, is_there: bool, back: Ms) {
         match (is_there, self.since) {
             (true, Some(since)) => {
@@ -99,7 +99,7 @@ impl Watch {
         self.workers_taken = self.workers_taken.max(taken);
         for workload in &world.common.workloads {
             let pods = world.pods.values().filter(|p| p.workload == workload.name);
-            // No event marks the moment in which a pod becomes ready: it is noticed later.
+            // No event marks the moment at which a pod becomes ready, so the change is noticed later.
             let ready = pods.filter(|p| world.serves(p)).map(|p| p.ready_at).min();
             let outages = match self.workloads.get_mut(&workload.name) {
                 Some(outages) => outages,
@@ -121,7 +121,7 @@ impl Watch {
 }
 
 impl World {
-    /// Updates the record after a change.
+    /// Updates the record of interruptions after a change to the world.
     pub(crate) fn take_note(&mut self) {
         if !self.has_changed() {
             return;

@@ -1,4 +1,5 @@
-//! Settings for another DHCP server, for firmware that listens to one server only, and for networks in which this one is off.
+//! Renders settings for another DHCP server. They are needed if firmware listens to only one server, or if nix8s's DHCP server is
+//! off.
 
 use std::net::Ipv4Addr;
 
@@ -9,7 +10,7 @@ use crate::loader::Loaders;
 pub enum Other {
     /// dnsmasq, which many routers use.
     Dnsmasq,
-    /// Kea, the successor of the DHCP server of ISC.
+    /// Kea, the successor of ISC dhcpd.
     Kea,
     /// ISC dhcpd.
     Isc,
@@ -17,25 +18,25 @@ pub enum Other {
     Windows,
 }
 
-/// The loaders with the number of their architecture.
+/// Lists the boot loaders with their DHCP architecture codes.
 fn list_loaders_by_architecture(loaders: &Loaders) -> Vec<(u16, &'static str)> {
     [0, 7, 9, 11].into_iter().filter_map(|number| Some((number, loaders.of(number)?))).collect()
 }
 
-/// The architecture of UEFI HTTP boot for x86-64.
+/// The DHCP architecture code of UEFI HTTP boot on x86-64.
 const HTTP_BOOT: u16 = 16;
 
-/// A number of two bytes, as dhcpd compares it: it takes `7` for a single byte.
+/// Formats a number as two bytes for a comparison in dhcpd, which would read `7` as a single byte.
 fn format_two_bytes(number: u16) -> String {
     let [high, low] = number.to_be_bytes();
     format!("{high:02x}:{low:02x}")
 }
 
-/// The lines for the configuration of another server. iPXE sends a DHCP request of its own, and must get the script:
-/// with the loader again, it would load itself for ever.
+/// Renders the configuration lines for another DHCP server. iPXE sends its own DHCP request, and must be offered the script: if
+/// iPXE were offered the loader again, it would load itself for ever.
 pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, files: &Loaders) -> String {
     let script = format!("http://{server}:{http_port}/autoexec.ipxe");
-    // UEFI HTTP boot wants a URL, and an answer with its own class.
+    // UEFI HTTP boot needs a URL, and a reply with the vendor class `HTTPClient`.
     let http = files.of(HTTP_BOOT).map(|file| format!("http://{server}:{http_port}/loader/{file}"));
     let all = list_loaders_by_architecture(files);
     let mut text = String::new();

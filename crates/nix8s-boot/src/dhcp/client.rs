@@ -8,7 +8,7 @@ use super::packet::option;
 pub enum Client {
     /// Firmware that loads its boot file over TFTP, with its architecture.
     Pxe(u16),
-    /// Firmware that loads it over HTTP (UEFI HTTP boot), with its architecture.
+    /// Firmware that loads its boot file over HTTP (UEFI HTTP boot), with its architecture.
     Http(u16),
     /// The firmware of a Raspberry Pi, which says that it is a BIOS, and loads files with fixed names.
     Raspberry,
@@ -29,7 +29,7 @@ impl Client {
             || packet.option(option::USER_CLASS).is_some_and(|class| class.ends_with(b"iPXE"));
         let [pxe, http, u_boot] =
             [&b"PXEClient"[..], b"HTTPClient", b"U-Boot"].map(|name| class.starts_with(name));
-        // A system that U-Boot has started may send its class, too, and no architecture.
+        // A system that U-Boot has started may also send U-Boot's vendor class, but sends no architecture.
         if u_boot && packet.option(option::ARCHITECTURE).is_some() {
             return Self::UBoot;
         }
@@ -46,7 +46,8 @@ impl Client {
     }
 }
 
-/// Since model 4, its id begins with `RPi` (Raspberry Pi documentation, `DHCP_OPTION97`). Earlier ones have one vendor prefix.
+/// Whether the sender is a Raspberry Pi. Since model 4, the machine id begins with `RPi` (Raspberry Pi documentation,
+/// `DHCP_OPTION97`). Earlier models share one MAC address prefix.
 fn is_raspberry(packet: &Packet) -> bool {
     packet.option(option::MACHINE_ID).is_some_and(|id| id.starts_with(b"\0RPi"))
         || packet.mac.bytes().starts_with(&[0xb8, 0x27, 0xeb])

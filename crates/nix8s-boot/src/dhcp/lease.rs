@@ -20,29 +20,29 @@ pub struct Lease {
     pub ip: Ipv4Addr,
     /// The client. `None` if a machine without a lease uses the address.
     pub mac: Option<MacAddr>,
-    /// When it expires.
+    /// When the lease expires.
     pub until: Timestamp,
 }
 
 /// The addresses that the server assigns.
 #[derive(Debug, Clone, Default)]
 pub struct Leases {
-    /// The first and the last address for any client.
+    /// The first and the last address of the dynamic range.
     range: Option<(Ipv4Addr, Ipv4Addr)>,
     /// Addresses reserved for configured machines.
     reserved: BTreeMap<MacAddr, Ipv4Addr>,
-    /// Addresses that are not for any client: reserved ones, and those that are never leased.
+    /// Addresses that are excluded from dynamic assignment: reserved addresses, and addresses that are never leased.
     kept: BTreeSet<Ipv4Addr>,
     by_ip: BTreeMap<Ipv4Addr, Lease>,
     by_mac: BTreeMap<MacAddr, Ipv4Addr>,
-    /// All leases, the one that expires first at the beginning.
+    /// All leases, ordered by expiry time.
     by_end: BTreeSet<(Timestamp, Ipv4Addr)>,
-    /// How many addresses at the beginning of the range were leased before, or are kept.
+    /// How many addresses at the beginning of the range were leased before, or are in `kept`.
     searched: u64,
 }
 
 impl Leases {
-    /// Creates leases for a range, with those from before a restart.
+    /// Creates the lease table for a range, and restores the leases from before a restart.
     pub fn new(range: Option<(Ipv4Addr, Ipv4Addr)>, before: impl IntoIterator<Item = Lease>) -> Self {
         let mut leases = Self { range, ..Self::default() };
         for lease in before {
@@ -57,7 +57,8 @@ impl Leases {
         (self.reserved, self.searched) = (reserved, 0);
     }
 
-    /// Offers an address: the reserved one, the previous one, the requested one, or a free one.
+    /// Offers the client its reserved address, its previous address, the address that it requests, or a free address, in that
+    /// order.
     pub fn offer(&mut self, mac: MacAddr, asked: Option<Ipv4Addr>, now: Timestamp) -> Option<Lease> {
         if let Some(ip) = self.reserved.get(&mac) {
             let lease = Lease { ip: *ip, mac: Some(mac), until: now + OFFER };
@@ -120,7 +121,7 @@ impl Leases {
         self.by_ip.values()
     }
 
-    /// Adds a lease, in place of earlier ones of its address and of its client.
+    /// Adds a lease, and replaces earlier leases of the same address and of the same client.
     pub fn put(&mut self, lease: Lease) {
         if let Some(before) = self.by_ip.insert(lease.ip, lease) {
             self.by_end.remove(&(before.until, before.ip));
@@ -143,13 +144,15 @@ impl Leases {
         self.range.is_some_and(|(first, last)| first <= ip && ip <= last)
     }
 
-    /// Whether another client has an address of the range. Outside of it, such a lease is that of a card that was replaced.
+    /// Whether this address is in the range and leased to another client. Outside the range, such a lease belongs to a network
+    /// card that was replaced.
     fn is_given(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
         self.is_in_range(ip)
             && self.by_ip.get(&ip).is_some_and(|lease| lease.mac != Some(mac) && lease.until > now)
     }
 
-    /// The next free address. Those that were never leased come first, so that former clients can get theirs again.
+    /// Finds the next free address. Addresses that were never leased come first, so that former clients can get their old
+    /// addresses again.
     fn search(&mut self, mac: MacAddr, now: Timestamp) -> Option<Ipv4Addr> {
         let (first, last) = self.range?;
         let at = |offset: u64| u32::try_from(u64::from(first.to_bits()) + offset).ok().map(Ipv4Addr::from);

@@ -39,11 +39,11 @@ const RASPBERRY: &[u8] = b"\x06\x01\x03\x0a\x04\0PXE\x09\x14\0\0\x11Raspberry Pi
 /// The settings of the DHCP server.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Whether it assigns addresses, only announces boot files, or is off.
+    /// Whether the server assigns addresses, only announces boot files, or is off.
     pub mode: DhcpMode,
     /// The address of this server.
     pub server: Ipv4Addr,
-    /// The network of its addresses.
+    /// The subnet of the addresses that the server assigns.
     pub subnet: Ipv4Net,
     /// The gateway for clients.
     pub gateway: Option<Ipv4Addr>,
@@ -69,7 +69,7 @@ pub struct Request<'a> {
     pub packet: &'a Packet,
     /// The address of the sender.
     pub from: SocketAddrV4,
-    /// The port at which it arrived.
+    /// The port at which the message arrived.
     pub port: Port,
     /// The file that the client should boot: a name for TFTP, or a URL.
     pub file: Option<&'a str>,
@@ -82,7 +82,7 @@ pub struct Answer {
     pub reply: Option<(Packet, SocketAddrV4)>,
     /// A lease that must be on disk before the reply is sent.
     pub lease: Option<Lease>,
-    /// What is wrong in the network, and a sentence about it.
+    /// A problem in the network, and its description.
     pub problem: Option<(Problem, String)>,
 }
 
@@ -125,7 +125,8 @@ pub fn answer_request(
             with(MessageType::Ack, None)
         }
         (DhcpMode::Proxy, ..) => Answer::default(),
-        // A client that has an address sends to the server directly, also from the network of a relay.
+        // Clients of other subnets are ignored. Only clients without an address are checked: the others bypass their relay and
+        // send to the server directly.
         (DhcpMode::Full, ..)
             if packet.client.is_unspecified()
                 && !settings.subnet.contains(&find_link_ip(packet, settings)) =>
@@ -211,12 +212,13 @@ fn decide_request(packet: &Packet, settings: &Settings, leases: &mut Leases, now
     }
 }
 
-/// Whether it names a server. Otherwise the client confirms or renews its address, which a proxy does not assign.
+/// Whether the request has a server identifier. Otherwise the client confirms or renews its address, which a proxy does not
+/// assign.
 fn is_named(packet: &Packet) -> bool {
     packet.option(option::SERVER_ID).is_some()
 }
 
-/// An address in the client's network: that of its relay, or of this server.
+/// An address in the client's network: the address of the client's relay, or else of this server.
 fn find_link_ip(packet: &Packet, settings: &Settings) -> Ipv4Addr {
     if packet.relay.is_unspecified() { settings.server } else { packet.relay }
 }
@@ -229,7 +231,7 @@ fn build_reply(
 ) -> (Packet, SocketAddrV4) {
     let asked = request.packet;
     let mut options = BTreeMap::from([(option::SERVER_ID, settings.server.octets().to_vec())]);
-    // Firmware ignores replies without its own id (PXE 2.1), and relays those without their information.
+    // Firmware ignores replies without its machine id (PXE 2.1), and relays ignore replies without their relay information.
     for number in [option::MACHINE_ID, option::RELAY] {
         options.extend(asked.option(number).map(|value| (number, value.to_vec())));
     }
@@ -293,7 +295,7 @@ fn add_network_options(settings: &Settings, lease: Option<Duration>, options: &m
 }
 
 fn add_boot_options(client: Client, file: &str, settings: &Settings, options: &mut BTreeMap<u8, Vec<u8>>) {
-    // Some firmware reads on until a zero.
+    // Some firmware expects the name to end with a NUL byte.
     let end = if matches!(client, Client::Pxe(_)) { &b"\0"[..] } else { b"" };
     options.insert(option::BOOT_FILE, [file.as_bytes(), end].concat());
     match client {

@@ -1,7 +1,7 @@
 //! Parses DHCP messages strictly (RFC 2131, section 2), and writes them in a way that old firmware understands.
 //!
-//! No library is used, because the raw bytes of options are needed, even of damaged and unknown ones, and relay
-//! information has to be returned unchanged.
+//! No library is used, because the raw bytes of options are needed, even of damaged and unknown options, and relay information has
+//! to be returned unchanged.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -89,11 +89,11 @@ impl MessageType {
 /// A DHCP message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet {
-    /// Its type.
+    /// The message type.
     pub kind: MessageType,
-    /// Whether a server sent it.
+    /// Whether a server sent the message.
     pub from_server: bool,
-    /// The client's number for this exchange.
+    /// The transaction id, which the client chooses.
     pub xid: u32,
     /// Whether replies must be broadcast.
     pub broadcast: bool,
@@ -103,7 +103,7 @@ pub struct Packet {
     pub yours: Ipv4Addr,
     /// The server with the boot file.
     pub next_server: Ipv4Addr,
-    /// The relay that forwarded it.
+    /// The relay that forwarded the message.
     pub relay: Ipv4Addr,
     /// The client's MAC address.
     pub mac: MacAddr,
@@ -116,13 +116,13 @@ pub struct Packet {
 /// Why a packet is not a DHCP message that this server answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// It ends before the options.
+    /// The packet ends before the options.
     #[error("the packet is too short")]
     Short,
-    /// It is BOOTP, or another protocol.
+    /// The packet is BOOTP, or another protocol.
     #[error("the packet has no DHCP options")]
     NoDhcp,
-    /// It is not for Ethernet.
+    /// The hardware type is not Ethernet.
     #[error("the hardware type is not Ethernet")]
     NotEthernet,
     /// An option is longer than the message.
@@ -177,7 +177,7 @@ impl Packet {
             bytes[at..at + 4].copy_from_slice(&ip.octets());
         }
         bytes[28..34].copy_from_slice(&self.mac.bytes());
-        // Firmware that only reads the header gets as much of the name as fits. The option has all of it.
+        // Firmware that only reads the header gets as much of the name as fits. The boot file option has the whole name.
         let file = self.file.as_bytes();
         let file = &file[..file.len().min(FILE.len() - 1)];
         bytes[FILE.start..FILE.start + file.len()].copy_from_slice(file);
@@ -214,7 +214,7 @@ impl Packet {
     }
 }
 
-/// Parses options. Several with the same number are parts of one value (RFC 3396).
+/// Parses options. Several options with the same number are parts of one value (RFC 3396).
 fn read(mut bytes: &[u8], options: &mut BTreeMap<u8, Vec<u8>>) -> Result<(), Malformed> {
     loop {
         match bytes {

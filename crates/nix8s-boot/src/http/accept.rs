@@ -1,4 +1,5 @@
-//! Accepts connections, within limits: one client cannot use up those of the others, and all together not the files of the process.
+//! Accepts connections within limits, so that one client cannot use up all connections, and all clients together cannot use up the
+//! file descriptors of the process.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -17,11 +18,12 @@ use crate::news::News;
 use crate::news::Problem;
 use crate::server::Server;
 
-/// Connections of one port. Further ones wait in the kernel.
+/// The maximum number of connections for each port. Further connections wait in the kernel's backlog.
 const CONNECTIONS_MAX: u64 = 2048;
-/// Connections of one address. A machine that boots needs one or two.
+/// The maximum number of connections from one address. A machine that boots needs one or two.
 const OF_CLIENT_MAX: usize = 32;
-/// Files for each connection: a socket of either port, a download, and as many again for the rest of the process.
+/// File descriptors for each connection: a socket for each of the two ports, a file for a download, and a reserve for the rest of
+/// the process.
 const FILES_EACH: u64 = 4;
 /// The pause after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -40,7 +42,7 @@ where
     let (mut tasks, mut open) = (JoinSet::new(), BTreeMap::<IpAddr, usize>::new());
     let limit = |got: &str, why: String| News::new("a connection", got, why).is(Problem::Limit);
     loop {
-        // Both can be dropped: a connection stays in the kernel, and a result in the set.
+        // Both arms are safe to cancel: a pending connection stays in the kernel, and a task's result stays in the set.
         let accepted = tokio::select! {
             biased;
             Some(ended) = tasks.join_next() => {

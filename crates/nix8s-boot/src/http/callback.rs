@@ -1,4 +1,4 @@
-//! Accepts the report of an installer, and answers when it is on disk.
+//! Accepts an installer's report, and responds once the report is on disk.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,10 +26,10 @@ use crate::token::Claim;
 use crate::token::Refused;
 use crate::token::Usage;
 
-/// The longest report, which is that of a machine with two hundred disks.
+/// The maximum size of a report, which is enough for a machine with two hundred disks.
 const REPORT_MAX: usize = 64 << 10;
 
-/// Why a report is not accepted: for the machine, for the metrics, and for people.
+/// Why a report is refused: the HTTP status for the machine, the problem for the metrics, and a message for the user.
 struct Refusal(StatusCode, Problem, String);
 
 /// Answers a report.
@@ -67,7 +67,7 @@ pub async fn handle_discovery_report(
     }
 }
 
-/// Stores a report.
+/// Checks a report and its token, and stores the report.
 async fn accept(
     server: &Server,
     (mac, token): (MacAddr, &str),

@@ -1,7 +1,7 @@
 //! Serves one connection, with time limits.
 //!
-//! hyper reads requests and writes responses, except for the bytes of files. For those the connection is taken from hyper when the
-//! head of the response has left, so that the kernel sends them from its cache: a download then needs no buffer and no copy.
+//! hyper reads requests and writes responses, except for the content of files. For a file, the connection is taken from hyper once
+//! the response head is sent, so that the kernel sends the file from its page cache: a download then needs no buffer and no copy.
 
 use std::convert::Infallible;
 use std::io;
@@ -37,10 +37,10 @@ use tokio_rustls::Accept;
 use super::file::Download;
 use crate::server::lock;
 
-/// How long a client may take for a request, and how long it may read nothing of a response.
+/// How long a client may take to send a request, and how long it may stall while reading a response.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The buffer for a request's head, which is hyper's smallest.
+/// The size of the buffer for a request's head: the minimum that hyper allows.
 const HEAD_MAX: usize = 8192;
 
 /// How long the rest of a refused request is read.
@@ -75,12 +75,12 @@ pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
     loop {
         let mut connection =
             configure_http().serve_connection(TokioIo::new(Wire { stream: &mut stream, handover }), &service);
-        // The connection is only borrowed here, and nothing else waits for the notification.
+        // Both arms are safe to cancel: the connection is only borrowed here, and nothing else waits for the notification.
         tokio::select! {
             _ = &mut connection => break,
             () = handover.flushed.notified() => {}
         }
-        // A client that has sent further requests ahead repeats them on another connection (RFC 9112, section 9.3.2).
+        // A client that has pipelined further requests repeats them on another connection (RFC 9112, section 9.3.2).
         let is_ahead = !connection.into_parts().read_buf.is_empty();
         let Some((download, is_last)) = lock(&handover.next).take() else { break };
         if download.send(&stream).await.is_err() || is_last || is_ahead {
@@ -103,8 +103,8 @@ pub async fn serve_https(handshake: Accept<TcpStream>, client: Client, routes: R
     close(stream.get_mut().0).await;
 }
 
-/// Waits for the client to close, too. A socket that is closed with unread bytes resets the connection, and the client would lose
-/// the response (RFC 9112, section 9.6).
+/// Shuts the connection down, and waits for the client to close its side. A socket that is closed with unread bytes resets the
+/// connection, and the client would lose the response (RFC 9112, section 9.6).
 async fn close(stream: &mut TcpStream) {
     let _ = stream.shutdown().await;
     let _ = tokio::time::timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
@@ -113,12 +113,13 @@ async fn close(stream: &mut TcpStream) {
 fn configure_http() -> Builder {
     let mut builder = Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_MAX);
-    // Some firmware knows the names of headers in their usual case only.
+    // Some firmware only recognises header names in title case.
     builder.title_case_headers(true);
     builder
 }
 
-/// Makes the kernel end a connection whose client reads nothing, or was switched off. Without these options it still works.
+/// Makes the kernel end a connection whose client reads nothing, or was switched off. Errors are ignored, because the connection
+/// also works without these options.
 fn set_socket_timeout(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]
@@ -163,7 +164,7 @@ impl AsyncWrite for Wire<'_> {
         Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
     }
 
-    /// Otherwise hyper copies each loader into a buffer of the connection.
+    /// Enables vectored writes. Without them, hyper copies each boot loader into a buffer of the connection.
     fn is_write_vectored(&self) -> bool {
         true
     }

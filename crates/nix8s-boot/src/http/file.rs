@@ -21,7 +21,8 @@ use tokio::net::TcpStream;
 use super::range::Part;
 use super::range::parse_range;
 
-/// How much is sent before other connections get their turn. More delays boot scripts, and less slows downloads.
+/// How many bytes are sent before other connections get their turn. A larger value delays boot scripts, and a smaller value slows
+/// downloads.
 const TURN: u64 = 256 << 10;
 
 /// The part of a file that is the body of a response, in the extensions of that response.
@@ -32,7 +33,7 @@ pub struct Download {
 }
 
 impl Download {
-    /// Sends it.
+    /// Sends the byte range of the file to the client.
     pub async fn send(&self, stream: &TcpStream) -> io::Result<()> {
         let mut at = self.bytes.start;
         while at < self.bytes.end {
@@ -74,13 +75,13 @@ fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Respo
     let about = file.metadata()?;
     let (size, changed) = (about.len(), about.modified()?);
     let changed = changed.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
-    // All files in the Nix store have the same time.
+    // The tag includes the inode, because all files in the Nix store have the same modification time.
     let tag = format!("\"{:x}-{size:x}-{changed:x}\"", about.ino());
     let header_value = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if header_value(header::IF_NONE_MATCH).is_some_and(|known| known.contains(&tag)) {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
     }
-    // If the file has changed, a part of it does not match the rest that the client has.
+    // If the file has changed, the requested range would not match the bytes that the client already has.
     let is_same = header_value(header::IF_RANGE).is_none_or(|known| known == tag);
     let wanted = parse_range(header_value(header::RANGE).filter(|_| is_same), size);
     let (status, from, to) = match wanted {

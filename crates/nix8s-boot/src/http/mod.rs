@@ -38,7 +38,7 @@ use crate::server::Server;
 use crate::state::Booting;
 use crate::tls::Identity;
 
-/// Serves what machines boot.
+/// Serves boot loaders, scripts, kernels and initrds over HTTP.
 pub async fn serve_boot_files(server: Arc<Server>, listener: TcpListener) -> io::Result<()> {
     let routes = Router::new()
         .route("/autoexec.ipxe", get(serve_first_script))
@@ -77,7 +77,7 @@ async fn serve_loader(State(server): State<Arc<Server>>, Path(name): Path<String
     ([(CONTENT_TYPE, kind)], Bytes::from_owner(bytes)).into_response()
 }
 
-/// What iPXE says of the machine. What it does not know is an empty string.
+/// The query parameters in which iPXE describes the machine. An unknown value is an empty string.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Asked {

@@ -5,7 +5,7 @@
 pub enum Part {
     /// The whole file.
     Whole,
-    /// From the first position up to, but without, the second.
+    /// The bytes from the first offset (inclusive) to the second offset (exclusive).
     Some(u64, u64),
     /// The range is outside of the file.
     None,

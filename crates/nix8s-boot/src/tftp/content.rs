@@ -1,4 +1,4 @@
-//! What a name means over TFTP: a loader, or for U-Boot a menu, a kernel or an initrd.
+//! Resolves a TFTP file name to a loader, or for U-Boot to a menu, a kernel or an initrd.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,9 +20,9 @@ use crate::state::Booting;
 /// The bytes of a transfer.
 #[derive(Debug, Clone)]
 pub enum Content {
-    /// They are in memory.
+    /// The bytes are in memory.
     Bytes(Arc<[u8]>),
-    /// They are in a file of this size.
+    /// The bytes are in a file of this size.
     File(Arc<File>, usize),
 }
 
@@ -51,13 +51,13 @@ impl Content {
 /// How many clients with a shim are remembered.
 const SHIMS_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("it is not zero");
 
-/// Finds what clients request.
+/// Finds the files that clients request.
 #[derive(Debug)]
 pub struct Files {
-    /// The files of images that are being sent. Each is open once, however many clients ask.
+    /// The image files that are being sent. Each file is opened once, however many clients request it.
     open: BTreeMap<PathBuf, Weak<File>>,
-    /// The directory of the shim that a client has loaded. On some firmware, a shim looks for iPXE at the top instead
-    /// (ipxe/ipxe#1684, rhboot/shim#300).
+    /// The directory of the shim that each client has loaded. On some firmware, a shim looks for iPXE in the root directory
+    /// instead of its own (ipxe/ipxe#1684, rhboot/shim#300).
     shims: LruCache<IpAddr, String>,
 }
 
@@ -71,7 +71,7 @@ impl Files {
     /// The content with this name.
     pub fn find(&mut self, server: &Server, client: IpAddr, name: &str) -> Option<Content> {
         match name.trim_start_matches('/').split('/').collect::<Vec<_>>()[..] {
-            // 01 is Ethernet.
+            // The prefix 01 is the hardware type of Ethernet.
             ["pxelinux.cfg", card] => {
                 let mac = card.strip_prefix("01-")?.parse().ok()?;
                 let booting =

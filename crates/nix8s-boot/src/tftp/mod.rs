@@ -21,7 +21,8 @@ use crate::news::Problem;
 /// The port of TFTP.
 pub const PORT: u16 = 69;
 
-/// Concurrent transfers. They share the files, so that each only needs the window that is being sent.
+/// The maximum number of concurrent transfers. Transfers share the files, so each transfer only needs memory for the window that
+/// is being sent.
 const TRANSFERS_MAX: usize = 4096;
 
 /// The running transfers.
@@ -60,7 +61,7 @@ impl Transfers {
                             refuse(name, Code::Full, "too many transfers are in progress").is(Problem::Limit),
                         );
                     }
-                    // A late copy of the request must not take a transfer back to its beginning.
+                    // A delayed duplicate of the request must not restart a transfer.
                     Some(running) if running.is_flowing() && running.name == sanitise_name(name) => {
                         return None;
                     }
@@ -76,7 +77,7 @@ impl Transfers {
                 Step::Done => Some(news(self.all.remove(&from)?.name, "the transfer is complete")),
                 Step::GoesOn => None,
             },
-            // Some firmware first asks for the size, and cancels the transfer when it has that.
+            // Some firmware first asks for the size, and cancels the transfer once it knows the size.
             Some(Packet::Error(_)) => {
                 self.all.remove(&from);
                 None
@@ -92,7 +93,7 @@ impl Transfers {
     }
 }
 
-/// A name for messages. Clients can send any characters.
+/// Makes a file name safe for messages, because clients can send any characters.
 fn sanitise_name(name: &str) -> String {
     name.chars().take(80).map(|c| if c.is_control() { '?' } else { c }).collect()
 }

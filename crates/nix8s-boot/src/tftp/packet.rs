@@ -5,7 +5,7 @@
 pub enum Packet<'a> {
     /// A request for a file.
     Read {
-        /// Its name.
+        /// The file name.
         name: &'a str,
         /// The transfer mode; `octet` is binary.
         mode: &'a str,
@@ -34,14 +34,14 @@ pub enum Code {
 }
 
 impl<'a> Packet<'a> {
-    /// Parses a packet. `None` if it is invalid, or not one that clients send.
+    /// Parses a packet. Returns `None` if the packet is invalid, or has a type that clients do not send.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (operation, rest) = bytes.split_first_chunk::<2>()?;
         match u16::from_be_bytes(*operation) {
             1 => {
                 // Some firmware pads its packets after the last string.
                 let mut texts = rest.split(|byte| *byte == 0);
-                // Old firmware reads a name to its end and one byte further.
+                // Old firmware sends a stray byte after the name, so trailing non-ASCII bytes are removed.
                 let name = texts.next()?;
                 let end = name.iter().rposition(u8::is_ascii).map_or(0, |last| last + 1);
                 let name = std::str::from_utf8(&name[..end]).ok()?;
@@ -67,7 +67,7 @@ impl<'a> Packet<'a> {
     }
 }
 
-/// The most options that are read. Five are defined.
+/// The maximum number of options that are parsed. Five options are defined.
 const OPTIONS_MAX: usize = 16;
 
 /// A packet with a block of a file.

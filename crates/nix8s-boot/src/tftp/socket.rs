@@ -1,5 +1,5 @@
-//! Receives and sends the packets of TFTP, on a thread of its own and in batches. Each block waits for a packet of the client, so that
-//! waking threads would otherwise take more time than sending.
+//! Receives and sends TFTP packets in batches, on a dedicated thread. Each block waits for the client's acknowledgement, so waking
+//! threads would otherwise take more time than sending.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use super::Transfers;
 use super::content::Files;
 use crate::server::Server;
 
-/// The longest packet that clients send. They may ask for larger blocks, but only receive them.
+/// The longest packet that clients send. Clients may ask for larger blocks, but they only receive blocks.
 const PACKET_MAX: usize = 2048;
 /// The interval at which transfers without an answer are checked.
 const TICK: Duration = Duration::from_millis(50);
@@ -58,7 +58,7 @@ fn answer(server: &Server, socket: &UdpSocket, goes_on: impl Fn() -> bool) -> io
     Ok(())
 }
 
-/// Sends packets. One that does not fit into the socket's buffer is lost, as it could be in the network.
+/// Sends packets. A packet that does not fit into the socket's buffer is lost, as it could be in the network.
 #[cfg(target_os = "linux")]
 fn send(socket: &UdpSocket, packets: &[(SocketAddr, Vec<u8>)]) {
     use rustix::net::MMsgHdr;

@@ -5,25 +5,26 @@ use std::time::Duration;
 use super::content::Content;
 use super::packet;
 
-/// The first timeout, unless the client sets one. It doubles with each repetition.
+/// The initial retransmission timeout, unless the client sets a timeout. It doubles with each retransmission.
 const PATIENCE: Duration = Duration::from_millis(250);
 /// The longest timeout, unless the client sets a longer one.
 const PATIENCE_MAX: Duration = Duration::from_secs(4);
 /// Attempts without an answer after which the client counts as gone.
 const TRIES_MAX: u32 = 12;
-/// Attempts before the first answer. The request may be forged, and a real client repeats it.
+/// The maximum number of attempts before the client's first answer. The request may be forged, and a real client repeats its
+/// request.
 const FIRST_TRIES_MAX: u32 = 4;
-/// The largest block that fits into an Ethernet frame. Some firmware cannot join fragments.
+/// The largest block that fits into an Ethernet frame. Some firmware cannot reassemble IP fragments.
 const BLOCK_MAX: usize = 1468;
-/// Blocks that are sent without an acknowledgement. Network cards drop what does not fit into their buffers.
+/// The maximum number of unacknowledged blocks. Network cards drop packets that do not fit into their buffers.
 const WINDOW_MAX: usize = 64;
 
 /// Whether a transfer continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// It continues.
+    /// The transfer continues.
     GoesOn,
-    /// It is over: the client has the whole file, or is gone.
+    /// The transfer is over: the client has the whole file, or is gone.
     Done,
 }
 
@@ -38,13 +39,13 @@ pub struct Transfer {
     patience: Duration,
     /// The reply with the accepted options, until the client acknowledges it.
     granted: Option<Vec<u8>>,
-    /// The number of blocks that the client has acknowledged, and of those that were sent.
+    /// The number of blocks that the client has acknowledged. `sent` is the number of blocks that were sent.
     had: usize,
     sent: usize,
     tries: u32,
     is_answered: bool,
     again_at: Duration,
-    /// The last block from which a window was repeated because the client had missed one.
+    /// The block from which a window was last retransmitted, because the client had missed a block.
     repeated: Option<usize>,
 }
 
@@ -91,7 +92,7 @@ impl Transfer {
         self.is_answered && self.tries <= 1
     }
 
-    /// The number of blocks. The last one is never full, and may be empty.
+    /// The number of blocks. The last block is never full, and may be empty.
     fn blocks(&self) -> usize {
         self.file.size() / self.block + 1
     }

@@ -1,5 +1,5 @@
-//! Replaces the certificate authorities of a k0s cluster, which k0s itself does not do. It refuses a `ca.crt` with several
-//! certificates, so the former authorities cannot stay trusted for a while.
+//! Rotates the certificate authorities (CAs) of a k0s cluster, which k0s itself cannot do. k0s refuses a `ca.crt` with several
+//! certificates, so the old CAs cannot stay trusted during a transition.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,12 +17,12 @@ use crate::machine::Machine;
 /// k0s's directory of certificates and keys.
 const PKI: &str = "/var/lib/k0s/pki";
 
-/// The authorities, and their names: k0s renews only the certificates that come from these (k0s, pkg/certificate/manager.go). That of
-/// Kubernetes is written last, because it says whether a machine has the new ones.
+/// The file names and common names of the CAs: k0s only renews certificates that CAs with these names have issued (k0s,
+/// pkg/certificate/manager.go). The Kubernetes CA is written last, because it shows whether a machine has the new CAs.
 const AUTHORITIES: [(&str, &str); 3] =
     [("etcd/ca", "etcd-ca"), ("front-proxy-ca", "kubernetes-front-proxy-ca"), ("ca", "kubernetes-ca")];
 
-/// Prints new authorities, by their file names below [`PKI`].
+/// Creates new CAs and prints them as JSON, by their file names below [`PKI`].
 pub fn print_new_authorities() -> Result<(), NodeError> {
     let mut files = BTreeMap::new();
     for (file, name) in AUTHORITIES {
@@ -36,7 +36,8 @@ pub fn print_new_authorities() -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Stops k0s and puts the authorities that were sent here in place. k0s makes all other certificates from them when it starts.
+/// Stops k0s and installs the CAs that nix8s has sent to this machine. k0s issues all other certificates from these CAs when it
+/// starts.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     let missing = || failed(format!("{NEXT_AUTHORITIES} contains no CAs: run `nix8s certs rotate` again"));
     let sent = fs::read_to_string(machine.at(NEXT_AUTHORITIES)).map_err(|error| missing().because(error))?;
@@ -44,7 +45,7 @@ pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k0s.service"])?;
     forget_kubelet(machine)?;
     for (file, _) in AUTHORITIES {
-        // The API server and etcd have users of their own, who read the certificates.
+        // The certificates are world-readable, because the API server and etcd run as their own users.
         for (ending, mode) in [("key", PRIVATE), ("crt", 0o644)] {
             let name = format!("{file}.{ending}");
             let written = machine.write_as(

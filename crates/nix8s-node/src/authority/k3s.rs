@@ -1,5 +1,5 @@
-//! Replaces the certificate authorities of a k3s cluster: new ones are created on one control plane and stored in the
-//! cluster's data, from where every server loads them when it starts.
+//! Rotates the certificate authorities (CAs) of a k3s cluster. New CAs are created on one control plane and stored in the
+//! cluster's datastore, from which every server loads them when it starts.
 
 use std::fs;
 use std::io;
@@ -13,10 +13,10 @@ use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
 
-/// k3s's directory of authorities: certificates end in `.crt`, keys in `.key`.
+/// k3s's directory of CAs: certificates end in `.crt`, keys in `.key`.
 const TLS: &str = "/var/lib/rancher/k3s/server/tls";
 
-/// The authorities, with the names that k3s writes into their certificates. They change together.
+/// The file names of the CAs, with the common names that k3s gives them. All CAs are rotated together.
 const AUTHORITIES: [(&str, &str); 5] = [
     ("client-ca", "k3s-client-ca"),
     ("server-ca", "k3s-server-ca"),
@@ -31,7 +31,7 @@ const DIRECTORY: &str = "/var/lib/nix8s/authorities";
 /// The tokens of k3s on this machine.
 const TOKENS: [&str; 2] = ["/var/lib/nix8s/secrets/token", "/var/lib/nix8s/secrets/agent-token"];
 
-/// Replaces the authorities of this server's cluster. Servers use the new ones after their next start.
+/// Replaces the CAs of this server's cluster. Servers use the new CAs after their next start.
 pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     ensure_tokens_pin_no_ca(machine)?;
     let directory = Directory::new(machine, DIRECTORY)?;
@@ -53,14 +53,13 @@ pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeErro
     let rotate = ["k3s", "certificate", "rotate-ca", &path];
     match goal {
         Goal::New => machine.run(&rotate)?,
-        // k3s refuses a single certificate without `--force`, and here the result should be a single one.
+        // k3s refuses a single certificate without `--force`, and this goal leaves a single certificate.
         Goal::NewAlone => machine.run(&[&rotate[..], &["--force"]].concat())?,
     }
     Ok(())
 }
 
-/// Checks that the tokens do not contain the digest of an authority: machines with such a token would accept no other
-/// authority.
+/// Checks that the tokens do not contain the digest of a CA: machines with such a token would accept no other CA.
 fn ensure_tokens_pin_no_ca(machine: &Machine) -> Result<(), NodeError> {
     let names_one = |path: &&&str| {
         fs::read_to_string(machine.at(path)).is_ok_and(|token| token.trim_start().starts_with("K10"))
@@ -72,7 +71,7 @@ fn ensure_tokens_pin_no_ca(machine: &Machine) -> Result<(), NodeError> {
     ))
 }
 
-/// The certificates and the key of an authority for this goal.
+/// Builds the certificates and the key of a CA for this goal.
 fn build_next_ca(
     goal: Goal,
     now: &str,

@@ -1,9 +1,9 @@
-//! Replaces the certificate authorities of a kubeadm cluster, which kubeadm itself does not do.
+//! Rotates the certificate authorities (CAs) of a kubeadm cluster, which kubeadm itself cannot do.
 //!
-//! Every control plane gets the same new authorities, and takes them when its certificates are renewed. From then until the
-//! former ones are removed, `ca.crt` has three certificates: the new authority's own, the one that the former authority signed
-//! for it, and the former one's. kubeadm signs with the first. It does not know about the others, so files that it has written
-//! are completed here.
+//! Every control plane gets the same new CAs, and installs them when its certificates are renewed. From then until the old CAs are
+//! removed, `ca.crt` has three certificates: the new CA's self-signed certificate, its cross-signed certificate, and the old CA's
+//! certificate. kubeadm signs with the first and ignores the other two, so this module adds them to the files that kubeadm has
+//! written.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,17 +28,17 @@ use crate::machine::Machine;
 /// kubeadm's directory of certificates and keys.
 const PKI: &str = "/etc/kubernetes/pki";
 
-/// An authority of kubeadm.
+/// A kubeadm CA.
 struct Authority {
-    /// Its files, without the ending.
+    /// The path of the CA's files, without the extension.
     file: &'static str,
-    /// Its name in certificates.
+    /// The CA's common name.
     name: &'static str,
-    /// The files of the certificates that it signs.
+    /// The files of the certificates that the CA signs.
     signs: &'static [&'static str],
 }
 
-/// All authorities; they change together. That of etcd is missing if etcd is external.
+/// All CAs, which are rotated together. The etcd CA is missing if etcd is external.
 const AUTHORITIES: [Authority; 3] = [
     Authority { file: "ca", name: "kubernetes", signs: &["apiserver", "apiserver-kubelet-client"] },
     Authority { file: "front-proxy-ca", name: "front-proxy-ca", signs: &["front-proxy-client"] },
@@ -49,17 +49,18 @@ const AUTHORITIES: [Authority; 3] = [
     },
 ];
 
-/// The kubeconfigs of control planes with a certificate inside. That of the kubelet refers to a file.
+/// The control plane's kubeconfigs that embed a certificate. The kubelet's kubeconfig refers to a file instead.
 const KUBECONFIGS: [&str; 4] = ["admin", "super-admin", "controller-manager", "scheduler"];
 
-/// The manifest of the program that signs the certificates of kubelets. Its signing authority must be a single certificate.
+/// The manifest of the controller manager, which signs the certificates of kubelets. Its signing CA file must hold a single
+/// certificate.
 const MANIFEST: &str = "/etc/kubernetes/manifests/kube-controller-manager.yaml";
 
-/// The argument for that, with kubeadm's file and with that of nix8s.
+/// The controller manager's flag for the signing CA: first with kubeadm's `ca.crt`, then with nix8s's `signer.crt`.
 const SIGNS_WITH: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/ca.crt";
 const SIGNS_WITH_ONE: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/signer.crt";
 
-/// The file of that certificate while `ca.crt` has several.
+/// The file with only the signing certificate, which is used while `ca.crt` has several certificates.
 const SIGNER: &str = "/etc/kubernetes/pki/signer.crt";
 
 /// The mode of certificates, which every user may read.
@@ -68,7 +69,7 @@ const PUBLIC: u32 = 0o644;
 /// The mode of keys and kubeconfigs.
 const PRIVATE: u32 = 0o600;
 
-/// Authorities, by their file names below [`PKI`].
+/// The certificates and keys of the CAs, by their file names below [`PKI`].
 type Files = BTreeMap<String, Redacted>;
 
 /// Prints the CAs for this goal. A control plane that has already reached the goal prints its current CAs.
@@ -101,8 +102,8 @@ pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeEr
     Ok(())
 }
 
-/// Puts the authorities that were sent here in place, if there are any. The file of the former ones says until the end of the
-/// renewal that this machine does not use the new ones yet.
+/// Installs the CAs that nix8s has sent to this machine, if there are any. Until the renewal ends, a copy of the old CA shows that
+/// this machine does not use the new CAs yet.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     let Some(sent) = read(machine, NEXT_AUTHORITIES)? else { return Ok(()) };
     let files: BTreeMap<String, String> = serde_json::from_str(&sent)
@@ -123,8 +124,8 @@ pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// Completes what kubeadm has written on this machine: while the former authorities are trusted, programs that only know those
-/// have to accept new certificates, and new kubeconfigs have to accept machines with former ones.
+/// Adds certificate chains to the files that kubeadm has written on this machine. While the old CAs are trusted, clients that only
+/// know the old CAs must accept new certificates, and new kubeconfigs must accept machines with old certificates.
 pub fn complete_rotation_files(machine: &Machine) -> Result<(), NodeError> {
     for Authority { file, signs, .. } in AUTHORITIES {
         let trusted = read(machine, &format!("{PKI}/{file}.crt"))?.unwrap_or_default();
@@ -150,8 +151,7 @@ pub fn complete_rotation_files(machine: &Machine) -> Result<(), NodeError> {
     Ok(())
 }
 
-/// The first two certificates of an authority that was replaced while the former one is trusted as well: its own, and the one
-/// that the former authority signed.
+/// Returns the self-signed and the cross-signed certificate of a new CA, if the bundle still contains the old CA.
 fn extract_rotated_pair(trusted: &str) -> Option<[String; 2]> {
     Trust::of(trusted).filter(|trust| trust.former)?;
     let all = Certificate::load_pem_chain(trusted.as_bytes()).ok()?;
@@ -159,7 +159,7 @@ fn extract_rotated_pair(trusted: &str) -> Option<[String; 2]> {
     Some([pem(all.first()?)?, pem(all.get(1)?)?])
 }
 
-/// A certificate with the one that proves it to programs that only know the former authority.
+/// Appends the cross-signed CA certificate to a certificate, so that clients that only know the old CA can verify it.
 fn append_chain(certificate: &str, vouched: &str) -> String {
     if certificate.matches("-----BEGIN CERTIFICATE-----").count() == 1 {
         format!("{}\n{vouched}", certificate.trim_end())
@@ -168,7 +168,7 @@ fn append_chain(certificate: &str, vouched: &str) -> String {
     }
 }
 
-/// A kubeconfig that accepts what any of these authorities signed, and has a chained certificate.
+/// Updates a kubeconfig to trust all of these CAs, and appends the cross-signed CA to its client certificate.
 fn update_kubeconfig(text: &str, trusted: &str, vouched: &str) -> String {
     let changed = |line: &str| {
         let (key, value) = line.split_once(": ")?;

@@ -1,4 +1,4 @@
-//! Replaces the certificate authorities of a cluster.
+//! Rotates the certificate authorities of a cluster.
 
 pub mod k0s;
 pub mod k3s;

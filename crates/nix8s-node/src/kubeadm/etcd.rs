@@ -1,9 +1,9 @@
-//! Keeps an etcd member of kubeadm that has lost its data from beginning a new cluster.
+//! Prevents a kubeadm etcd member that has lost its data from starting a new cluster.
 //!
-//! `kubeadm init` and `kubeadm upgrade` write a manifest in which the member is the only one of a new cluster (kubeadm,
-//! phases/etcd/local.go). etcd ignores that while it has data. Without data it would serve an empty cluster, and the
-//! first member, whose id is the same again, would mix what it has written with the log of the others.
-//! `--initial-cluster-state=existing` makes it stop instead.
+//! `kubeadm init` and `kubeadm upgrade` write a manifest that makes this member the only member of a new cluster (kubeadm,
+//! phases/etcd/local.go). etcd ignores that setting while it has data. Without data, etcd would serve an empty cluster. The first
+//! member would also get its old id again, and would mix its new writes with the log of the other members.
+//! `--initial-cluster-state=existing` makes etcd stop instead.
 
 use nix8s_core::syntax::json::convert_with_nulls;
 use nix8s_core::syntax::parse::parse_source;
@@ -18,10 +18,11 @@ use crate::machine::Machine;
 /// The manifest from which kubeadm's kubelet starts etcd.
 pub const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
-/// Runs `kubeadm init`, and starts etcd again with the flag, which it cannot have at its first start.
+/// The script that runs `kubeadm init`, and then restarts etcd with `--initial-cluster-state=existing`, which etcd cannot have at
+/// its first start.
 pub const INIT: &str = include_str!("init.sh");
 
-/// The flag of etcd, without its hyphens.
+/// The name of the etcd flag, without the leading hyphens.
 const FLAG: &str = "initial-cluster-state";
 
 /// Adds the flag to the ConfigMap from which `kubeadm upgrade` writes the manifests of all control planes.
@@ -38,7 +39,7 @@ pub fn prepare_upgrade(machine: &Machine) -> Result<(), NodeError> {
     };
     let text = kubectl("get", ["--output", "jsonpath={.data.ClusterConfiguration}"])?;
     let Some(changed) = with_flag(parse_configuration(&text)?) else { return Ok(()) };
-    // JSON is YAML, and kubeadm writes it in its own style when it has upgraded.
+    // JSON is valid YAML, and kubeadm rewrites the ConfigMap in its own style after the upgrade.
     let patch = json!({ "data": { "ClusterConfiguration": format!("{changed:#}") } });
     kubectl("patch", ["--patch", &patch.to_string()]).map(drop)
 }

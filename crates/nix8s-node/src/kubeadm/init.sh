@@ -1,11 +1,11 @@
-# Initialises a cluster, and then keeps its etcd from ever beginning another one: init.sh ARGUMENT...
+# Initialises a cluster, and then prevents its etcd from ever starting a new cluster: init.sh ARGUMENT...
 #
-# This script is an argument of a unit, in which systemd would expand variables in braces.
+# Do not put variables in braces: this script is an argument of a unit, so systemd would expand them.
 # shellcheck shell=sh
 set -eu
 kubeadm "$@"
 manifest=/etc/kubernetes/manifests/etcd.yaml
-# There is none with an external etcd.
+# There is no manifest if etcd is external.
 [ -e $manifest ] || exit 0
 ! grep -q -- --initial-cluster-state= $manifest || exit 0
 

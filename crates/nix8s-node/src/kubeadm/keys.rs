@@ -9,7 +9,7 @@ use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
 
-/// Writes an EncryptionConfiguration with a random key. An existing key may have encrypted data, so it stays.
+/// Writes an EncryptionConfiguration with a random key. An existing key is kept, because data may be encrypted with it.
 pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
     if machine.at(ENCRYPTION_FILE).exists() {
         return Ok(());

@@ -1,7 +1,8 @@
-# Renews the certificates that kubeadm created, and restarts the programs that use the old ones: renew.sh NIX8S
+# Renews kubeadm's certificates, and restarts the programs that use the old certificates: renew.sh NIX8S
 #
-# Until that is done, a copy of an old certificate is where the probe looks first. It is in memory, because a reboot
-# restarts all programs. This script is an argument of a unit, in which systemd would expand variables in braces.
+# Until the script ends, a copy of an old certificate stays at the path that the probe reads first. The copy is in memory, because
+# a reboot restarts all programs. Do not put variables in braces: this script is an argument of a unit, so systemd would expand
+# them.
 # shellcheck shell=sh
 set -eu
 old=/run/nix8s/renewed.crt
@@ -11,8 +12,8 @@ mkdir -p /run/nix8s
 kubeadm certs renew all
 "$1" on-node kubeadm-authorities complete
 
-# The processes of static pods: only their uids are digests without hyphens. The kubelet restarts containers that have
-# ended. The pause container, which holds the network of a pod, uses no certificates.
+# Ends the processes of static pods, which are the only pods whose UIDs are digests without hyphens. The kubelet restarts
+# containers that have ended. The pause container, which holds the network of a pod, uses no certificates.
 cd /proc
 ended=
 for process in [0-9]*; do

@@ -1,4 +1,4 @@
-//! Restarts a k0s cluster on one control plane: restores etcd's data and the authorities, or removes the other members
+//! Restarts a k0s cluster on one control plane: restores etcd's data and the certificate authorities, or removes the other members
 //! from etcd.
 
 use std::fs;
@@ -17,7 +17,7 @@ use crate::failed;
 use crate::k0s;
 use crate::machine::Machine;
 
-/// Restores etcd's data and the authorities, from which k0s creates everything else when it starts.
+/// Restores etcd's data and the certificate authorities, from which k0s creates everything else when it starts.
 pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     set_aside(machine, Distribution::K0s)?;
     put_authorities(machine, directory, "/var/lib/k0s/pki")?;
@@ -34,10 +34,10 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
     start_with_existing_data(machine)
 }
 
-/// The machine's configuration of k0s, as JSON.
+/// The machine's k0s configuration, which is JSON.
 const CONFIGURATION: &str = "/etc/k0s/k0s.yaml";
 
-/// The name of this machine in etcd, and its address for other members.
+/// Reads this machine's etcd member name and peer address.
 fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
     let unclear = || failed(format!("{CONFIGURATION} does not have this machine's name and address"));
     let text = fs::read_to_string(machine.at(CONFIGURATION)).map_err(|error| unclear().because(error))?;
@@ -53,9 +53,9 @@ fn start_with_existing_data(machine: &Machine) -> Result<(), NodeError> {
     machine.run(&["systemctl", "start", "k0s.service"])
 }
 
-/// Starts the etcd of k0s once by itself, with the flag to remove its other members, and stops it when that is done. It
-/// listens on the same address as under k0s, so that the same commands reach it. Arguments: the machine's root, and the
-/// member's name.
+/// A script that starts k0s's etcd without k0s, with `--force-new-cluster`, and stops etcd once the other members are removed.
+/// etcd listens on the same address as under k0s, so that the same commands reach it. Arguments: the machine's root directory, and
+/// the member's name.
 const FORGET: &str = r#"
 export ETCDCTL_API=3
 pki=$1/var/lib/k0s/pki/etcd

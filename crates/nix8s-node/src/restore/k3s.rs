@@ -22,19 +22,19 @@ use crate::machine::Machine;
 /// k3s's files with the identity of the cluster. k3s creates them again from its data.
 const IDENTITY: [&str; 3] = ["tls", "cred", "token"];
 
-/// Restores k3s's own snapshot, with the token of that time.
+/// Restores a k3s snapshot, with the token from the time of the backup.
 pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not prepare the snapshot").because(error);
     let (restored, snapshot) = (directory.at("restored"), directory.at("snapshot"));
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
-    // There is room for two copies, and k3s makes one of its own.
+    // The disk is only known to have room for two copies of the data, and k3s makes a copy of its own.
     fs::remove_file(directory.at(archive::ETCD)).map_err(cannot)?;
     archive::as_snapshot(&restored.join("member/snap/db"), &snapshot).map_err(cannot)?;
     fs::remove_dir_all(&restored).map_err(cannot)?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let server = machine.at("/var/lib/rancher/k3s/server");
     move_aside(machine, &IDENTITY.map(|name| server.join(name)))?;
-    // The data is encrypted with the token of that time. `nix8s restore` delivers the current one afterwards.
+    // The data is encrypted with the token from the time of the backup. `nix8s restore` delivers the current token afterwards.
     let token =
         fs::read_to_string(directory.at(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
     let token = Redacted::new(token.map_err(cannot)?);
@@ -43,7 +43,7 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
     reset_etcd_membership(machine, Some(&snapshot))
 }
 
-/// The snapshots of k3s's own, the data that it has replaced in earlier restores, and the token without which these cannot be read.
+/// Lists k3s's snapshots, the etcd data that k3s has replaced in earlier restores, and the token that is needed to read them.
 pub fn list_data_copies(machine: &Machine) -> Vec<PathBuf> {
     let entries = fs::read_dir(machine.at("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
     let is_copy = |name: &str| name == "snapshots" || name.starts_with("etcd-old-");
@@ -54,10 +54,10 @@ pub fn list_data_copies(machine: &Machine) -> Vec<PathBuf> {
 /// The token that the unit of k3s reads.
 const TOKEN: &str = "/var/lib/nix8s/secrets/token";
 
-/// How often k3s is started to reset its cluster. It gives up if etcd is slow, and would then be restarted by systemd.
+/// How many times k3s is started to reset its cluster. k3s gives up if etcd is slow, and would normally be restarted by systemd.
 const ATTEMPTS: usize = 3;
 
-/// Prevents systemd from restarting k3s, which exits after it has reset its cluster.
+/// The drop-in that prevents systemd from restarting k3s, which exits after it has reset its cluster.
 const ONCE: &str = "/run/systemd/system/k3s.service.d/nix8s-reset.conf";
 
 /// The file that k3s writes when it begins to reset its cluster.
@@ -70,14 +70,14 @@ const ROLE: &str = k3s::ROLE_FILE;
 /// settings of the unit still apply.
 pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not configure k3s to reset the cluster").because(error);
-    // It starts k3s when the file below changes. A second start would restore the snapshot once more.
+    // `nix8s-turn.path` starts k3s when the role file changes. A second start would restore the snapshot again.
     let turn = |verb| machine.status(&["systemctl", verb, "nix8s-turn.path"]);
     turn("stop")?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let unit = machine.output_of(&["systemctl", "cat", "k3s.service"]).unwrap_or_default();
     let mut once = "[Service]\nRestart=no\n".to_owned();
     if let Some(command) = copies_to_bucket(&unit).filter(|_| snapshot.is_some()) {
-        // Otherwise k3s looks for the snapshot in the bucket to which it copies its own.
+        // Otherwise k3s looks for the snapshot in the S3 bucket to which it uploads its own snapshots.
         once.push_str(&format!("ExecStart=\nExecStart={command} --etcd-s3=false\n"));
     }
     machine.write(ONCE, once.as_bytes()).map_err(cannot)?;
@@ -92,7 +92,7 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
             break;
         }
     }
-    // From here on k3s starts as usual: from its own data, without a setting for that.
+    // From here on, k3s starts as usual from its own data, which needs no setting.
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     fs::remove_file(machine.at(ONCE)).map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
@@ -152,8 +152,8 @@ fn wait_for_reset(machine: &Machine) -> bool {
     false
 }
 
-/// The exit status of a unit that has started and ended. One that still waits for others, such as the network, is inactive as well, but has
-/// a job.
+/// The exit status of a unit that has started and ended. A unit that still waits for its dependencies, such as the network, is
+/// also inactive, but has a job.
 fn exit_status(properties: &str) -> Option<&str> {
     let value = |name: &str| properties.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let waits = value("Job").is_some_and(|job| !matches!(job, "" | "0"));

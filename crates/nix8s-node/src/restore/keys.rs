@@ -1,4 +1,5 @@
-//! The user's file with the keys by which the API server of kubeadm or k0s encrypts objects. Without them, restored Secrets cannot be read.
+//! Restores the user's EncryptionConfiguration, which has the keys with which the API server of kubeadm or k0s encrypts objects.
+//! Without these keys, restored Secrets cannot be read.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -16,11 +17,11 @@ use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
 
-/// The content of such files in a backup, by their paths.
+/// The content of the EncryptionConfiguration files in a backup, by path.
 pub type Files = BTreeMap<String, String>;
 
-/// Fails if this machine has a file without all keys in these: they were replaced since the backup. Otherwise it prints the digest of the
-/// keys that it will have after the restore, which have to be the same on all control planes.
+/// Fails if this machine's EncryptionConfiguration lacks a key from the backup, because the keys were replaced since. Otherwise
+/// prints the digest of the keys that the machine will have after the restore, which must be the same on all control planes.
 pub fn ensure_keys_match(machine: &Machine, files: &Files) -> Result<(), NodeError> {
     // The path changes with the content if the file is in the Nix store.
     let configured =
@@ -52,22 +53,23 @@ fn extract_secrets(text: &str) -> impl Iterator<Item = &str> {
     words().zip(words().skip(1)).filter(|(key, _)| *key == "secret").map(|(_, value)| value)
 }
 
-/// Writes those of these files that this machine does not have.
+/// Writes each of these files, unless it already exists on this machine.
 pub fn write_missing_files(machine: &Machine, files: &Files) -> Result<(), NodeError> {
-    // What is in the Nix store comes with the system.
+    // Files in the Nix store come with the system.
     for (path, text) in files.iter().filter(|(path, _)| !path.starts_with("/nix/store/")) {
         let at = machine.at(path);
         let Some(directory) = at.parent().filter(|_| !at.exists()) else { continue };
         let made = fs::DirBuilder::new().recursive(true).mode(0o755).create(directory);
         made.and_then(|()| machine.write(path, text.as_bytes()))
             .map_err(|error| failed(format!("could not write {path}")).because(error))?;
-        // The API server of k0s has a user of its own. With kubeadm there is none, and it runs as root.
+        // The API server of k0s runs as its own user. With kubeadm, that user does not exist, and the API server runs as root.
         let _ = machine.output_of(&["chown", "kube-apiserver", &at.display().to_string()]);
     }
     Ok(())
 }
 
-/// Writes the files of an unpacked backup that this machine does not have. Its authorities have to be in place.
+/// Writes the files of an unpacked backup that this machine does not have. The backup's certificate authorities must already be in
+/// place.
 pub fn put_unpacked(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not restore the keys of encrypted objects").because(error);
     let root = directory.at(archive::FILES);
@@ -82,7 +84,8 @@ pub fn put_unpacked(machine: &Machine, directory: &Directory) -> Result<(), Node
             files.insert(name, fs::read_to_string(&path).map_err(cannot)?);
         }
     }
-    // One next to the authorities has been written with them, but only for root.
+    // A key file in the directory of the CAs was restored with them, but is only readable by root. It is removed here and written
+    // again.
     for path in
         files.keys().filter(|path| archive::is_file_of_keys(path) && path.starts_with("/var/lib/k0s/pki/"))
     {

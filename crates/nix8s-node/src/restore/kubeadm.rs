@@ -1,4 +1,4 @@
-//! Restarts a kubeadm cluster on one control plane: restores etcd's data and the authorities, or removes the other
+//! Restarts a kubeadm cluster on one control plane: restores etcd's data and the certificate authorities, or removes the other
 //! members from etcd.
 
 use std::fs;
@@ -22,7 +22,7 @@ use crate::kubeadm;
 use crate::kubeadm::etcd::MANIFEST;
 use crate::machine::Machine;
 
-/// Restores etcd's data and the authorities, from which kubeadm creates everything else.
+/// Restores etcd's data and the certificate authorities, from which kubeadm creates everything else.
 pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     set_aside(machine, Distribution::Kubeadm)?;
     put_authorities(machine, directory, "/etc/kubernetes/pki")?;
@@ -65,12 +65,13 @@ fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
 pub fn stop_control_plane(machine: &Machine) -> Result<(), NodeError> {
     kubeadm::is_free(machine)?;
     machine.run(&["systemctl", "stop", "kubelet.service"])?;
-    // Containers are removed through containerd, so it has to run; this does not matter for other runtimes.
+    // containerd has to run, because containers are removed through it. A failure is ignored, because the machine may use another
+    // runtime.
     machine.status(&["systemctl", "start", "containerd.service"])?;
     end_pod(machine, "etcd", "TERM")
 }
 
-/// Starts etcd once with the flag to remove its other members, and then without it.
+/// Starts etcd once with `--force-new-cluster` to remove its other members, and then again without the flag.
 pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed(format!("could not change {MANIFEST}")).because(error);
     let text = fs::read_to_string(machine.at(MANIFEST)).map_err(cannot)?;
@@ -99,20 +100,20 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     wait_for_etcd(machine, ANSWERS)
 }
 
-/// Stops a pod of the control plane, which stays stopped as long as the kubelet is.
+/// Stops a control plane pod. The pod stays stopped as long as the kubelet is stopped.
 ///
-/// An API server without etcd accepts connections but does not answer, and the kubelet asks it before it starts a pod:
-/// that takes a minute each time, while the kubelet would continue at once if the connection were refused. Such an API
-/// server also ignores the signal to end. It has no data of its own.
+/// The API server must be killed whenever etcd is restarted. Without etcd, it accepts connections but does not answer, so the
+/// kubelet waits a minute before it starts each pod. If the connection is refused, the kubelet continues at once. Such an API
+/// server also ignores SIGTERM, and has no data of its own.
 fn end_pod(machine: &Machine, program: &str, signal: &str) -> Result<(), NodeError> {
     const END: &str = r#"pkill "-$2" -x "$1"; while pgrep -x "$1" >/dev/null; do sleep 0.2; done"#;
     machine.run(&["sh", "-c", END, "sh", program, signal])
 }
 
-/// The flag, as a line of the manifest.
+/// The flag that removes the other etcd members, as a line of the manifest.
 const FORGET: &str = "- --force-new-cluster";
 
-/// Exits with 0 when etcd answers, and the one with the flag has ended.
+/// A shell command that succeeds when etcd answers, and the etcd process with `--force-new-cluster` has ended.
 const ANSWERS: &str =
     r#"! pgrep -f -- '--force-new-cluste[r]' >/dev/null && etcd_find "$1" && etcd_ctl endpoint health"#;
 

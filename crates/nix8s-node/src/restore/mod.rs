@@ -41,15 +41,16 @@ use crate::file::PRIVATE;
 /// The directory of the unpacked backup, while it is needed.
 const UNPACKED: &str = "/var/lib/nix8s/restored";
 
-/// Unpacks the backup that was sent here. It is removed, and sent again if it is needed again.
+/// Unpacks the backup that nix8s has sent to this machine, and deletes the archive. nix8s sends the backup again for another
+/// attempt.
 fn unpack(machine: &Machine) -> Result<Directory, NodeError> {
     let directory = Directory::new(machine, UNPACKED)?;
     let archive = machine.at(ARCHIVE);
     let cannot = |error: io::Error| failed("could not unpack the backup").because(error);
     let file = File::open(&archive).map_err(cannot)?;
-    // It has the cluster's keys in clear text, and must not stay if the following fails.
+    // The archive has the cluster's keys in clear text, so it must not stay if a later step fails.
     fs::remove_file(archive).map_err(cannot)?;
-    // The archive, and what is restored from it.
+    // The disk needs room for the unpacked archive, and for the data that is restored from it.
     directory.has_room_for(unpacked_size(&file).map_err(cannot)?.saturating_mul(2))?;
     tar::Archive::new(GzDecoder::new(file)).unpack(directory.at("")).map_err(cannot)?;
     Ok(directory)
@@ -65,16 +66,16 @@ fn unpacked_size(mut file: &File) -> io::Result<u64> {
     Ok(u32::from_le_bytes(size).into())
 }
 
-/// Restores etcd's data from a snapshot into a directory. Clients that know later revisions notice that these are gone,
-/// and list everything again instead of continuing with their old state.
+/// Restores etcd's data from a snapshot into a directory. The revision is bumped and marked as compacted, so that clients that
+/// know later revisions list everything again instead of continuing with their old state.
 fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[String]) -> Result<(), NodeError> {
     let status: Value = serde_json::from_str(&read_snapshot_status(machine, snapshot)?).unwrap_or_default();
     let revision =
         status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
     let bump = nix8s_core::backup::compute_revision_bump(revision, Timestamp::now()).to_string();
     let (from, into) = (snapshot.display().to_string(), into.display().to_string());
-    // With the ID of the former cluster, members of that one could take part in this one when they return (etcd-io/etcd#9096).
-    // k3s restores the data once more, without a token.
+    // A new token gives the cluster a new ID. With the old ID, members of the old cluster could take part in the restored cluster
+    // when they return (etcd-io/etcd#9096). k3s restores the data once more, without a token.
     let token = format!("--initial-cluster-token=restored-{}", Timestamp::now().as_millisecond());
     let how = [
         "etcdutl",
@@ -117,14 +118,15 @@ pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str)
         Distribution::K0s => k0s::restore_backup(machine, &directory)?,
     }
     forget_others(machine, distribution, name)?;
-    // `apply` and `run` hold the Lease while they make a backup. Another computer would wait a minute for that run.
+    // The backup contains the Lease that `apply` or `run` held while making it. nix8s on another computer would wait a minute for
+    // that run.
     delete_leases(machine, distribution, &["nix8s"])
 }
 
 /// The mode of files that every user of a machine may read.
 const PUBLIC: u32 = 0o644;
 
-/// Copies the authorities from a backup to their directory. The distribution creates everything else from them.
+/// Copies the certificate authorities from a backup to their directory. The distribution creates everything else from them.
 fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not restore the cluster's CAs").because(error);
     let kept = directory.at(archive::FILES).join(pki.trim_start_matches('/'));
@@ -133,7 +135,7 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
             let file = entry.file_name().to_string_lossy().into_owned();
             if entry.path().is_file() {
                 let path = format!("{pki}/{name}/{file}").replace("//", "/");
-                // The API server of k0s has a user of its own, who reads the certificates.
+                // Certificates are world-readable, because the API server of k0s runs as its own user.
                 let mode = if file.ends_with(".crt") || file.ends_with(".pub") { PUBLIC } else { PRIVATE };
                 machine.write_as(&path, mode, &fs::read(entry.path()).map_err(cannot)?).map_err(cannot)?;
             }
@@ -142,8 +144,8 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
     Ok(())
 }
 
-/// Moves files away that will be replaced: until the cluster works again, they may be the only copy. Each time gets its
-/// own directory, which nix8s never removes.
+/// Moves files aside that will be replaced: until the cluster works again, they may be the only copy. Each call creates a new
+/// directory, which nix8s never removes.
 fn move_aside(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
     let there: Vec<String> =
         paths.iter().filter(|path| path.exists()).map(|path| path.display().to_string()).collect();
@@ -153,7 +155,7 @@ fn move_aside(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
     let kept = machine.at(REPLACED).join(Timestamp::now().strftime("%Y%m%dT%H%M%S.%3fZ").to_string());
     crate::file::make_directory(&kept)
         .map_err(|error| failed(format!("could not create {}", kept.display())).because(error))?;
-    // The new directory may be on another disk.
+    // `mv` is used because the new directory may be on another disk.
     let kept = kept.display().to_string();
     let argv: Vec<&str> = ["mv", "--target-directory", &kept].into_iter().chain(words(&there)).collect();
     machine.run(&argv)
@@ -222,7 +224,8 @@ pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     })
 }
 
-/// Prints the end of the log of this machine's etcd; `null` if it has none that a cluster could continue with.
+/// Prints the position at which the write-ahead log of this machine's etcd ends, or `null` if there is no log that a cluster could
+/// continue with.
 pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
     let directories = ROWS.iter().map(|row| row.etcd_data);
     let logs = directories.map(|data| machine.at(data).join("member/wal")).find(|logs| logs.is_dir());
@@ -232,7 +235,7 @@ pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
         .map(|entry| entry.path())
         .filter(|path| path.extension().is_some_and(|ending| ending == "wal"))
         .collect();
-    // Their names are numbered.
+    // The names of WAL files begin with a sequence number.
     files.sort();
     let end = files.iter().rev().find_map(|path| etcd_wal::find_log_end(&fs::read(path).ok()?));
     let end = end.filter(|_| !etcd_wal::is_learner(files.iter().filter_map(|path| fs::read(path).ok())));
@@ -250,8 +253,9 @@ pub fn go_on_alone(machine: &Machine, distribution: Distribution, name: &str) ->
     forget_others(machine, distribution, name)
 }
 
-/// A command of the shell that succeeds when etcd has one voter, which answers; `$1` is the machine's root. It removes learners,
-/// which etcd before 3.5.25 and 3.6.6 keeps (etcd-io/etcd#20896), and which would keep other members from joining.
+/// A shell command that succeeds when etcd has one voter, and that voter answers. `$1` is the machine's root directory. The
+/// command also removes learners, which etcd before 3.5.25 and 3.6.6 keeps (etcd-io/etcd#20896), and which would keep other
+/// members from joining.
 const ALONE: &str = r#"etcd_find "$1" && [ "$(etcd_ctl member list | grep -vc ', true$')" = 1 ] && etcd_ctl endpoint health >&2 &&
   for id in $(etcd_ctl member list | sed -n 's/,.*, true$//p'); do etcd_ctl member remove "$id" >&2; done"#;
 
@@ -292,8 +296,8 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
         return Ok(());
     }
     machine.run(&words(&kubectl(&[&["delete", "--wait=false"], &others[..]].concat())))?;
-    // k3s completes the deletion once its controllers run. Until then, the Nodes still appear to be Ready. One that
-    // stays longer is treated like any Node whose machine is gone.
+    // k3s completes the deletion once its controllers run. Until then, the Nodes still appear to be Ready. A Node that outlasts
+    // the timeout is treated like any Node whose machine is gone.
     machine.status(&words(&kubectl(&[&["wait", "--for=delete", "--timeout=2m"], &others[..]].concat())))?;
     Ok(())
 }

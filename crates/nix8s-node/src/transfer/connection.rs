@@ -14,7 +14,7 @@ use socket2::Domain;
 use socket2::Socket;
 use socket2::Type;
 
-/// Both machines get their orders at the same time, over SSH connections that are open already.
+/// How long connecting may take. Both machines get their commands at the same time, over SSH connections that are already open.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The pause after a refused attempt.

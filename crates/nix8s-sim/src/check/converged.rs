@@ -22,11 +22,11 @@ use crate::world::host::Content;
 use crate::world::host::Host;
 use crate::world::host::Running;
 
-/// The prefix of labels and annotations in generated configurations; others do not belong to nix8s.
+/// The prefix of labels and annotations in generated configurations. Other labels and annotations do not belong to nix8s.
 const MANAGED_PREFIX: &str = "example.com/";
 
-/// Every contradiction between the waits and the world. `away`: members that were removed by command and are
-/// still configured.
+/// Lists every contradiction between the waits and the world. `away` has the members that were removed by a command but are still
+/// configured.
 pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Vec<String> {
     let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), node.seen())).collect();
     let membership = membership::render(&world.fleet, Some(&ApiSeen { nodes, ..ApiSeen::default() })).digest;
@@ -34,8 +34,7 @@ pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineNa
         .iter()
         .filter(|w| matches!(w.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval))
         .collect();
-    // Others may wait for a skipped control plane, or for a machine that is configured and not as it should
-    // be.
+    // Other machines may wait for a skipped control plane, or for a skipped machine that differs from its configuration.
     let mut skipped = world.fleet.machines.values().filter(|m| m.skip && !away.contains(&m.name));
     let others_block = skipped
         .any(|m| m.role == Role::ControlPlane || not_as_wanted(world, m, &membership, false).is_some())
@@ -129,8 +128,8 @@ fn wait_untrue(
         Cause::BackOff | Cause::Pause | Cause::Window => has_bare_pod(world, wait.machine.as_ref()),
         Cause::Unavailable if copies_are_old(world) => true,
         Cause::Earlier | Cause::Unavailable | Cause::Quorum => others_block,
-        // No simulated life contains a downgrade, and every approval is given: only the data of the whole
-        // cluster may never be removed.
+        // No simulated scenario contains a downgrade, and every approval is given. Only the removal of the last copy of data is
+        // never approved.
         Cause::NeedsApproval if has_only_copy(world, wait.machine.as_ref()) => true,
         Cause::NeedsApproval => world.common.etcd.as_ref().is_some_and(|e| {
             let stays = |name: &MachineName| !away.contains(name) && world.fleet.machines.contains_key(name);
@@ -144,7 +143,8 @@ fn wait_untrue(
         | Cause::OtherCluster
         | Cause::ChangedElsewhere
         | Cause::NotNamed => false,
-        // A control plane that leaves is not upgraded, and its replacement may be too new to join before.
+        // A control plane that leaves is not upgraded, and its replacement may be too new to join before the old control plane has
+        // left.
         Cause::VersionSkew => world.common.etcd.as_ref().is_some_and(|etcd| {
             let leaves =
                 |name: &&MachineName| away.contains(*name) || !world.fleet.machines.contains_key(*name);
@@ -174,7 +174,7 @@ fn wait_untrue(
     (!holds).then(|| format!("{machine}: {:?} is not so: {}", wait.cause, wait.text))
 }
 
-/// Workers that cannot run pods, for any reason.
+/// Counts the workers that cannot run pods, for any reason.
 fn workers_down(world: &World) -> usize {
     world.nodes.values().filter(|n| !n.control_plane && (!n.ready || n.cordon() != Cordon::None)).count()
 }
@@ -197,7 +197,7 @@ fn has_only_copy(world: &World, name: Option<&MachineName>) -> bool {
     name.is_some_and(|name| volumes.any(|copies| copies.keys().eq([name])))
 }
 
-/// What about a machine differs from the configuration.
+/// Describes how a machine differs from its configuration, if it does.
 fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bool) -> Option<String> {
     let name = &machine.name;
     let Some(host) = world.hosts.get(name) else { return Some("there is no such host".to_owned()) };
@@ -280,7 +280,7 @@ fn begins_another(world: &World, host: &Host) -> bool {
     others.peek().is_some() && !others.any(names)
 }
 
-/// What is left of a member that should have been removed.
+/// Describes the remains of a member that should have been removed, if there are any.
 fn not_gone(world: &World, name: &MachineName) -> Option<String> {
     let node = world.nodes.get(name);
     if node.is_some_and(|n| !n.uid.starts_with("foreign-")) {

@@ -6,8 +6,8 @@ use nix8s_core::observed::Cordon;
 use crate::world::World;
 
 impl World {
-    /// nix8s interrupts or removes a machine. It is not responsible for copies that were lost after its last
-    /// observation, but for those on machines that the same plan interrupts.
+    /// Checks rule 18 when nix8s interrupts or removes a machine. nix8s is not responsible for copies that were lost after its
+    /// last observation, but is responsible for copies on machines that the same plan interrupts.
     pub(crate) fn check_copies(&mut self, name: &MachineName, what: &str) {
         if self.is_taken_down() {
             return;

@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::world::host::Content;
 
 impl Check {
-    /// A new etcd cluster is created while these machines have data of another one.
+    /// Checks rule 3 when a new etcd cluster is created. `holders` are the machines that have data of another cluster.
     pub(crate) fn new_etcd(&mut self, name: &MachineName, holders: &[MachineName], now: Ms) {
         let lost = |m: &&MachineName| !self.lost.contains(*m);
         let holders: Vec<&str> = holders.iter().filter(lost).map(MachineName::as_str).collect();
@@ -24,8 +24,8 @@ impl Check {
 }
 
 impl World {
-    /// The disks of a machine at these paths are about to be erased. Erasing does not count for rule 17, because it
-    /// needs an approval of its own that names the machine.
+    /// Checks that a machine's disks at these paths may be erased. Erasing does not count for rule 17, because it needs its own
+    /// approval that names the machine.
     pub(crate) fn check_erase(&mut self, name: &MachineName, paths: &[String]) {
         let Some(approval) = self.check.approval.clone() else { return };
         let Some(host) = self.hosts.get(name) else { return };
@@ -34,7 +34,7 @@ impl World {
             // The plan has named the running system, so the user knows what `--erase NODE` erases.
             || (scope.is_some() && self.check.ran_other_linux.contains(name))
             || (approval.erase_all_new && !host.lived)
-            // It was created for this cluster, from an image.
+            // The machine was created for this cluster, from an image.
             || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates()) && !host.lived);
         let mut wrong = Vec::new();
         if host.lived && scope.is_none() {

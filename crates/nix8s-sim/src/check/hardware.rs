@@ -12,14 +12,14 @@ use crate::world::equipment::VENDOR_DRIVER;
 use crate::world::host::Running;
 
 impl World {
-    /// The machine is about to be erased for its configured system.
+    /// Checks, before a machine is erased, that its configured system will work on it.
     pub(crate) fn check_system_fits(&mut self, name: &MachineName) {
         if let Some(why) = self.why_system_fails(name) {
             self.broken("r19", name, format!("it was erased for a system that {why}"));
         }
     }
 
-    /// The machine is about to boot an installer with kexec.
+    /// Checks, before a machine boots an installer with kexec, that the installer will answer.
     pub(crate) fn check_kexec_works(&mut self, name: &MachineName) {
         if let Some(why) = self.why_kexec_fails(name) {
             self.broken("r19", name, format!("it booted an installer that {why}"));

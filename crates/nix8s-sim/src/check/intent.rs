@@ -1,5 +1,5 @@
-//! Rules 1, 2, 3 and 14, in cases where the machine or the port would still have refused: checks the steps
-//! that nix8s records as started.
+//! Rules 1, 2, 3 and 14, checked when nix8s records a step as started. This finds violations even if the machine or the port would
+//! have refused the step.
 
 use nix8s_core::effect::Effect;
 use nix8s_core::model::MachineName;
@@ -8,11 +8,11 @@ use crate::world::Ms;
 use crate::world::SECOND;
 use crate::world::World;
 
-/// How long an observation may take before its first question that the simulation can recognise.
+/// How long an observation may run before its first request that the simulation can recognise.
 const OBSERVATION: Ms = 20 * SECOND;
 
 impl World {
-    /// nix8s has recorded that it starts this step.
+    /// Checks a step that nix8s has recorded as started.
     pub(crate) fn check_intent(&mut self, effect: &Effect) {
         if let Effect::Drain { machine, .. } = effect {
             let now = self.now;
@@ -56,8 +56,8 @@ impl World {
         }
     }
 
-    /// A machine that is removed must have answered in the last observation, or the user must have declared
-    /// it lost.
+    /// Checks rule 1: a machine that is removed must have answered in the last observation, or the user must have declared it
+    /// lost.
     fn check_known(&mut self, name: &MachineName) {
         let since = self.check.observed.saturating_sub(OBSERVATION);
         let answered = self.check.answered.get(name).is_some_and(|at| *at >= since);

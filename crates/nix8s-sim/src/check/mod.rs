@@ -1,5 +1,5 @@
-//! Watches every change to the world from outside, and reports those that break a rule. It uses none of
-//! core's code for the rules: it compares the true state of the world with what nix8s did to it.
+//! Watches every change to the world from outside, and reports the changes that break a safety rule. The checks use none of the
+//! rule code in `nix8s-core`: they compare the true state of the world with nix8s's actions.
 
 pub mod converged;
 mod copies;
@@ -34,9 +34,9 @@ pub struct Violation {
     pub machine: Option<MachineName>,
     /// What happened, as a sentence.
     pub text: String,
-    /// When it happened.
+    /// When the violation happened.
     pub at: Ms,
-    /// The calls before it, in order.
+    /// The last calls before the violation, in order.
     pub calls: Vec<String>,
 }
 
@@ -51,7 +51,7 @@ impl std::fmt::Display for Violation {
     }
 }
 
-/// The state of the check.
+/// The state of the safety checks.
 #[derive(Debug, Clone)]
 pub struct Check {
     pub(crate) fleet: Arc<Cluster>,
@@ -88,7 +88,7 @@ pub struct Check {
     pub(crate) run_since: Ms,
     /// Machines whose update failed since the last change of the configuration, and when nix8s learned of it.
     pub(crate) failed: BTreeMap<MachineName, Ms>,
-    /// Machines that this run took from another Linux into an installer.
+    /// Machines that this run has booted from another Linux into an installer.
     pub(crate) ran_other_linux: BTreeSet<MachineName>,
     /// The state of the checks for users' scripts.
     pub(crate) scripts: script::Scripts,
@@ -124,14 +124,14 @@ impl Check {
         }
     }
 
-    /// The configuration has changed: a new rollout starts.
+    /// Records a changed configuration, which starts a new rollout.
     pub(crate) fn new_fleet(&mut self, fleet: Arc<Cluster>, now: Ms) {
         self.fleet = fleet;
         self.fleet_since = now;
         self.failed.clear();
     }
 
-    /// A run starts, with this approval.
+    /// Records the start of a run with this approval.
     pub fn new_run(&mut self, approval: &Approval, now: Ms) {
         self.run_since = now;
         self.approval = Some(approval.clone());
@@ -159,7 +159,7 @@ impl World {
         self.check.broken(rule, Some(machine), text, now);
     }
 
-    /// Whether the user is removing or shutting down the whole cluster: then no majority, budget or limit applies.
+    /// Whether the user is destroying or shutting down the whole cluster, in which case no quorum, budget or limit applies.
     pub(crate) fn is_taken_down(&self) -> bool {
         self.check
             .approval
@@ -167,7 +167,7 @@ impl World {
             .is_some_and(|approval| approval.destroy || approval.task == Some(Task::Shutdown))
     }
 
-    /// A machine is switched off, which only a shutdown of the whole cluster may do.
+    /// Checks that a machine is only powered off during a shutdown of the whole cluster.
     pub(crate) fn check_power_off(&mut self, name: &MachineName) {
         if !self.is_taken_down() {
             self.broken("r4", name, "it was switched off although the cluster is not shut down".to_owned());
@@ -175,9 +175,9 @@ impl World {
         self.check_taken_down(name);
     }
 
-    /// A machine is cleaned or switched off because the whole cluster is taken down. Control planes with data must be the last
-    /// ones, and machines of other clusters must not be touched. Workers that do not answer or cannot be
-    /// cleaned do not block the rest.
+    /// Checks a machine that is cleaned or powered off while the whole cluster is taken down. Control planes with data must come
+    /// last, and machines of other clusters must not be touched. Workers that do not answer or cannot be cleaned do not block the
+    /// rest.
     pub(crate) fn check_taken_down(&mut self, name: &MachineName) {
         let cluster = self.fleet.name.clone();
         let is_its = |host: &Host| {
@@ -201,7 +201,7 @@ impl World {
         }
     }
 
-    /// Whether the user asked to remove a member, or it is no longer configured.
+    /// Whether the user asked to remove a member, or the member is no longer configured.
     pub(crate) fn leaves(&self, name: &MachineName) -> bool {
         self.check.leaving.contains(name) || !self.fleet.machines.contains_key(name)
     }

@@ -10,7 +10,8 @@ use crate::world::authority::Authority;
 use crate::world::host::Host;
 
 impl World {
-    /// Rule 20: a cluster restarts on this machine alone. The other members must be unable to continue without it.
+    /// Checks rule 20 when a cluster restarts on this machine alone. The other members must be unable to continue without this
+    /// machine.
     pub(crate) fn check_single_cluster(&mut self, name: &MachineName) {
         let (all, mut working) = self.voters();
         working.retain(|other| other != name);
@@ -23,7 +24,8 @@ impl World {
         }
     }
 
-    /// Rule 21: a machine gives up its etcd data. Either the cluster has continued without the machine, or a good backup is ready.
+    /// Checks rule 21 when a machine discards its etcd data. Either the cluster has continued without the machine, or a good
+    /// backup is ready.
     pub(crate) fn check_replacement(&mut self, name: &MachineName) {
         let has_data = self.hosts.get(name).is_some_and(|host| host.kube.datastore.is_some());
         let is_member = self.common.etcd.as_ref().is_some_and(|etcd| etcd.members.contains_key(name));
@@ -36,7 +38,8 @@ impl World {
         }
     }
 
-    /// Rule 22: a control plane changes its CAs. Every member that accepted the control plane before must still accept it.
+    /// Checks rule 22 when a control plane changes its CAs. Every member that accepted the control plane before must still accept
+    /// it.
     pub(crate) fn check_authority_change(&mut self, name: &MachineName, new: Authority) {
         let Some(host) = self.hosts.get(name).filter(|host| host.kube.datastore.is_some()) else { return };
         // k0s cannot trust two CAs. Its members can follow as long as the new CAs are staged.
@@ -51,7 +54,7 @@ impl World {
         }
     }
 
-    /// Rule 22: a control plane deletes its staged CAs, after which a repeated rotation would create other CAs.
+    /// Checks rule 22 when a control plane deletes its staged CAs, after which a repeated rotation would create different CAs.
     pub(crate) fn check_staging_ends(&mut self, name: &MachineName) {
         let Some(own) = self.hosts.get(name).filter(|_| self.fleet.distribution == Distribution::K0s) else {
             return;
@@ -61,7 +64,7 @@ impl World {
         }
     }
 
-    /// Rule 22: the previous value of a secret is deleted.
+    /// Checks rule 22 when the previous value of a secret is deleted.
     pub(crate) fn check_delivered(&mut self, secret: &Secret) {
         let current = self.versions_of(secret).now;
         let lacks_it = |name: &MachineName| !self.read_secret_files(name, secret).contains(&current);
@@ -70,7 +73,8 @@ impl World {
         }
     }
 
-    /// Whether a restore has stopped the cluster. No rule of rollouts applies to the machines that return to an earlier release then.
+    /// Whether a restore has stopped the cluster. During a restore, machines return to an earlier release, and no rollout rule
+    /// applies to them.
     pub(crate) fn is_being_restored(&self) -> bool {
         let hosts = self.fleet.control_planes().filter_map(|machine| self.hosts.get(&machine.name));
         let mut records = hosts.filter_map(|host| host.installed.as_ref()?.procedure.as_ref());

@@ -1,5 +1,4 @@
-//! Rules 4 and 9: etcd keeps its majority, and a control plane is removed from etcd before it is cleaned or
-//! deleted.
+//! Rules 4 and 9: etcd keeps its quorum, and a control plane is removed from etcd before it is cleaned or deleted.
 
 use nix8s_core::approval::Risk;
 use nix8s_core::model::MachineName;
@@ -8,12 +7,13 @@ use crate::world::World;
 use crate::world::etcd::Etcd;
 
 impl World {
-    /// nix8s stops the etcd of a machine, for a while or permanently.
+    /// Checks rule 4 when nix8s stops the etcd of a machine, temporarily or permanently.
     ///
-    /// nix8s is not responsible for what failed after its last observation, but for what it took down itself.
+    /// nix8s is not responsible for members that failed after its last observation, but is responsible for members that it took
+    /// down itself.
     pub(crate) fn check_control_plane_down(&mut self, name: &MachineName, what: &str) {
         let (all, working) = self.voters();
-        // Without a majority, restarting one of them cannot make anything worse.
+        // Without a quorum, restarting a member cannot make anything worse.
         if !working.contains(name) || working.len() * 2 <= all {
             return;
         }
@@ -46,7 +46,7 @@ impl World {
         self.check.taken.insert(name.clone());
     }
 
-    /// A member is removed from etcd: the others must still be a majority of those that remain.
+    /// Checks that the remaining members still have a quorum after a member is removed from etcd.
     pub(crate) fn check_leave(&mut self, name: &MachineName) {
         let (all, working) = self.voters();
         if all < 2 || !working.contains(name) {
@@ -60,7 +60,7 @@ impl World {
         }
     }
 
-    /// Rule 20: a recovery stops or resets a member, which is only safe if the members have no quorum together.
+    /// Checks rule 20 when a recovery stops or resets a member, which is only safe if the members have no quorum.
     pub(crate) fn check_quorum_is_lost(&mut self, name: &MachineName, what: &str) {
         let (all, working) = self.voters();
         if all > 1 && working.len() * 2 > all {
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    /// A machine is cleaned, or its Node is deleted.
+    /// Checks that a machine has left etcd before it is cleaned, or before its Node is deleted.
     pub(crate) fn check_left(&mut self, name: &MachineName, what: &str) {
         let Some(etcd) = &self.common.etcd else { return };
         if etcd.members.contains_key(name) && etcd.members.len() > 1 {

@@ -11,13 +11,13 @@ use nix8s_core::observed::System;
 use crate::world::World;
 use crate::world::host::Host;
 
-/// The part of a version in which kubelets and API servers may differ: not the build suffix.
+/// The minor and the patch number, by which the versions of kubelets and API servers are compared. The build suffix is ignored.
 fn level(version: &Version) -> (u32, Option<u32>) {
     (version.minor, version.patch)
 }
 
 impl World {
-    /// Rule 17: one more machine is interrupted or removed.
+    /// Checks rule 17 when one more machine is interrupted or removed.
     pub(crate) fn check_affected(&mut self, name: &MachineName) {
         let Some(approval) =
             self.check.approval.as_ref().filter(|_| !self.is_being_restored() && !self.is_taken_down())
@@ -39,7 +39,7 @@ impl World {
         }
     }
 
-    /// Rule 5: nix8s takes a worker out of service.
+    /// Checks rule 5 when nix8s takes a worker out of service.
     pub(crate) fn check_worker_down(&mut self, name: &MachineName, what: &str) {
         if self.fleet.upgrade.strategy == Strategy::Parallel || self.is_taken_down() {
             return;
@@ -67,7 +67,7 @@ impl World {
         }
     }
 
-    /// A switch is requested. Rollbacks are not checked here.
+    /// Checks all rollout rules for a requested switch. Rollbacks are not checked here.
     pub(crate) fn check_switch(&mut self, name: &MachineName, to: &StorePath, interrupts: bool) {
         let Some(host) = self.hosts.get(name).filter(|_| !self.is_being_restored()).cloned() else { return };
         if host.failed.contains_key(to) {
@@ -88,7 +88,8 @@ impl World {
         }
     }
 
-    /// Rule 6. A machine may still be drained for an earlier change: only a drain for this change counts.
+    /// Checks rule 6: a system is copied before the machine is drained. Only a drain for this change counts, because a machine may
+    /// still be drained for an earlier change.
     fn check_copied_before_drain(&mut self, name: &MachineName, host: &Host, to: &StorePath) {
         let Some(drained) = self.check.drained.get(name).copied() else { return };
         let cordoned = self.nodes.get(name).is_some_and(|n| n.cordon() != Cordon::None);
@@ -98,7 +99,7 @@ impl World {
         }
     }
 
-    /// Rule 7. The state at the last observation counts.
+    /// Checks rule 7: a rollout halts when its failure budget is exceeded. The state at the last observation counts.
     ///
     /// Failures of systems that are no longer wanted do not count.
     fn check_budget_of_failures(&mut self, name: &MachineName, to: &StorePath) {
@@ -148,7 +149,7 @@ impl World {
         }
     }
 
-    /// No worker's kubelet is newer than a control plane.
+    /// Checks that a worker's kubelet is not newer than any control plane.
     fn check_not_newer(&mut self, name: &MachineName, version: &Version) {
         let Some(etcd) = &self.common.etcd else { return };
         let older = etcd.members.keys().find_map(|cp| {
@@ -170,8 +171,8 @@ impl World {
 
     /// Rule 8 for changes within a version: workers first, then control planes, the first server last.
     fn check_same_version_order(&mut self, name: &MachineName, host: &Host, to: &StorePath) {
-        // Machines that have not joined are not part of the order, and those that an earlier plan started
-        // keep their turn.
+        // Machines that have not joined are not part of the order, and machines whose update an earlier plan has started keep
+        // their turn.
         let begun = |node: &crate::world::node::Node| {
             node.cordon() == Cordon::Managed && node.unschedulable.is_some_and(|at| at < self.check.observed)
         };
@@ -248,7 +249,7 @@ impl World {
                 .any(|p| p.node.as_ref() == Some(name) && self.workload(p).is_some_and(|w| w.replicas == 0))
     }
 
-    /// Rule 10: stopping a machine's pods by any means is an eviction as well.
+    /// Checks rule 10: stopping a machine's pods by any means counts as an eviction.
     pub(crate) fn check_pods_left(&mut self, name: &MachineName, what: &str) {
         if !self.nodes.get(name).is_some_and(|n| n.ready) {
             return;
@@ -259,7 +260,7 @@ impl World {
         }
     }
 
-    /// nix8s has recorded that a system failed its health checks on a machine: from now on it knows that.
+    /// Records that nix8s knows from now on that a system has failed its health checks on a machine.
     pub(crate) fn gates_failed(&mut self, name: &MachineName, path: &StorePath) {
         let now = self.now;
         self.check.failed.entry(name.clone()).or_insert(now);
@@ -268,7 +269,7 @@ impl World {
         }
     }
 
-    /// The user has asked to retry a machine's systems.
+    /// Forgets a machine's failures, because the user has asked for a retry.
     pub fn retry(&mut self, name: &MachineName) {
         self.check.failed.remove(name);
         self.check.trouble.remove(name);

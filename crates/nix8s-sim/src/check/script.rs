@@ -21,7 +21,7 @@ pub struct Scripts {
     happened: BTreeMap<(MachineName, Transition), u32>,
     /// Hooks whose success was reported to nix8s, and how often their transition had happened by then.
     ended: BTreeMap<(String, MachineName), u32>,
-    /// Those that succeeded in this run: if nix8s is killed, it may not have recorded them.
+    /// Hooks that succeeded in this run. If nix8s is killed, it may not have recorded them.
     of_run: BTreeSet<(String, MachineName)>,
     /// Scripts whose last run failed, or whose result was lost.
     pub(crate) failed: BTreeSet<(String, String)>,
@@ -30,7 +30,7 @@ pub struct Scripts {
 }
 
 impl Scripts {
-    /// A run starts: earlier results are recorded.
+    /// Starts a run. By now, nix8s has recorded the results of earlier runs.
     pub(crate) fn new_run(&mut self) {
         self.of_run.clear();
     }
@@ -46,12 +46,12 @@ fn of(command: &Command) -> Option<(String, String)> {
 }
 
 impl World {
-    /// A transition of a machine that hooks may be attached to.
+    /// Counts a transition of a machine that hooks may be attached to.
     pub(crate) fn happens(&mut self, name: &MachineName, transition: Transition) {
         *self.check.scripts.happened.entry((name.clone(), transition)).or_default() += 1;
     }
 
-    /// nix8s was killed: the last results that it received may not be recorded.
+    /// Forgets the hook results of this run, because nix8s was killed and may not have recorded them.
     pub(crate) fn forget_heard(&mut self) {
         for ended in std::mem::take(&mut self.check.scripts.of_run) {
             self.check.scripts.ended.remove(&ended);
@@ -66,7 +66,7 @@ impl World {
         scripts.iter().find(is_it).cloned()
     }
 
-    /// A script ran in the world.
+    /// Records that a script has run in the world.
     pub(crate) fn script_ran(&mut self, command: &Command) {
         let Some((name, node)) = of(command) else { return };
         self.check.scripts.count += 1;
@@ -75,7 +75,7 @@ impl World {
         }
     }
 
-    /// nix8s has received the result of a script.
+    /// Records that nix8s has received the result of a script, and checks that no hook succeeds twice for one transition.
     pub(crate) fn script_heard(&mut self, command: &Command, well: bool) {
         let Some((name, node)) = of(command) else { return };
         if !well {
@@ -105,7 +105,7 @@ impl World {
         }
     }
 
-    /// A step of a phase starts: every script of the cluster in earlier phases must have run.
+    /// Checks, when a step of a phase starts, that every cluster-wide script of earlier phases has run.
     pub(crate) fn phase_begins(&mut self, phase: &str, name: &MachineName) {
         // With a selected phase, earlier phases are not checked.
         if self.check.approval.as_ref().is_none_or(|approval| approval.phase.is_some()) {

@@ -1,5 +1,5 @@
-//! Simulated time at a pace. It moves from one waiter's deadline to the next, and only while everything waits: otherwise a
-//! computer that stalls for a moment would look like machines that do not answer for minutes.
+//! Simulated time at a fixed pace. The clock moves from one waiter's deadline to the next, and only while all tasks wait.
+//! Otherwise a short stall of this computer would look like machines that do not answer for minutes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub struct Paced(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// Simulated milliseconds per real one.
+    /// Simulated milliseconds per real millisecond.
     scale: f64,
     state: Mutex<State>,
     /// Notified of a deadline before the time that the clock is moving to.
@@ -35,12 +35,12 @@ struct State {
 }
 
 impl Paced {
-    /// A clock at zero, with `scale` simulated milliseconds per real one.
+    /// A clock at zero, with `scale` simulated milliseconds per real millisecond.
     pub fn new(scale: f64) -> Self {
         Self(Arc::new(Shared { scale, state: Mutex::default(), earlier: Notify::new() }))
     }
 
-    /// The simulated time since it was made.
+    /// The simulated time since the clock was created.
     pub fn elapsed(&self) -> Ms {
         self.state().now
     }
@@ -57,7 +57,7 @@ impl Paced {
                 Some(_) => {}
                 None => {
                     state.next = Some(deadline);
-                    // A task of its own, because a waiter may not be polled when its turn has come.
+                    // The clock runs in its own task, because a waiter may not be polled when its turn has come.
                     tokio::spawn(self.clone().run());
                 }
             }
@@ -91,7 +91,8 @@ impl Paced {
         {
             first.remove();
         }
-        // A timer takes a real millisecond at least. Deadlines within it share a step, of a simulated second at most.
+        // A timer takes at least one real millisecond. Deadlines within that millisecond share a step, which is at most one
+        // simulated second.
         let (least, most) = (self.0.scale.clamp(1.0, 1000.0) as Ms, (self.0.scale * 1000.0) as Ms);
         let step = state.waiters.keys().next().map(|first| (first - state.now).clamp(least, most));
         state.next = step.map(|step| state.now + step);

@@ -22,7 +22,7 @@ use super::words;
 use crate::world::World;
 use crate::world::authority::Authority;
 
-/// The staging file. The model takes the place of the private key.
+/// The file with the staged CAs. It holds the simulated `Authority` in place of the private key.
 #[derive(Serialize, Deserialize)]
 struct Staged {
     #[serde(rename = "ca.crt")]
@@ -151,7 +151,8 @@ fn sign_kubelet_certificate(world: &mut World, via: &MachineName) -> Output {
     }
 }
 
-/// The script overwrites `ca.crt` with that of the signing control plane, also on a control plane.
+/// Simulates the script that installs a kubelet certificate. It overwrites `ca.crt` with the signing control plane's copy, even on
+/// a control plane.
 fn take_kubelet_certificate(world: &mut World, name: &MachineName, input: &str) -> Output {
     let Some(authority) = parse_staged(input) else { return complained(1, "error: this is no certificate") };
     let kube = &world.hosts[name].kube;

@@ -93,7 +93,7 @@ impl SimExec {
         if !self.shared.with(|w| w.hosts.get(name).is_some_and(|m| m.os == Running::Installer)) {
             return Err("error: no installer runs there".to_owned());
         }
-        // The time to set up its login and to copy the script that partitions the disks.
+        // nixos-anywhere needs this time to set up its login, and to copy the script that partitions the disks.
         self.take("kexec", (30, 60)).await;
         if has("disko") {
             self.take("disko", (15, 30)).await;
@@ -148,13 +148,13 @@ fn lost() -> String {
     "client_loop: send disconnect: Broken pipe".to_owned()
 }
 
-/// Whether the connection is still open.
+/// Fails if the connection is no longer open.
 fn still(world: &World, to: &Connection) -> Result<(), String> {
     let host = world.hosts.get(&to.name).ok_or_else(lost)?;
     if host.boots == to.boots && host.answers(world.now) { Ok(()) } else { Err(lost()) }
 }
 
-/// kexec: everything that was running is gone, and the disks are unchanged.
+/// Simulates kexec into an installer: everything that was running is gone, and the disks are unchanged.
 fn into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
     world.check_kexec_works(name);
     if matches!(world.hosts.get(name)?.os, Running::Foreign(_)) {
@@ -173,8 +173,8 @@ fn into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
     Some(Connection { name: name.clone(), boots })
 }
 
-/// disko: erases the disks of the system and of etcd, and those whose data is given up; others must belong to
-/// nix8s, or be empty.
+/// Simulates disko, which erases the system disk, the etcd disk, and the disks whose data the user has given up. All other disks
+/// must belong to nix8s, or be empty.
 fn erase(
     world: &mut World,
     name: &MachineName,

@@ -22,7 +22,7 @@ use crate::world::host::Running;
 const BEGINS: &str = "H4sIAAAAAAAC/";
 
 impl SimExec {
-    /// `None` if it is none of these commands.
+    /// Runs the command if it is a k0s command, and returns `None` otherwise.
     pub(super) async fn k0s(&self, to: &Connection, command: &Command) -> Option<Result<Output, ExecError>> {
         Some(match words(command).as_slice() {
             ["k0s", "token", "create", "--role", role @ ("controller" | "worker"), "--expiry", "10m"] => {
@@ -52,7 +52,7 @@ fn token(world: &mut World, name: &MachineName, role: &str) -> Output {
     prints(format!("{token}\n"))
 }
 
-/// Writes the role file of the machine's k0s, and starts it.
+/// Writes the k0s role file on the machine, and starts k0s unless the role is `stay`.
 fn take(world: &mut World, name: &MachineName, turn: &str, token: String) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };

@@ -21,7 +21,7 @@ use crate::world::host::Belongs;
 use crate::world::kubernetes::CERTIFICATES;
 
 impl SimExec {
-    /// `None` if it is none of these commands.
+    /// Runs the command if it is a kubeadm or etcdctl command, and returns `None` otherwise.
     pub(super) async fn kubeadm(
         &self,
         to: &Connection,
@@ -95,7 +95,7 @@ impl SimExec {
     }
 }
 
-/// The preflight checks, after which the first files are written.
+/// Runs the preflight checks, after which kubeadm writes its first files.
 fn begin(world: &mut World, name: &MachineName) -> Output {
     let fits =
         world.kind_on(name).is_some_and(|k| k.distribution == Distribution::Kubeadm && k.role != Role::None);
@@ -132,7 +132,7 @@ fn joined(world: &mut World, name: &MachineName, id: u64) {
     }
 }
 
-/// Whether a control plane can run commands for the cluster.
+/// Fails unless this control plane is a working etcd voter and the API is up.
 pub(super) fn in_charge(world: &World, name: &MachineName) -> Result<(), Output> {
     let votes = world.hosts.get(name).is_some_and(|m| world.votes(m));
     if votes && world.api_up() {
@@ -169,7 +169,7 @@ fn token(world: &mut World, name: &MachineName) -> Output {
     ))
 }
 
-/// Whether the join token is valid and the API server answers.
+/// Fails unless the join token is valid and the API server answers.
 fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(), String> {
     let after =
         |flag: &str| arguments.iter().position(|a| *a == flag).and_then(|at| arguments.get(at + 1)).copied();

@@ -17,11 +17,11 @@ use super::prints;
 use super::unknown;
 use crate::world::World;
 
-/// Where machines of Lima are reached, each at another port.
+/// The address of all Lima machines, each of which has its own port.
 const HERE: &str = "127.0.0.1";
 
 impl SimExec {
-    /// The arguments after the program and `--tty=false`.
+    /// Runs a Lima command. `words` are the arguments after the program and `--tty=false`.
     pub(super) async fn lima(&self, words: &[&str], command: &Command) -> Output {
         match words {
             ["list", "--json"] => self.shared.with(|w| {
@@ -79,14 +79,14 @@ pub(super) fn forward_api_port(world: &mut World, name: &str) -> Output {
 }
 
 impl World {
-    /// Whether the operator reaches the API server: at the machines themselves, or at a port that leads to one.
+    /// Whether the operator can reach the API server: directly at a control plane, or through a forwarded port.
     pub fn is_api_forwarded(&self) -> bool {
         let is_of_lima = |machine: &Arc<Machine>| self.common.lima.contains_key(&machine.name);
         let others = self.fleet.control_planes().any(|machine| !is_of_lima(machine));
         others || !self.common.forwarded.is_empty()
     }
 
-    /// What leads to a machine ends with its connection.
+    /// Removes a machine's port forward, which ends with its ssh connection.
     pub(crate) fn end_forward(&mut self, name: &MachineName) {
         if self.common.forwarded.contains(name) {
             self.common_mut().forwarded.remove(name);
@@ -108,7 +108,7 @@ fn turn(world: &mut World, verb: &str, name: &MachineName) {
     world.common_mut().lima.insert(name.clone(), runs);
 }
 
-/// Replaces the address of a machine of Lima in a command by the one that it has in this world.
+/// Replaces the loopback address of a Lima machine in a command with the machine's address in the simulated world.
 pub(super) fn resolve_address<'c>(world: &World, command: &'c Command) -> Cow<'c, Command> {
     let reached = match &command.on {
         Host::Machine { name, ssh } => Some((name, ssh)),

@@ -1,5 +1,4 @@
-//! Interprets exactly the commands that `nix8s_core::tool` builds: any other one is an error that stops the
-//! test.
+//! Interprets exactly the commands that `nix8s_core::tool` builds. Any other command is an error that stops the test.
 
 mod authority;
 mod install;
@@ -65,8 +64,8 @@ impl Exec for SimExec {
         let text = stream.clone();
         self.shared.with(|w| {
             let at = w.now;
-            // This is the first question of an observation. Its answer may be slow or fail, so other answers
-            // may be older than it.
+            // This command is the first request of an observation. The time is taken now: the response may be slow or fail, so
+            // other responses may arrive before it.
             if let ["nix8s", "-o", "json", "secrets", "check", _] = words(command).as_slice() {
                 w.check.observed = at;
             }
@@ -177,7 +176,7 @@ impl SimExec {
         })
     }
 
-    /// The user's own commands are printed and counted, but never run.
+    /// Simulates one of the user's own commands, which is printed and counted, but never run.
     async fn users(&self, command: &Command) -> Result<Output, ExecError> {
         if let Some(name) =
             command.argv.get(1).and_then(|word| word.strip_prefix(RECONCILER)?.strip_prefix('='))
@@ -227,7 +226,7 @@ impl SimExec {
     }
 }
 
-/// Arguments that no file in `tool` builds: a bug in nix8s, not a fault of the world.
+/// The output for a command that no file in `tool` builds. Such a command is a bug in nix8s, not a simulated fault.
 fn unknown(command: &Command) -> Output {
     complained(127, format!("the simulated world does not know this command: {:?}", command.argv))
 }

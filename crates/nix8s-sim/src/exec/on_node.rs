@@ -152,12 +152,12 @@ fn hardware(host: &Host) -> Hardware {
     }
 }
 
-/// The time that its clock shows, in seconds.
+/// The time that the machine's clock shows, in seconds.
 fn shown(host: &Host, now: Ms) -> i64 {
     now / SECOND + if now < host.skewed { 600 } else { 0 }
 }
 
-/// The free space on an installed system; others report none.
+/// The free disk space of an installed system. Other systems report no file systems.
 fn space(host: &Host, now: Ms) -> Vec<Space> {
     if host.os != Running::NixOs {
         return Vec::new();
@@ -168,7 +168,7 @@ fn space(host: &Host, now: Ms) -> Vec<Space> {
     vec![root("/nix"), boot, root("/tmp"), root("/var/lib")]
 }
 
-/// The etcd of the latest patch releases.
+/// The etcd version that comes with the latest patch release of the system's Kubernetes version.
 fn etcd_version(running: &Option<nix8s_core::observed::System>) -> Option<String> {
     let minor = running.as_ref()?.version.as_ref()?.minor;
     Some(if minor < 34 { "3.5.27" } else { "3.6.8" }.to_owned())
@@ -292,7 +292,7 @@ fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> 
             let runs = host.kube.active;
             host.kube.role_file = Some(content);
             world.phase_begins("kubernetes", name);
-            // The path condition of the unit starts k3s; a running one is not restarted.
+            // The path condition of the unit starts k3s. If k3s is already running, it is not restarted.
             if !runs {
                 world.start_kubernetes(name);
             }
@@ -398,8 +398,7 @@ fn gates(world: &World, name: &MachineName, asked: &str) -> Output {
     prints("{}")
 }
 
-/// Stops everything and removes its state.
-/// k3s does not start again until the machine gets membership data.
+/// Keeps k3s from starting again until the machine gets membership data.
 fn stay_out(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.membership = None;
@@ -432,7 +431,7 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
     prints("")
 }
 
-/// k3s generates missing certificates when it starts.
+/// Renews k3s's certificates with a restart: k3s generates missing certificates when it starts.
 fn renew(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = None;

@@ -20,7 +20,7 @@ use super::words;
 use crate::world::World;
 use crate::world::host::Stall;
 
-/// Runs the command if it is one of these commands.
+/// Runs the command if it is an out-of-band command, and returns `None` otherwise.
 pub(super) fn run_command(world: &mut World, command: &Command) -> Option<Output> {
     Some(match words(command).as_slice() {
         ["curl", "--disable", ..] => answer_redfish(world, stdin(command))?,

@@ -96,7 +96,7 @@ fn set_aside(world: &mut World, name: &MachineName) -> Output {
     prints("")
 }
 
-/// The archive of a simulated backup contains only the backup's name.
+/// Stores an uploaded backup on a machine. The archive of a simulated backup contains only the backup's name.
 fn receive_archive(world: &mut World, name: &MachineName, upload: Option<&Upload>) -> Output {
     let now = world.now;
     let installed =
@@ -130,7 +130,7 @@ fn restore_archive(world: &mut World, name: &MachineName) -> Output {
     prints("")
 }
 
-/// Answers `kubectl get`. The world does not know when other objects than Nodes were created, and lists none.
+/// Answers `kubectl get`. Only Nodes are listed, because the world does not know when other objects were created.
 fn list_objects(world: &World, via: &MachineName, kind: &str) -> Output {
     let mut output = ask_api(world);
     match kind {

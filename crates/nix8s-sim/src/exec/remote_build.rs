@@ -21,7 +21,7 @@ pub(super) fn show_settings() -> Output {
     prints(json!({ "system": { "value": ARCHITECTURE.nix_system() } }).to_string())
 }
 
-/// The error of `nix build` if the attribute is of a machine with another architecture than the simulated computer.
+/// The error of `nix build` if the attribute belongs to a machine whose architecture differs from the simulated computer's.
 pub(super) fn refuse_architecture(world: &World, attribute: &str) -> Option<Output> {
     let machine =
         attribute.split('.').find_map(|word| world.fleet.machines.get(&word.parse::<MachineName>().ok()?))?;

@@ -144,7 +144,7 @@ fn set_boot(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
     prints("")
 }
 
-/// A rollback that nix8s requested.
+/// Activates a system without automatic rollback, as nix8s does for a requested rollback.
 fn without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
     let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
     if host.os != Running::NixOs || !host.store.contains_key(path) {

@@ -1,4 +1,4 @@
-//! Terraform and OpenTofu: virtual machines by name, in a cloud of this world.
+//! Terraform and OpenTofu, which manage virtual machines by name in a simulated cloud.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::unknown;
 use crate::world::World;
 
 impl SimExec {
-    /// The arguments after the program and its directory.
+    /// Runs a Terraform command. `words` are the arguments after the program and its directory.
     pub(super) async fn terraform(&self, words: &[&str], command: &Command) -> Output {
         match words {
             ["init", ..] => {

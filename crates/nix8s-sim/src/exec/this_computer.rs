@@ -263,7 +263,7 @@ impl SimExec {
             let Some(etcd) = &w.common.etcd else { return prints("\"stale\"") };
             let server = kubeconfig::server_in(&kept).ok();
             let is_configured = server.is_some_and(|server| {
-                // Ports of Lima lead from this computer to its machines.
+                // Lima forwards ports of this computer to its machines.
                 let is_forwarded = !w.common.lima.is_empty() && server.starts_with("https://127.0.0.1:");
                 is_forwarded || kubeconfig::list_server_urls(&w.fleet).contains(&server)
             });
@@ -282,8 +282,8 @@ impl SimExec {
     }
 }
 
-/// Names resolve to the machines that have them, and ports are open if an API server is running; one machine
-/// holds the virtual address.
+/// Simulates the DNS and port checks of `doctor`. Names resolve to the machines that have them, and ports are open if an API
+/// server is running. One machine holds the virtual address.
 fn knock(world: &World, knocks: &Knocks) -> Reachability {
     let name = |name: &str| {
         let machine = world.at_address(name).and_then(|name| world.fleet.machines.get(name));
@@ -315,10 +315,10 @@ fn knock(world: &World, knocks: &Knocks) -> Reachability {
     }
 }
 
-/// The text before the name of a part of a configuration.
+/// The attribute path before the name of a build output of a NixOS configuration.
 const PART: &str = ".config.system.build.";
 
-/// A part of a machine's configuration: its system, or the script that partitions its disks.
+/// Builds an output of a machine's NixOS configuration: its system, or the script that partitions its disks.
 fn part(world: &mut World, attribute: &str) -> Output {
     let found =
         attribute.split_once(PART).and_then(|(machine, part)| Some((system_in(world, machine)?, part)));
@@ -375,7 +375,7 @@ fn files(world: &World, machine: &str) -> Output {
     prints(secrets::print_files(&BTreeMap::from([(delivery::HOST_KEY.to_owned(), file)])).expose())
 }
 
-/// A number within the limits of the health check that asks for it.
+/// A query result within the limits of the PromQL health check that sent the query.
 fn within_limits(world: &World, command: &Command) -> f64 {
     let is_it = |check: &&PromqlGate| {
         world.fleet.machines.keys().any(|name| prometheus::run_query(check, name).stdin == command.stdin)

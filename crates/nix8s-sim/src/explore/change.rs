@@ -19,7 +19,7 @@ use crate::world::equipment::Quirk;
 use crate::world::host::Running;
 use crate::world::pod::Workload;
 
-/// Before the first run: not every machine is a blank one that answers.
+/// Damages some machines before the first run, so that not every machine is blank and reachable.
 pub(super) fn first_damage(life: &mut Life) {
     let fleet = Arc::clone(&life.fleet);
     for machine in fleet.machines.values() {
@@ -130,7 +130,7 @@ fn add(life: &mut Life, fleet: &mut Cluster, role: Role) {
         let at = 1
             + (1..).find(|at| !life.known.contains_key(&fleet::build_machine(role, *at).name)).unwrap_or(999);
         let mut new = fleet::build_machine(role, at);
-        // It gets the system that similar machines have by now.
+        // The new machine gets the system that machines with the same role have by now.
         if let Some(fellow) = fleet.machines.values().find(|m| m.role == role) {
             new.parts = Arc::clone(&fellow.parts);
         }
@@ -182,8 +182,7 @@ fn mark_delete(life: &mut Life) {
     }
 }
 
-/// A machine is lost, and the user declares it lost; half of the time it is also removed from the
-/// configuration.
+/// Powers a machine off and declares it lost. Half of the time, the machine is also removed from the configuration.
 fn lose(life: &mut Life, fleet: &mut Cluster) {
     let control_planes = fleet.machines.values().filter(|m| m.role == Role::ControlPlane).count();
     let role = if control_planes >= 3 && life.random.chance(300) { Role::ControlPlane } else { Role::Worker };
@@ -202,8 +201,7 @@ fn lose(life: &mut Life, fleet: &mut Cluster) {
     }
 }
 
-/// A member that was removed by command may be restored; a lost one has been replaced by another machine by
-/// then.
+/// Brings back a member that was removed by a command. A lost member gets new, blank hardware.
 fn undelete(life: &mut Life) {
     let away: Vec<MachineName> = life.away.iter().cloned().collect();
     let Some(name) = life.random.pick(&away).cloned() else { return };
@@ -226,7 +224,7 @@ fn skip(life: &mut Life, fleet: &mut Cluster) {
     machine.skip = !machine.skip;
 }
 
-/// The configured first server must be an existing control plane.
+/// Chooses another first server if the configured first server is no longer a control plane.
 pub(super) fn settle_first_server(fleet: &mut Cluster) {
     let is_control_plane = |fleet: &Cluster| {
         fleet.machines.get(&fleet.ha.first_server).is_some_and(|m| m.role == Role::ControlPlane)
@@ -237,7 +235,7 @@ pub(super) fn settle_first_server(fleet: &mut Cluster) {
     }
 }
 
-/// Machines fail and users interfere.
+/// Injects a random machine failure or user interference.
 pub(super) fn inject_damage(life: &mut Life, phase: u32) {
     life.sim.with(heal_some);
     life.begin(|| format!("damage {phase}"));
@@ -251,7 +249,7 @@ pub(super) fn inject_damage(life: &mut Life, phase: u32) {
         life.sim.with(|w| w.hosts.keys().filter(|n| !w.check.lost.contains(*n)).cloned().collect());
     let Some(name) = life.random.pick(&names).cloned() else { return };
     let control_plane = life.fleet.machines.get(&name).is_none_or(|m| m.role == Role::ControlPlane);
-    // Members that the user boots from an installer occur only in lives with a disabled rule.
+    // A user only boots a member from an installer in lives that run with a disabled rule.
     let draw = life.random.between(0, if cfg!(feature = "mutation") { 9 } else { 8 });
     life.say(|| format!("damage {draw} to {name}"));
     life.sim.with(|w| match draw {
@@ -269,13 +267,13 @@ pub(super) fn inject_damage(life: &mut Life, phase: u32) {
     });
 }
 
-/// Whether every member of etcd works, and there are enough for one to lose its data.
+/// Whether every etcd member works, and there are enough members for one of them to lose its data.
 fn has_spare_vote(world: &World) -> bool {
     let (all, working) = world.voters();
     all >= 3 && working.len() == all
 }
 
-/// Repairs half of the damage: powers machines on, and uncordons nodes that the user had cordoned.
+/// Repairs some of the damage at random: powers machines on, and uncordons nodes that the user had cordoned.
 fn heal_some(world: &mut World) {
     let off: Vec<MachineName> = world
         .hosts

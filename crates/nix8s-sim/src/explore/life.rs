@@ -1,4 +1,5 @@
-//! One life: phases of change, damage and convergence, with a simulated user who does what nix8s asks for.
+//! Runs one life, which is the simulated history of a generated cluster: phases of change, damage and convergence, with a
+//! simulated user who does what nix8s asks for.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -75,9 +76,9 @@ const RETRIES_MAX: u32 = 6;
 /// The parameters of a life.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Script {
-    /// Which of the possible events happen; `None`: all of them.
+    /// The tape that selects which optional events happen. With `None`, all of them happen.
     pub(super) tape: Option<Arc<Tape>>,
-    /// If it is not 0, the world draws other random values, for example for durations.
+    /// A salt for the world's seed. If it is not 0, the world draws other random values, for example for durations.
     pub(super) salt: u64,
 }
 
@@ -141,7 +142,7 @@ pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> R
     Ok(life.report)
 }
 
-/// Fails with the number of the phase and its problem.
+/// Runs the phases of change and damage. Fails with the number of the failed phase and its problem.
 async fn live_through_changes(life: &mut Life, phases: u32) -> Result<(), (u32, Problem)> {
     let level = life.level;
     change::first_damage(life);
@@ -192,7 +193,7 @@ impl Life {
         self.tape.as_ref().is_none_or(|tape| tape.happens(&decision()))
     }
 
-    /// Starts a part of the life.
+    /// Starts a named part of the life, which draws the same random numbers in every replay.
     pub(super) fn begin(&mut self, part: impl FnOnce() -> String) {
         if let Some(tape) = &self.tape {
             tape.begin(&part(), &mut self.random);
@@ -242,7 +243,8 @@ impl Life {
                 if wrong.is_empty() {
                     return Ok(());
                 }
-                // Volumes may take longer to copy than a run waits, so that each run does one step.
+                // Only a run without steps counts as stuck: volumes may take longer to copy than a run waits, so that each run
+                // does one step.
                 if calm >= 4 && self.report.steps == steps {
                     return Err(Problem::NotConverged(wrong));
                 }
@@ -252,7 +254,7 @@ impl Life {
         Err(Problem::NotConverged(vec![format!("it did not come to rest in {RUNS_MAX} runs")]))
     }
 
-    /// The moment in which a run is killed.
+    /// Chooses whether and when a run is killed.
     fn death(&mut self, kills: u64, run: impl FnOnce() -> String) -> Death {
         let random = &mut self.random;
         let mut draw = || {
@@ -283,7 +285,7 @@ impl Life {
         }
     }
 
-    /// Half of the time, faults continue; otherwise they end now.
+    /// Either ends the faults now, or lets them continue for 20 minutes, with equal chances.
     async fn wait_for_calm(&mut self, which: impl FnOnce() -> String) {
         let random = &mut self.random;
         let mut draw = || random.chance(500);
@@ -346,7 +348,7 @@ impl Life {
         })
     }
 
-    /// Does what the waits ask the user for; returns whether there was anything to do.
+    /// Takes the user actions that the waits ask for, and returns whether there was anything to do.
     fn help(&mut self, waits: &[Wait]) -> Result<bool, Problem> {
         let mut helped = false;
         let mut requests = Vec::new();

@@ -1,5 +1,5 @@
-//! Runs the whole life of a generated cluster from a seed: it converges, is changed and damaged, and
-//! converges again, with faults and killed runs on the way, while the checks watch from outside.
+//! Runs the whole life of a generated cluster from a seed. The cluster converges, is changed and damaged, and converges again,
+//! with faults and killed runs on the way, while the checks watch from outside.
 
 mod change;
 mod life;
@@ -21,7 +21,7 @@ use crate::fault::Level;
 pub struct Settings {
     /// The level of faults; `None`: the seed decides.
     pub faults: Option<Level>,
-    /// Whether the actions of nix8s are recorded line by line.
+    /// Whether the actions of nix8s are printed line by line.
     pub trace: Trace,
     /// What happens in each life.
     pub scope: Scope,
@@ -38,12 +38,12 @@ pub enum Scope {
     Team,
 }
 
-/// Whether the actions of nix8s are recorded.
+/// Whether the actions of nix8s are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trace {
-    /// They are not recorded.
+    /// The actions are not printed.
     Off,
-    /// They are printed as they happen.
+    /// The actions are printed as they happen.
     Print,
 }
 
@@ -58,7 +58,7 @@ impl Default for Settings {
 pub struct Report {
     /// The number of machines at the end.
     pub machines: usize,
-    /// How many configurations it converged to.
+    /// How many configurations the cluster converged to.
     pub phases: u32,
     /// How many runs of nix8s there were.
     pub runs: u32,
@@ -77,11 +77,11 @@ pub struct Report {
 /// A problem in a life.
 #[derive(Debug, Clone)]
 pub struct Finding {
-    /// The seed that reproduces it.
+    /// The seed that reproduces the problem.
     pub seed: u64,
     /// The scope of the life.
     pub scope: Scope,
-    /// The phase in which it appeared.
+    /// The phase in which the problem appeared.
     pub phase: u32,
     /// What went wrong.
     pub problem: Problem,
@@ -94,9 +94,9 @@ pub enum Problem {
     Panicked(String),
     /// A rule was broken in the world.
     Rule(Violation),
-    /// The check in nix8s found that its plan would break a rule, and stopped it.
+    /// nix8s's own safety check found that a plan would break a rule, and stopped the plan.
     OwnCheck(String),
-    /// It did not converge, or its final report was wrong.
+    /// The cluster did not converge, or nix8s's final report was wrong.
     NotConverged(Vec<String>),
 }
 
@@ -133,7 +133,7 @@ impl std::fmt::Display for Problem {
 /// Runs the life of a seed. The same seed always gives the same life.
 ///
 /// # Errors
-/// If a rule was broken, or it did not converge.
+/// If a rule was broken, or the cluster did not converge.
 pub fn run(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
     build_paused_runtime().block_on(life::run_life(seed, settings, Script::default()))
 }

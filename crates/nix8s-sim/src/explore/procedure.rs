@@ -1,5 +1,5 @@
-//! The procedures in a life. The simulated user orders them under faults, is killed, changes computers, and gives orders that nix8s
-//! has to refuse.
+//! The procedures in a life. The simulated user starts them under faults, kills nix8s, changes computers, and makes requests that
+//! nix8s has to refuse.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,11 +33,11 @@ use crate::world::Ms;
 use crate::world::SECOND;
 use crate::world::World;
 
-/// The attempts that suffer faults and kills. The remaining attempts have to finish the procedure.
+/// The number of attempts that suffer faults and kills. The remaining attempts have to finish the procedure.
 const ATTEMPTS_WITH_FAULTS: u32 = 4;
 const ATTEMPTS_MAX: u32 = 7;
 
-/// Longer than any fault of the world lasts.
+/// A pause that is longer than any fault of the world lasts.
 const CALM: Ms = 700 * SECOND;
 
 pub(super) fn generate_small_fleet(random: &mut Random) -> Cluster {

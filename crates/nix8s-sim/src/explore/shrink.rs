@@ -1,10 +1,10 @@
 //! Reduces a finding to a life with as few machines, changes, faults and killed runs as possible that still
 //! shows the same kind of problem.
 //!
-//! The life is repeated with a [`Tape`], which records it as a list of decisions. Then parts of the list are
-//! removed, larger ones first, as long as the problem remains (delta debugging). Removing a part also changes
-//! other random values of the world, for example how long an installation takes, and the problem may depend
-//! on such a moment: so each part is tried in several worlds, which differ by a salt.
+//! The life is repeated with a [`Tape`], which records it as a list of decisions. Then parts of the list are removed, larger parts
+//! first, as long as the problem remains (delta debugging). Removing a part also changes other random values of the world, for
+//! example how long an installation takes, and the problem may depend on such timing. Each removal is therefore tried in several
+//! worlds, which differ by a salt.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ use super::tape::Tape;
 /// A reduced life.
 #[derive(Debug, Clone)]
 pub struct Shrunk {
-    /// The finding that it still shows.
+    /// The finding that the reduced life still shows.
     pub finding: Box<Finding>,
     /// The events that are left.
     pub life: Replay,
@@ -35,7 +35,7 @@ pub struct Shrunk {
     pub tried: u32,
 }
 
-/// What is needed to live a life again, or a part of it.
+/// The data that is needed to replay a life, or a part of a life.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Replay {
     /// The events that happen; all others do not.
@@ -51,7 +51,7 @@ const SALTS: u64 = 6;
 const KINDS: &[&str] =
     &["call ", "world fault", "kill ", "begins ", "bad systems", "damage", "change", "phase"];
 
-/// The kind of a problem, which must stay the same when it is reduced.
+/// The kind of a problem, which must stay the same while the life is reduced.
 pub fn classify_problem(problem: &Problem) -> String {
     match problem {
         Problem::Rule(violation) => format!("rule {}", violation.rule),
@@ -75,7 +75,7 @@ fn first_words(text: &str) -> String {
 /// Runs the life of a seed; a panic counts as a finding, too.
 ///
 /// # Errors
-/// If a rule was broken, it did not converge, or something panicked.
+/// If a rule was broken, the cluster did not converge, or something panicked.
 pub fn explore_seed(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
     lived(seed, settings, Script::default())
 }
@@ -83,7 +83,7 @@ pub fn explore_seed(seed: u64, settings: Settings) -> Result<Report, Box<Finding
 /// Runs a reduced life.
 ///
 /// # Errors
-/// If a rule was broken, it did not converge, or something panicked.
+/// If a rule was broken, the cluster did not converge, or something panicked.
 pub fn replay_shrunk(seed: u64, settings: Settings, kept: &Replay) -> Result<Report, Box<Finding>> {
     let silent = Settings { trace: Trace::Off, ..settings };
     let (recording, _) = record(seed, silent);
@@ -91,7 +91,7 @@ pub fn replay_shrunk(seed: u64, settings: Settings, kept: &Replay) -> Result<Rep
     ended
 }
 
-/// Reduces a finding with a limited number of lives. `None` if the seed does not reproduce it.
+/// Reduces a finding, running at most `tries_max` lives. Returns `None` if the seed does not reproduce the finding.
 pub fn shrink_finding(finding: &Finding, settings: Settings, tries_max: u32) -> Option<Shrunk> {
     let settings = Settings { trace: Trace::Off, ..settings };
     let (recording, ended) = record(finding.seed, settings);

@@ -1,9 +1,9 @@
 //! Records the optional events of a life as decisions, so that the same life can be repeated with only some
 //! of them.
 //!
-//! A repeated life draws the same random numbers: for each part, the first tape contains the state of the
-//! generator. So removing an event does not shift the later ones, as far as the world itself allows. A life
-//! without a tape draws the same numbers as one with a tape.
+//! A repeated life draws the same random numbers: for each part, the first tape contains the state of the generator. Removing an
+//! event therefore does not shift later events, as far as the world itself allows. A life draws the same numbers with and without
+//! a tape.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ pub struct Recording {
 pub struct Tape {
     /// The events that may happen; `None`: all.
     kept: Option<BTreeSet<String>>,
-    /// The recording of the first time.
+    /// The recording of the original life.
     before: Option<Recording>,
     now: Mutex<Recording>,
 }
@@ -70,7 +70,7 @@ impl Tape {
         self.happens(&format!("{kind} {number}"))
     }
 
-    /// Starts a part of the life, with the same random numbers as the first time.
+    /// Starts a part of the life, with the same random numbers as in the original life.
     pub fn begin(&self, part: &str, random: &mut Random) {
         if let Some(stream) = self.before.as_ref().and_then(|before| before.streams.get(part)) {
             *random = stream.clone();
@@ -78,7 +78,8 @@ impl Tape {
         self.now().streams.insert(part.to_owned(), random.clone());
     }
 
-    /// A number that is drawn now, or was drawn the first time; `None` if it was not drawn the first time.
+    /// Draws and records a number, or in a replay returns the recorded number. Returns `None` if the original life did not draw
+    /// this number.
     pub fn drawn(&self, what: String, draw: impl FnOnce() -> u64) -> Option<u64> {
         if let Some(before) = &self.before {
             return before.draws.get(&what).copied();

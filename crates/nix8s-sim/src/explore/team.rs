@@ -30,7 +30,7 @@ impl Team {
     }
 }
 
-/// Before a run, the user may go to the other computer, or delete the state directory.
+/// Lets the user switch to the other computer, or delete the state directory, at random before a run.
 pub(super) fn change_computer(life: &mut Life) {
     if life.team.as_ref().is_some_and(|team| team.has_local_request) {
         exchange_record(life);
@@ -51,7 +51,8 @@ pub(super) fn change_computer(life: &mut Life) {
     life.say(|| format!("a person {change}"));
 }
 
-/// Does what `node delete` and the other requests do before and after they record their event.
+/// Exchanges the shared record with the machines, as `node delete` and the other requests do before and after they record their
+/// event.
 pub(super) fn exchange_record(life: &mut Life) {
     let Some(team) = &mut life.team else { return };
     let exchange = async {

@@ -37,19 +37,19 @@ pub const HORIZON: Ms = 3 * 3600 * 1000;
 /// The fault of one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallFault {
-    /// It fails without any effect.
+    /// The call fails without any effect.
     Fails,
-    /// It never answers.
+    /// The call never returns.
     Hangs,
-    /// The connection breaks before it has any effect.
+    /// The connection breaks before the call has any effect.
     LostBefore,
-    /// It takes effect, and the answer is lost.
+    /// The call takes effect, and the response is lost.
     LostAfter,
-    /// It is slow.
+    /// The call is slow.
     Slow,
 }
 
-/// Decides about the faults of calls.
+/// Decides which calls get faults.
 #[derive(Debug)]
 pub struct Faults {
     level: Level,
@@ -98,7 +98,7 @@ impl Faults {
         self.streams.get(stream).copied().unwrap_or(0)
     }
 
-    /// Whether the next write of state fails: before or after it took effect.
+    /// The fault of the next write to the state directory, which may fail before or after it takes effect.
     pub fn of_state(&mut self) -> Option<CallFault> {
         let fault = self.of_call("state")?;
         let rare = Random::new(self.seed ^ self.streams["state"], "state is seldom at fault").chance(50);

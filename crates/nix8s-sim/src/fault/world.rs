@@ -10,7 +10,7 @@ use crate::world::World;
 use crate::world::due::Due;
 
 impl World {
-    /// From now until the horizon, faults happen by themselves.
+    /// Schedules random faults from now until the horizon.
     pub fn begin_faults(&mut self, level: Level, horizon: Ms) {
         let until = self.now + horizon;
         self.common_mut().faults_until = if level == Level::None { self.now } else { until };

@@ -35,7 +35,7 @@ use crate::world::SECOND;
 use crate::world::World;
 use crate::world::node::GRACE;
 
-/// The disaster, and what the user has to recover from it.
+/// A disaster, and the data with which the user can recover from it.
 pub struct Disaster {
     /// The world before the disaster.
     pub world: World,
@@ -96,7 +96,7 @@ pub fn find_lost_volumes(
 pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
     let Disaster { mut world, store, lost, backup } = disaster;
     make::add_missing_hosts(&mut world);
-    // A real backup is not opened: a backup of the present world takes its name.
+    // A real backup is not opened. A backup of the simulated world is made instead, and gets the real backup's name.
     let member = world.common.etcd.as_ref().and_then(|etcd| etcd.voters().next().cloned());
     if let (Some(name), Some(member)) =
         (backup.as_ref().filter(|name| world.find_backup(name).is_none()), member)

@@ -1,8 +1,8 @@
 //! Carries out a plan many times in copies of a world, each time with other faults, and summarises the
 //! results.
 //!
-//! Nothing outside memory is read or written. A run depends only on its seed and its start, so that an
-//! interesting one can be repeated.
+//! Nothing outside memory is read or written. A run depends only on its seed and its starting state, so that an interesting run
+//! can be repeated.
 
 pub mod drill;
 pub mod recorded;
@@ -28,7 +28,7 @@ use run::Run;
 use crate::fault::Level;
 use crate::world::World;
 
-/// The start of every run.
+/// The state from which every run starts.
 pub struct Start {
     /// The configuration of the cluster.
     pub cluster: Arc<Cluster>,
@@ -38,7 +38,7 @@ pub struct Start {
     pub world: Option<World>,
     /// The recorded history.
     pub store: Memory,
-    /// If the world was derived from the last records of real machines: the assumptions that this needed.
+    /// The assumptions that were needed to derive the world from the last records of real machines. `None` for other worlds.
     pub assumed: Option<Vec<String>>,
 }
 
@@ -54,15 +54,15 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The seed of a run, counted from 0. Seeds are mixed before use, so that neighbouring ones are
-    /// unrelated, and the first run of a seed does not depend on the number of runs.
+    /// The seed of a run, counted from 0. Seeds are mixed before use, so that neighbouring seeds are unrelated, and the first run
+    /// of a seed does not depend on the number of runs.
     pub fn seed_of(&self, run: u32) -> u64 {
         self.seed.wrapping_add(u64::from(run))
     }
 }
 
-/// Carries out all runs, on all cores. `hear` is called after each run, in any order; the results are in the
-/// order of the runs. `None` if it was stopped.
+/// Carries out all runs, on all cores. `hear` is called after each run, in any order, but the results are in the order of the
+/// runs. Returns `None` if the rehearsal was stopped.
 pub fn rehearse(
     start: &Start,
     settings: Settings,

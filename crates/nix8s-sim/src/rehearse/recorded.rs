@@ -1,5 +1,5 @@
-//! The start of a rehearsal for real machines: a world that matches the last records in their state
-//! directory, and the assumptions that this needed.
+//! Builds the starting state of a rehearsal for real machines: a world that matches the last records in their state directory, and
+//! the assumptions that were needed to build it.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ use crate::world::node::Node;
 use crate::world::system::BuiltSystem;
 use crate::world::system::evaluate_system;
 
-/// The start of a rehearsal.
+/// A starting state that was derived from the records of real machines.
 pub struct Like {
     /// Machines as they were last recorded.
     pub world: World,
@@ -55,7 +55,7 @@ pub struct Like {
     pub assumed: Vec<String>,
 }
 
-/// How long the state has not changed: longer than any waiting time.
+/// How long ago the recorded state is assumed to have begun: longer than any waiting time.
 const SETTLED: Ms = 3_600_000;
 
 /// A world that matches the last records in a state directory; `None` if no machine is recorded.
@@ -140,7 +140,7 @@ impl Maker<'_> {
         self.unknown.entry(what).or_default().insert(name.cloned());
     }
 
-    /// etcd, with every machine that was a control plane according to the records.
+    /// Creates etcd with every machine that was a control plane according to the records, and returns its id.
     fn etcd(&mut self, names: &BTreeSet<MachineName>) -> Option<u64> {
         self.history.initialized?;
         let is_voter = |name: &&MachineName| {
@@ -217,8 +217,8 @@ impl Maker<'_> {
         self.world.add_host(host);
     }
 
-    /// The system of a machine: the wanted one if it ran that and nothing has changed since, else one that
-    /// differs in the parts of the configuration that have changed.
+    /// Guesses the running system of a machine. That is the wanted system if the machine ran it and nothing has changed since.
+    /// Otherwise it is a system that differs in the changed parts of the configuration.
     fn runs(&mut self, name: &MachineName, machine: &Machine, recorded: &Recorded) -> Option<BuiltSystem> {
         let foundation = &Foundation::of(self.cluster);
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
@@ -269,7 +269,7 @@ impl Maker<'_> {
         (host.os, host.lived) = (Running::NixOs, true);
     }
 
-    /// Its membership, and its Node.
+    /// Sets a machine's cluster membership, and creates its Node.
     fn joined(
         &mut self,
         host: &mut Host,
@@ -319,7 +319,7 @@ impl Maker<'_> {
         self.world.add_node(&host.name, node);
     }
 
-    /// Translates the history of its systems to those of this world.
+    /// Replaces the real store paths in a machine's history with the paths of the simulated systems.
     fn remember(&mut self, name: &MachineName, recorded: &Recorded, kind: &BuiltSystem) {
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
         let unchanged = recorded.machine.as_ref().zip(self.cluster.machines.get(name));
@@ -345,7 +345,7 @@ impl Maker<'_> {
         }
     }
 
-    /// The state of the cluster except its machines.
+    /// Adds the state of the cluster that belongs to no machine: secrets, and the platform's version.
     fn cluster_state(&mut self, store: &dyn Store) -> io::Result<()> {
         if self.history.initialized.is_some()
             || self.history.machines.values().any(|p| p.provisioned.is_some())

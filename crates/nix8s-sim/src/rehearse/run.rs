@@ -43,17 +43,17 @@ pub const AGAIN: Ms = 300 * SECOND;
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Run {
-    /// The seed that reproduces it.
+    /// The seed that reproduces the run.
     pub seed: u64,
-    /// How it ended.
+    /// How the run ended.
     pub end: End,
-    /// Its duration in simulated time.
+    /// The run's duration in simulated time.
     pub took: Ms,
     /// How often `apply` was started.
     pub applies: u32,
     /// The number of steps that were carried out.
     pub done: usize,
-    /// The waits, and whether the user could have resolved them.
+    /// How long each wait lasted, by cause and machine.
     pub waited: BTreeMap<(Cause, Option<MachineName>), Waited>,
     /// Failed steps, by kind and machine.
     pub failed: BTreeMap<(EffectKind, Option<MachineName>), Failed>,
@@ -78,7 +78,7 @@ pub enum End {
     TimedOut(Vec<Wait>),
     /// The last `apply` could not write the state directory.
     StateFailed(String),
-    /// The user stopped it.
+    /// The user stopped the run.
     Interrupted,
     /// A rule was broken: a bug in nix8s.
     Bug(Bug),
@@ -87,18 +87,18 @@ pub enum End {
 /// A rule was broken.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bug {
-    /// What noticed it.
+    /// The check that noticed the violation.
     pub noticed: Noticed,
     /// What happened, as a sentence.
     pub text: String,
 }
 
-/// What noticed that a rule was broken.
+/// The check that noticed that a rule was broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Noticed {
-    /// The check of nix8s before it carries out a plan; no step of the plan was started.
+    /// nix8s's own check before it carries out a plan. No step of the plan was started.
     OwnCheck,
-    /// The simulation, after it had happened.
+    /// The simulation's check, after the violation had happened.
     World,
 }
 
@@ -137,7 +137,7 @@ impl Run {
         }
     }
 
-    /// Whether it converged.
+    /// Whether the run converged.
     pub fn is_converged(&self) -> bool {
         self.end == End::Converged
     }
@@ -260,7 +260,7 @@ struct RunObserver<'a> {
 }
 
 impl RunObserver<'_> {
-    /// A step has ended or was dropped.
+    /// Counts the time of a step that has ended or was dropped.
     fn ended(&mut self, id: &StepId) {
         let Some((step, since)) = self.running.remove(id) else { return };
         let key = (step.effect.kind(), step.effect.machine().cloned());

@@ -268,7 +268,7 @@ pub fn summarise_runs(start: &Start, settings: Settings, runs: &[Run]) -> Rehear
     }
 }
 
-/// The most interesting run. If several are equal it is the first, so that the result is always the same.
+/// Finds the most interesting run. Of several equal runs, the first is chosen, so that the result is always the same.
 pub fn find_worst_run(runs: &[Run]) -> Option<&Run> {
     let rank = |run: &Run| match run.end {
         End::Bug(_) => 3,

@@ -67,7 +67,8 @@ impl World {
         }
     }
 
-    /// A k3s server loads its CAs from the datastore when it starts, and an agent loads them from a running server.
+    /// Loads the CAs and tokens of a starting k3s. A server loads its CAs from the datastore, and an agent loads them from a
+    /// running server.
     pub(super) fn load_k3s_credentials(&mut self, name: &MachineName, role: Role) {
         let authority = match role {
             Role::ControlPlane => self.common.etcd.as_ref().map(|etcd| etcd.authority),

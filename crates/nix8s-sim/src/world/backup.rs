@@ -25,9 +25,9 @@ pub const KEYS: u64 = 1000;
 /// A backup.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Backup {
-    /// The name of its file.
+    /// The backup's file name.
     pub name: String,
-    /// Its description.
+    /// The backup's description.
     pub manifest: Manifest,
     /// The cluster's identity, CAs and token.
     pub etcd: Etcd,

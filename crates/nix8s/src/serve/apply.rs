@@ -14,7 +14,7 @@ use crate::operations::apply_clusters::Request;
 use crate::operations::apply_clusters::apply_clusters;
 use crate::serve::boot_server;
 
-/// Applies the clusters while a boot server runs, and again if the configuration has changed meanwhile.
+/// Applies the clusters while a boot server runs, and applies them again if the configuration has changed meanwhile.
 pub fn apply_while_serving(
     cx: &Cx<'_>,
     args: &Request,
@@ -50,7 +50,7 @@ pub fn apply_while_serving(
             if exit != Exit::Done || is_same || !args.saved_plans.is_empty() {
                 return Ok(exit);
             }
-            // Machines that were approved meanwhile, for example.
+            // For example, a user has approved new machines during the run.
             cx.out.say("The configuration has changed: applying it again.");
             fleet = now;
         }

@@ -1,4 +1,4 @@
-//! The state of the loop, taken from its events, for the HTTP routes.
+//! The state of the reconcile loop, built from its progress events and served by the HTTP routes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,28 +19,28 @@ use nix8s_engine::progress::Progress;
 /// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Result {
-    /// It succeeded.
+    /// The step succeeded.
     Done,
-    /// It failed.
+    /// The step failed.
     Failed,
-    /// It was not started, because a step that it needs has failed.
+    /// The step was not started, because a step that it depends on has failed.
     Skipped,
 }
 
-/// The state of a loop.
+/// The state of a reconcile loop.
 #[derive(Debug, Clone)]
 pub struct Board {
     /// The cluster's name.
     pub cluster: String,
     /// When the loop started.
     pub began: Timestamp,
-    /// The time of its last event.
+    /// The time of the loop's last event.
     pub heard: Timestamp,
     /// The number of observations.
     pub observations: u64,
     /// The time of the last observation.
     pub probed: Option<Timestamp>,
-    /// The last ending, and since when the loop has had this ending.
+    /// The `Ending` with which the loop last became idle, and since when that ending has been the same.
     pub rested: Option<(&'static str, Timestamp)>,
     /// When the cluster was last found to be converged.
     pub converged: Option<Timestamp>,
@@ -56,9 +56,9 @@ pub struct Board {
     pub violations: u64,
     /// How often a changed configuration was read.
     pub reloads: u64,
-    /// The error in the current configuration; the previous one is still in use.
+    /// The error in the current configuration. The previous configuration is still in use.
     pub wrong: Option<String>,
-    /// How long the loop may be silent: longer than any step may take.
+    /// The liveness timeout: how long the loop may send no event. It is longer than any step may take.
     pub patience: Duration,
 }
 
@@ -142,7 +142,7 @@ impl Board {
         })
     }
 
-    /// The reason why the loop is not ready, if there is one. The user has to fix it.
+    /// The reason why the loop is not ready, if there is a reason. The user has to fix the cause.
     pub fn is_unready(&self) -> Option<String> {
         if let Some(wrong) = &self.wrong {
             return Some(format!("the new configuration is not in use: {wrong}"));
@@ -154,16 +154,16 @@ impl Board {
         broken.then(|| "the plan would break a safety rule, so none of it is carried out".to_owned())
     }
 
-    /// Whether everything was as configured at the last observation. The last ending alone is not enough, because it
-    /// may be older.
+    /// Whether everything was as configured at the last observation. The last ending alone is not enough, because the ending may
+    /// be older than the observation.
     pub fn is_converged(&self) -> bool {
         let is_open = self.waits.keys().any(|cause| cause.ends() != ResolvedBy::Info);
         self.steps == 0 && !is_open && self.rested.is_some_and(|(how, _)| how == "converged")
     }
 
-    /// The number of waits that only the user can end.
+    /// The number of waits that need user action.
     pub fn needs_a_person(&self) -> u64 {
-        // The others end automatically: machines return, time passes, earlier steps are completed.
+        // Other waits end automatically: machines return, time passes, earlier steps are completed.
         let person = |cause: Cause| match cause.ends() {
             ResolvedBy::Approval => true,
             ResolvedBy::Outside => {

@@ -63,15 +63,15 @@ use crate::serve::metrics;
 use crate::serve::site;
 use crate::serve::site::Site;
 
-/// How often the keeper checks for changes: an installed machine reboots within seconds.
+/// How often the boot server checks for changes: an installed machine reboots within seconds.
 const POLL: Duration = Duration::from_secs(1);
-/// How long it takes to react to a request to stop.
+/// How long the boot server may take to notice a request to stop.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How often it looks for login keys while one is missing.
+/// How often the deploy keys are read again while a key is missing.
 const KEYS_AGAIN: Duration = Duration::from_secs(5);
-/// The maximum number of queued messages. Powering on a rack causes a few for each machine.
+/// The maximum number of queued messages. Powering on a rack causes a few messages for each machine.
 const NEWS_MAX: usize = 16_384;
-/// Threads that answer machines: DHCP, downloads and reports each get one, if there are that many processors.
+/// The maximum number of threads that answer machines. With enough processors, DHCP, downloads and reports each get a thread.
 const THREADS_MAX: usize = 4;
 
 /// What a boot server offers, and to which machines.
@@ -117,23 +117,23 @@ impl Audience {
 pub struct BootServer {
     server: Arc<Server>,
     serving: Option<JoinHandle<io::Result<()>>>,
-    /// Dropping it stops the server.
+    /// Dropping this sender stops the server.
     _stop: oneshot::Sender<()>,
-    /// Dropping it stops asking discovered machines.
+    /// Dropping this sender stops the presence checks of discovered machines.
     _presence: mpsc::Sender<()>,
     news: mpsc::Receiver<News>,
     offer: Offer,
-    /// What keeps machines from booting, as it was last printed.
+    /// The problems that keep machines from booting, as last printed.
     troubles: Vec<String>,
     current: Current,
-    /// The page, once it is served.
+    /// The web page, once it is served.
     site: Option<Arc<Site>>,
     /// The lock on the server's directory.
     _held: LockedFile,
     /// The public keys that installers accept for logins, and when they were last read.
     logins: Logins,
     asked: Option<Instant>,
-    /// The interface on which it listens.
+    /// The network interface on which the server listens.
     pub interface: Interface,
 }
 
@@ -185,7 +185,7 @@ impl BootServer {
             asked: None,
             interface,
         };
-        // The first machine needs the keys, and must be recognised by all its cards.
+        // The first machine that boots already needs the keys, and must be recognised by any of its MAC addresses.
         keeper.refresh_state(cx)?;
         keeper.serving = Some(spawn_server(Arc::clone(&keeper.server), sockets, identity, stopped)?);
         Ok(keeper)
@@ -267,7 +267,7 @@ impl BootServer {
                     dropped - before
                 ));
             }
-            // It is only displayed, and the next request writes it again.
+            // A failed write is harmless: the log is only displayed, and the next request writes it again.
             let _ = log.write();
             probed = Some(Instant::now());
         }
@@ -292,9 +292,9 @@ impl BootServer {
         lock(&self.current)
     }
 
-    /// Reads the configuration again. If it has errors, the previous one stays in use.
+    /// Reads the configuration again. If it has errors, the previous configuration stays in use.
     fn reload_config(&self, cx: &Cx<'_>) {
-        // A run may be showing live lines.
+        // Messages are buffered, because a run may be drawing progress lines.
         let out = cx.out.kept();
         let read = project::load_fleet(&Cx { global: cx.global, out: &out });
         self.site.iter().for_each(|site| site.is_outdated.store(read.is_err(), Ordering::Relaxed));
@@ -325,7 +325,8 @@ impl BootServer {
         }
     }
 
-    /// Reads the deploy keys that are missing: `apply` may generate them at the same time. Decrypting them takes a moment.
+    /// Reads the deploy keys that are still missing, because `apply` may be generating them. Other keys are not read again,
+    /// because decryption is slow.
     fn find_logins(&mut self, cx: &Cx<'_>) {
         let is_first = self.asked.replace(Instant::now()).is_none();
         let clusters = self.fleet().clusters.clone();
@@ -344,8 +345,8 @@ impl BootServer {
         }
     }
 
-    /// Updates the server's data about machines and images. What cannot be read stays as it was, so that installed machines still
-    /// count as installed.
+    /// Updates the server's data about machines and images. Data that cannot be read keeps its previous value, so that installed
+    /// machines still count as installed.
     fn refresh_state(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
         if self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
             self.find_logins(cx);
@@ -404,7 +405,7 @@ fn spawn_server(
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     Ok(thread::spawn(move || {
         runtime.block_on(async {
-            // Neither needs a cleanup.
+            // Both futures are safe to cancel, because neither needs a cleanup.
             tokio::select! {
                 ended = server.serve(sockets, identity) => ended,
                 _ = stopped => Ok(()),
@@ -472,7 +473,7 @@ pub fn run_with_boot_server<T>(
                 || is_over.load(Ordering::Relaxed),
                 |news| cx.out.say(&format_timed_line(news)),
             );
-            // The work may wait for machines for a long time.
+            // The error is printed now, because `work` may wait for machines for a long time.
             kept.inspect_err(|error| cx.out.say(&format!("No more machines can boot: {error}")))
         });
         let done = work();

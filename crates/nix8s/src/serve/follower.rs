@@ -37,7 +37,7 @@ pub struct Follower {
     news: Arc<Mutex<News>>,
 }
 
-/// What the thread has found.
+/// The results of the thread's last fetch, and of the loop's last checkout.
 #[derive(Default)]
 struct News {
     /// A commit that may be checked out.
@@ -70,7 +70,7 @@ impl Follower {
                     }
                 }
                 let accepted = found.ok().flatten();
-                // The loop has refused the working tree, and no change of the configuration may follow its repair.
+                // If the loop refused the working tree, a repair must trigger a reload, even if no configuration file changes.
                 let is_repaired = known.obstacle.is_some() && problem.is_none();
                 if accepted.is_some() || is_repaired {
                     caller.reload();
@@ -113,7 +113,8 @@ impl Follower {
     }
 }
 
-/// A new commit that may be used. `validated` remembers the last commit with its error, because a validation takes minutes.
+/// Fetches the branch, and returns a new commit that may be used. `validated` caches the last commit with its error, because a
+/// validation takes minutes.
 fn find_commit(
     cx: &Cx<'_>,
     clone: &UserClone,

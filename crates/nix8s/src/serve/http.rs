@@ -15,7 +15,7 @@ use nix8s_engine::state::overview;
 use super::board::Shared;
 use super::metrics;
 
-/// The data for the answers.
+/// The data that the monitoring routes serve.
 #[derive(Clone)]
 pub struct Served {
     /// The state of the loop.
@@ -24,7 +24,7 @@ pub struct Served {
     pub state: Arc<StateDir>,
 }
 
-/// The routes.
+/// Builds the routes for metrics, liveness and readiness.
 pub fn build_router(served: Served) -> Router {
     Router::new()
         .route("/metrics", get(serve_metrics))
@@ -49,7 +49,7 @@ fn build_health_response(problem: Option<String>) -> (StatusCode, String) {
 }
 
 async fn serve_metrics(State(served): State<Served>) -> impl IntoResponse {
-    // Without the machines, the other metrics are still useful.
+    // If the overview of the machines cannot be read, the other metrics are still useful.
     let overview = overview::read(&*served.state).ok().flatten();
     let text = metrics::render(&served.board.get(), overview.as_ref());
     ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)

@@ -63,7 +63,7 @@ use crate::serve::site;
 use crate::serve::systemd;
 use crate::serve::watcher;
 
-/// How long a loop may be silent, in addition to `reconciler.timeout`.
+/// How long a loop may send no event before it counts as dead, in addition to `reconciler.timeout`.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// A running loop.
@@ -82,14 +82,15 @@ struct Keeper<'a> {
     missing: Mutex<Missing>,
     /// The Git branch that the project follows.
     follower: Option<Follower>,
-    /// Whether the webhook has heard of a rollout that has not finished.
+    /// Whether the webhook has been notified of a rollout that has not finished.
     is_rolling: AtomicBool,
 }
 
 /// Machines that are missing from the new configuration, and since when.
 type Missing = Option<(BTreeSet<MachineName>, Instant)>;
 
-/// How long machines must be missing from the configuration before they count as removed: a program may still be writing it.
+/// How long machines must be missing from the configuration before they count as removed: a program may still be writing the
+/// configuration files.
 const MISSING: Duration = Duration::from_secs(10);
 
 /// Keeps a cluster as configured until a signal stops the loop, and serves HTTP if `listen` is set.
@@ -179,7 +180,7 @@ pub fn keep_cluster(
 
 impl Keeper<'_> {
     fn report_failed_reload(&self, cluster: &Cluster, error: &CliError) {
-        // Mistakes in the configuration end with its next change; the network or a full disk do not.
+        // Only an edit fixes a mistake in the configuration. Other errors, such as a network failure or a full disk, need a retry.
         if error.kind != ErrorKind::Configuration {
             self.read_again_after(cluster.reconciler.interval);
         }
@@ -220,7 +221,7 @@ impl Keeper<'_> {
     ) -> Result<LoopEnd, CliError> {
         let none = ApprovalArgs::default();
         let mut history = state_dir::read_history(state)?;
-        // A request may be an approval. It is recorded with the first observation.
+        // A pending request may contain an approval. The request is only recorded with the first observation.
         let pending = marker::read_pending_events(&**state, cluster, &history);
         for what in pending.map_err(|error| state_dir::explain_io_error(state, error))? {
             history.apply(&Event {
@@ -258,7 +259,7 @@ impl Keeper<'_> {
         })
     }
 
-    /// Watches these files of the configuration, and what belongs to them.
+    /// Watches these configuration files and the project's lock file.
     fn watch(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
         let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(self.cx)).collect();
         watcher::watch_config(&files, self.state.root(), &self.caller)
@@ -281,8 +282,8 @@ impl Keeper<'_> {
             "looks": board.observations,
         });
         let bytes = serde_json::to_vec_pretty(&sign).expect("a document has string keys");
-        // The next observation writes it again, and the important files of the state directory are checked where they
-        // are written.
+        // A failure is ignored: the next observation writes the heartbeat again, and errors are checked where the important files
+        // of the state directory are written.
         let _ = state.write(layout::HEARTBEAT, &bytes);
     }
 
@@ -295,7 +296,8 @@ impl Keeper<'_> {
         });
     }
 
-    /// Reads the configuration again; `None` if machines are missing in it that may still be written.
+    /// Reads the configuration again. Returns `None` if machines have only just disappeared from it, because a file may be half
+    /// written.
     fn reload_config(&self, before: &Cluster) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
         let fleet = project::load_fleet(self.cx)?;
         let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
@@ -320,7 +322,8 @@ impl Keeper<'_> {
     }
 }
 
-/// Whether these machines have been missing for long enough, `known` being what was missing before.
+/// Whether these machines have been missing for long enough to count as removed. `known` holds the machines that were missing
+/// before.
 fn are_removed(known: &mut Missing, missing: BTreeSet<MachineName>, now: Instant) -> bool {
     if missing.is_empty() {
         *known = None;

@@ -20,7 +20,8 @@ use nix8s_core::syntax::text;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 
-/// The file with the password, in the state directory. Names of clusters contain no dots.
+/// The file with the password, in the state directory. Its name cannot collide with a cluster's, because cluster names contain no
+/// dots.
 const FILE: &str = "page.password";
 
 /// How long a login is valid.
@@ -41,10 +42,10 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Reads the password from a state directory, or creates one if it is missing or damaged.
+    /// Reads the password from a state directory, or creates a password if the file is missing or damaged.
     ///
     /// # Errors
-    /// When it cannot be read or written.
+    /// When the password file cannot be read or written.
     pub fn open(state: &Path) -> io::Result<Self> {
         let place = state.join(FILE);
         // Two servers may start at the same time.
@@ -77,7 +78,7 @@ impl Logins {
     /// # Errors
     /// When there are no random numbers.
     pub fn enter(&self, password: &str, now: Timestamp) -> io::Result<Option<String>> {
-        // Digests are compared, because the duration of that reveals nothing about the password.
+        // Digests are compared, so that the timing of the comparison reveals nothing about the password.
         if sha256(password.trim().as_bytes()) != sha256(self.password.as_bytes()) {
             return Ok(None);
         }
@@ -129,8 +130,8 @@ impl Sessions {
 /// Whether a form was sent by a page of this server, according to the browser.
 pub fn is_own(headers: &HeaderMap) -> bool {
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    // Browsers only send this header over HTTPS and to their own computer. It is checked first, because a proxy may
-    // have changed the host.
+    // Browsers only send this header over HTTPS and to localhost. It is checked first, because a proxy may have changed the `Host`
+    // header.
     if let Some(site) = text(HeaderName::from_static("sec-fetch-site")) {
         return site == "same-origin";
     }
@@ -148,7 +149,7 @@ pub fn is_allowed_host(header: &str, allowed: &str) -> bool {
     host.parse::<IpAddr>().is_ok() || names.any(|name| name.eq_ignore_ascii_case(host))
 }
 
-/// Whether a password from this address does not cross a network unencrypted.
+/// Whether this is a loopback address, so that a password sent from it does not cross a network unencrypted.
 pub fn is_private(from: IpAddr) -> bool {
     from.to_canonical().is_loopback()
 }

@@ -1,5 +1,5 @@
-//! Metrics in OpenMetrics text (the format that Prometheus reads). Names are documented in docs/guides/run.md;
-//! counters get `_total` as their ending, and information `_info`.
+//! Metrics in the OpenMetrics text format, which Prometheus reads. Names are documented in docs/guides/run.md. Counters get the
+//! suffix `_total`, and info metrics the suffix `_info`.
 //!
 //! No metric has a label for machines, because a fleet of thousands would have as many series. `status` lists machines.
 
@@ -96,7 +96,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     }
     backups_and_certificates(&mut all, overview);
     let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
-    // Alerts ask for an increase, which Prometheus does not see in a series that begins with 1.
+    // These series start at 0: alerts use `increase`, which Prometheus does not see in a series that begins with 1.
     for kind in [EffectKind::BackUp, EffectKind::CheckBackup] {
         drop(ended.get_or_create(&Step { kind: kind.as_str().to_owned(), result: "failed".to_owned() }));
     }

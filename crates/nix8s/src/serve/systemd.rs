@@ -16,7 +16,7 @@ pub struct Unit<'a> {
     pub cluster: &'a str,
     /// The program and its arguments.
     pub argv: &'a [String],
-    /// The name or the number of the user that it runs as.
+    /// The name or the UID of the user that the service runs as.
     pub user: &'a str,
     /// The working directory: relative paths in the arguments start there.
     pub directory: &'a str,
@@ -64,8 +64,8 @@ WantedBy=multi-user.target
     )
 }
 
-/// The text of the unit for `nix8s pxe serve`. Every machine on the boot network can send it requests, so it may open
-/// its ports and do little else.
+/// The text of the unit for `nix8s pxe serve`. The service is confined to opening its ports and little else, because every machine
+/// on the boot network can send it requests.
 pub fn render_boot_unit(unit: &Unit<'_>) -> String {
     let writes: Vec<String> = unit.writes.iter().map(|path| quote_word(path)).collect();
     format!(
@@ -167,13 +167,13 @@ pub fn notify_ready() {
     notify_systemd(&[NotifyState::Ready]);
 }
 
-/// Notifies systemd that the loop is ready, and then regularly that it is alive. Does nothing if nix8s was not started
-/// as a service.
+/// Notifies systemd that the loop is ready, and then pings the watchdog while the loop is alive. Does nothing if nix8s was not
+/// started as a service.
 pub fn notify_ready_and_start_watchdog(board: &Shared) {
     notify_ready();
     let Some(limit) = sd_notify::watchdog_enabled() else { return };
     let board = board.clone();
-    // Half of it, as sd_watchdog_enabled(3) advises.
+    // Half of the timeout, as sd_watchdog_enabled(3) advises.
     let pause = limit / 2;
     std::thread::spawn(move || {
         while board.get().is_dead(Timestamp::now()).is_none() {
@@ -195,7 +195,7 @@ impl Observer for SystemdObserver<'_> {
     }
 }
 
-/// Failures are ignored: systemd restarts a service that it receives nothing from.
+/// Sends a notification to systemd. Failures are ignored: systemd restarts a service that sends no notifications.
 fn notify_systemd(state: &[NotifyState<'_>]) {
     let _ = sd_notify::notify(state);
 }

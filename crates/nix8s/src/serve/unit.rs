@@ -1,4 +1,4 @@
-//! `--unit`: a unit of systemd that runs this command line from this directory, as this user.
+//! `--unit`: a systemd unit that runs this command line from this directory, as this user.
 
 use std::path::PathBuf;
 
@@ -6,8 +6,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::serve::systemd::Unit;
 
-/// The environment variables that are copied to a unit. Variables with secrets are left out, because every user can
-/// read it.
+/// The environment variables that are copied to a unit. Variables with secrets are left out, because every user can read a unit
+/// file.
 const VARIABLES: [&str; 9] = [
     "AWS_PROFILE",
     super::login::ALLOWED_HOSTS,

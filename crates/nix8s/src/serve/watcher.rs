@@ -20,22 +20,23 @@ use notify::Watcher as _;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Editors and version control write a file in several steps: it is read when there was no change for this long.
+/// How long files must stay unchanged before they are read: editors and version control write a file in several steps.
 const SETTLE: Duration = Duration::from_millis(300);
 
-/// If there are changes all the time, the files are read after this long.
+/// The longest delay before the files are read, even if they keep changing.
 const AT_LATEST: Duration = Duration::from_secs(3);
 
 /// What a change means for the loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum News {
-    /// A file of the configuration has changed, or a user has requested something: the loop starts again.
+    /// A configuration file has changed, or a user has made a request: the loop restarts.
     Configuration,
     /// A user has created a marker.
     Marker,
 }
 
-/// Watches until the returned value is dropped. It watches directories instead of files, because editors replace files.
+/// Watches the configuration and the state directory until the returned value is dropped. Directories are watched instead of
+/// files, because editors replace files.
 pub fn watch_config(
     sources: &[PathBuf],
     state: &Path,
@@ -59,7 +60,7 @@ pub fn watch_config(
         watcher.watch(directory, RecursiveMode::NonRecursive).map_err(explain_watch_error)?;
     }
     let caller = caller.clone();
-    // Ends with the watcher, which holds the sender.
+    // The thread ends with the watcher, which holds the sender.
     thread::spawn(move || {
         while let Ok(first) = hear.recv() {
             let (mut all, began) = (vec![first], Instant::now());
@@ -135,7 +136,7 @@ fn find_existing_directory(path: &Path) -> PathBuf {
 /// Subdirectories of a project that may contain parts of the configuration.
 const PARTS: [&str; 3] = ["nodes", "clusters", "nix8s.d"];
 
-/// The directories that contain files of the configuration, or may contain some later.
+/// The directories that contain configuration files, or may contain such files later.
 fn list_config_directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBuf> {
     let here = |path: &Path| if path == Path::new("") { PathBuf::from(".") } else { path.to_owned() };
     let mut directories: BTreeSet<PathBuf> =
@@ -158,9 +159,11 @@ fn is_part(directory: &Path) -> bool {
     directory.file_name().and_then(OsStr::to_str).is_some_and(|name| PARTS.contains(&name))
 }
 
-/// The directories of a project, except hidden ones, links (`result` leads to the Nix store) and state.
+/// Collects the directories of a project, except hidden directories, symlinks (`result` leads to the Nix store) and the state
+/// directory.
 fn collect_subdirectories(directory: &Path, state: &Path, directories: &mut BTreeSet<PathBuf>) {
-    /// Projects have dozens of directories. Changes in further ones take effect with the next change that is noticed.
+    /// Projects have dozens of directories. A change in a directory beyond this limit takes effect with the next change that is
+    /// noticed.
     const DIRECTORIES_MAX: usize = 1000;
     let Ok(entries) = std::fs::read_dir(directory) else { return };
     for entry in entries.filter_map(Result::ok) {
@@ -177,7 +180,8 @@ fn collect_subdirectories(directory: &Path, state: &Path, directories: &mut BTre
     }
 }
 
-/// The meaning of an event, if it has one: nix8s itself writes many files to its state directory.
+/// Classifies a file system event. Returns `None` if the event is irrelevant: nix8s itself writes many files to its state
+/// directory.
 pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<News> {
     if matches!(event.kind, EventKind::Access(_)) {
         return None;

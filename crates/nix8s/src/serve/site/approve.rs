@@ -38,7 +38,7 @@ use crate::serve::login;
 use crate::serve::site;
 use crate::serve::site::Site;
 
-/// The values in the form. Empty ones are derived from the configuration and the machine.
+/// The values in the form. Empty values are derived from the configuration and the machine.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 pub struct Chosen {
@@ -161,7 +161,7 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
         Change::Wrong(vec!["No rule assigns a template to this machine: choose one above.".to_owned()])
     } else {
         let asked = Asked { mac: asked.mac, chosen: to_chosen(&choices), form: String::new() };
-        // `drafted` prints problems of the configuration, which are shown on the page instead.
+        // `draft_from_form` prints problems of the configuration, which are shown on the page instead.
         let out = cx.out.kept();
         match draft_from_form(&Cx { global: cx.global, out: &out }, &asked) {
             Ok(draft) => Change::Written {
@@ -184,7 +184,7 @@ fn to_chosen(choices: &Choices) -> Chosen {
     Chosen { name: name.clone(), ip: ip.clone(), cluster: cluster.clone(), template: template.clone() }
 }
 
-/// The values for the form. Those that the user has not set are derived from the configuration and the machine.
+/// The values for the form. Values that the user has not set are derived from the configuration and the machine.
 fn fill_choices(
     cx: &Cx<'_>,
     fleet: &nix8s_core::model::Fleet,

@@ -64,7 +64,7 @@ use crate::serve::listener::serve_requests;
 use crate::serve::login;
 use crate::serve::login::Logins;
 
-/// The content security policy: pages may run scripts of this server, and send forms to it.
+/// The content security policy: pages may only run scripts from this server, and only send forms to this server.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 
@@ -86,9 +86,10 @@ pub struct Site {
     next_login: tokio::sync::Mutex<Instant>,
     /// The state of the loop, if one runs in this process.
     board: Option<Shared>,
-    /// Whether the files have errors, so that `fleet` is an earlier configuration. A loop says this in its board.
+    /// Whether the configuration files have errors, so that `fleet` is an earlier configuration. A loop records this in its
+    /// `Board` instead.
     pub is_outdated: AtomicBool,
-    /// The address on which it listens.
+    /// The address on which the web server listens.
     pub at: SocketAddr,
 }
 
@@ -111,7 +112,7 @@ pub fn bind_address(at: SocketAddr) -> Result<Place, CliError> {
     Ok(Place { listener, at })
 }
 
-/// Listens on the given address, or else on the default port, or else on a free one.
+/// Listens on the given address. Without an address, listens on the default port of localhost, or on a free port if that fails.
 pub fn bind_address_or_default(wanted: Option<SocketAddr>) -> Result<Place, CliError> {
     match wanted {
         Some(at) => bind_address(at),
@@ -367,7 +368,7 @@ async fn log_out(
     (jar.remove(Cookie::build(site.format_cookie_name()).path("/")), Redirect::to("/")).into_response()
 }
 
-/// A configuration that can be shared with the page.
+/// Copies a configuration so that it can be shared with the web page.
 pub fn share_fleet(fleet: &Fleet) -> Current {
     Arc::new(Mutex::new(fleet.clone()))
 }

@@ -90,7 +90,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     if site.is_outdated.load(Ordering::Relaxed)
         || site.board.as_ref().is_some_and(|it| it.get().wrong.is_some())
     {
-        // Not the errors themselves: they quote the files, and the page needs no login.
+        // The errors themselves are not shown: they quote the files, and the page needs no login.
         wrong.push(
             "The configuration has errors, and the previous one stays in use. `nix8s validate` shows them."
                 .to_owned(),
@@ -155,7 +155,7 @@ fn describe_answer(asked: Asked) -> String {
     if asked.got == "nothing" { format!("nothing: {}", asked.why) } else { asked.got }
 }
 
-/// What machines boot: the configured ones, and others that have sent a request.
+/// Lists the boot target of each configured machine, and of other machines that have sent a request.
 fn list_boots(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<Vec<Boots>, CliError> {
     let mut asked: BTreeMap<MacAddr, _> =
         request_log::read_requests(cx)?.into_iter().map(|asked| (asked.mac, asked)).collect();
