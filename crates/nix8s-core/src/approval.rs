@@ -70,10 +70,10 @@ pub struct Approval {
     pub phase: Option<String>,
     /// How many machines may be interrupted or removed (`--max-affected`); by default the policy's limit.
     pub max_affected: Option<u32>,
-    /// What this run may not do because policy forbids it without asking. Planned as waits.
+    /// The risks that the policy forbids this run to take without asking. Steps with such a risk are planned as waits.
     #[serde(default)]
     pub denied: BTreeSet<Risk>,
-    /// What is approved for single machines in spite of that: the highest risk of each.
+    /// Exceptions to `denied`: the highest risk that is approved for each machine.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub approved: BTreeMap<MachineName, Risk>,
     /// Whether the whole cluster is removed (`nix8s destroy`): the user has typed its name.
@@ -82,7 +82,8 @@ pub struct Approval {
     /// The only job of this run. Such a run evaluates no systems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<Task>,
-    /// Whether no person has started this run. Such a run keeps to the maintenance windows, and leaves no machine waiting at its console.
+    /// Whether the run was started automatically, not by a person. Such a run keeps to the maintenance windows, and leaves no
+    /// machine waiting at its console.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unattended: bool,
 }
@@ -102,14 +103,14 @@ impl Approval {
         max.max(self.approved.len() as u32)
     }
 
-    /// Whether a machine may leave and join with another role, for which it has to be named.
+    /// Whether a machine may leave the cluster and rejoin with another role. The user must have named the machine.
     pub fn allows_another_role(&self, machine: &MachineName) -> bool {
         self.nodes.as_ref().is_some_and(|nodes| nodes.contains(machine))
             || self.approved.get(machine).is_some_and(|approved| *approved >= Risk::Removes)
     }
 
-    /// Whether they may be carried out on this machine: naming a machine to be erased also approves its
-    /// removal from the cluster.
+    /// Whether steps of this risk may be carried out on this machine. Naming a machine with `--erase` also approves its removal
+    /// from the cluster.
     pub fn allows_on(&self, machine: &MachineName, risk: Risk) -> bool {
         let is_approved = self.approved.get(machine).is_some_and(|approved| *approved >= risk);
         self.allows(risk) || is_approved || (risk == Risk::Removes && self.erase.contains_key(machine))

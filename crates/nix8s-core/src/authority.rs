@@ -1,10 +1,9 @@
-//! The certificate authorities of a cluster: what is left of a rotation, derived from what machines trust
+//! Plans the remaining steps of a rotation of the cluster's certificate authorities (CAs), from the CAs that the machines trust
 //! now.
 //!
-//! A rotation has two phases. First a new authority signs, and every machine follows; the old one cross-signs
-//! it and stays trusted. Then, when the user asks for it, the old one stops being trusted. The phase can be
-//! read from the machines at any time, so a rotation that was interrupted continues when the same command is
-//! run again.
+//! A rotation has two phases. First, a new CA starts to sign, and every machine switches to it; the old CA cross-signs the new CA
+//! and stays trusted. Then, at the user's request, the old CA stops being trusted. The phase can be read from the machines at any
+//! time, so an interrupted rotation continues when the same command is run again.
 
 pub mod certificate;
 
@@ -12,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::model::MachineName;
 
-/// The authorities that a machine trusts.
+/// The certificate authorities (CAs) that a machine trusts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trust {
     /// Digest of the key that signs new certificates.
@@ -22,9 +21,9 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Reads the authorities' certificates in PEM; the first one signs. `None` if there are none.
+    /// Parses a PEM bundle of CA certificates, whose first certificate is the signing CA. `None` if the bundle is empty.
     ///
-    /// After a rotation the new authority is in the list twice: cross-signed by the old one, and self-signed.
+    /// After a rotation, the bundle contains the new CA twice: cross-signed by the old CA, and self-signed.
     pub fn of(pem: &str) -> Option<Self> {
         let keys = certificate::digest_public_keys(pem);
         let signs = keys.first()?;
@@ -32,34 +31,34 @@ impl Trust {
     }
 }
 
-/// What a control plane will trust after it has taken these staged authorities, which are a JSON map of files.
+/// The CAs that a control plane will trust after it has installed the staged CAs. `staged` is a JSON map of files.
 pub fn read_staged_trust(staged: &str) -> Option<Trust> {
     Trust::of(serde_json::from_str::<serde_json::Value>(staged).ok()?["ca.crt"].as_str()?)
 }
 
-/// What each machine trusts; `None` if it does not answer or has no Kubernetes.
+/// The CAs that each machine trusts; `None` for a machine that does not answer or has no Kubernetes.
 pub type Seen = BTreeMap<MachineName, Option<Trust>>;
 
 /// The phase that a rotation should reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Goal {
-    /// A new authority signs, and the old one is still trusted.
+    /// A new CA signs, and the old CA is still trusted.
     New,
-    /// The old one is no longer trusted.
+    /// The old CA is no longer trusted.
     NewAlone,
 }
 
-/// What has to be done to reach a goal.
+/// The remaining work of a CA rotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rotation {
     /// Whether the authorities on the control planes have to be changed first.
     pub changes: bool,
-    /// Machines that have to follow, including those that do not answer.
+    /// The machines that still have to pick up the change, including machines that do not answer.
     pub follow: Vec<MachineName>,
 }
 
-/// Machines that have not followed the new authority, so the old one is still needed.
+/// The machines that have not switched to the new CA, and therefore still need the old CA.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{} {} not switched to the new CAs yet", list(.0), if .0.len() == 1 { "has" } else { "have" })]
 pub struct StillNeeded(pub Vec<MachineName>);
@@ -68,10 +67,10 @@ fn list(names: &[MachineName]) -> String {
     names.iter().map(MachineName::as_str).collect::<Vec<_>>().join(", ")
 }
 
-/// What has to be done to reach a goal. Control planes decide what the cluster has; workers only follow.
+/// Plans the work that is needed to reach `goal`. The control planes determine the cluster's CAs; workers only copy them.
 ///
 /// # Errors
-/// If the authority to remove is still needed.
+/// If a machine still needs the CA that is to be removed.
 pub fn plan_authority_rotation(
     goal: Goal,
     control_planes: &Seen,

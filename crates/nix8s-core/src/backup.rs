@@ -19,10 +19,10 @@ use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::Version;
 
-/// The version of the archive that this nix8s writes; it reads this and every earlier one.
+/// The archive format that this version of nix8s writes. Earlier formats can still be read.
 pub const FORMAT: u32 = 1;
 
-/// Suffix of every backup's name: `age -d FILE | tar xz` opens it.
+/// The suffix of every backup's file name. `age -d FILE | tar xz` unpacks a backup.
 const ENDING: &str = ".tar.gz.age";
 
 /// Format of the time in names, in UTC.
@@ -75,7 +75,7 @@ pub struct LastBackup {
 }
 
 impl LastBackup {
-    /// When the newest backup was made that is in every place.
+    /// The time of the newest backup that reached all of its destinations.
     pub fn complete_at(&self) -> Option<Timestamp> {
         if self.missed.is_empty() { Some(self.at) } else { self.last_complete }
     }
@@ -92,14 +92,14 @@ pub struct BackupCheck {
     pub keys: u64,
 }
 
-/// What planning knows about backups.
+/// The planner's view of the backups: when a backup was last made and last checked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Times {
-    /// When the newest one was made.
+    /// When the newest backup was made.
     pub made: Option<Timestamp>,
-    /// Whether the newest one is missing in one of its places.
+    /// Whether the newest backup failed to reach one of its destinations.
     pub is_incomplete: bool,
-    /// When one last passed its check.
+    /// When a backup last passed its check.
     pub checked: Option<Timestamp>,
 }
 
@@ -113,13 +113,13 @@ impl Times {
     }
 }
 
-/// The record after a new backup was made.
+/// Returns the updated record after a new backup was made.
 pub fn record_backup(before: Option<LastBackup>, made: LastBackup) -> LastBackup {
     let last_complete = before.as_ref().and_then(LastBackup::complete_at).filter(|_| !made.missed.is_empty());
     LastBackup { checked: before.and_then(|before| before.checked), last_complete, ..made }
 }
 
-/// The record after a check. `None` if no backup is recorded that the check could belong to.
+/// Returns the updated record after a check. `None` if no backup is recorded that the check could belong to.
 pub fn record_check(before: Option<LastBackup>, checked: BackupCheck) -> Option<LastBackup> {
     Some(LastBackup { checked: Some(checked), ..before? })
 }
@@ -127,24 +127,24 @@ pub fn record_check(before: Option<LastBackup>, checked: BackupCheck) -> Option<
 /// How many characters of a cluster's UID are in the names of its backups.
 const UID: usize = 8;
 
-/// The name of a backup. `uid` is that of the namespace `kube-system`, which a cluster has for life: it tells
-/// clusters of the same name apart.
+/// The file name of a backup. `uid` is the UID of the namespace `kube-system`, which never changes, and so distinguishes clusters
+/// of the same name.
 pub fn format_name(cluster: &ClusterName, at: Timestamp, uid: Option<&str>) -> String {
     let uid = uid.and_then(|uid| uid.get(..UID)).map(|uid| format!("-{uid}")).unwrap_or_default();
     format!("{cluster}-{}{uid}{ENDING}", at.strftime(TIME))
 }
 
-/// What the name of a backup says.
+/// The parts of a backup's file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Named<'n> {
     /// When it was made.
     pub at: Timestamp,
-    /// The beginning of the cluster's UID. Backups of earlier releases have none, and neither have those that were
-    /// made while the API server did not answer.
+    /// The prefix of the cluster's UID. `None` for backups of earlier releases, and for backups that were made while the API
+    /// server did not answer.
     pub uid: Option<&'n str>,
 }
 
-/// Reads the name of a backup; `None` if it is not one of a cluster with this name.
+/// Parses the file name of a backup; `None` if the file is not a backup of a cluster with this name.
 pub fn parse_name<'n>(cluster: &ClusterName, name: &'n str) -> Option<Named<'n>> {
     let rest = name.strip_prefix(cluster.as_str())?.strip_prefix('-')?.strip_suffix(ENDING)?;
     let (time, uid) = rest.split_once('-').map_or((rest, None), |(time, uid)| (time, Some(uid)));
@@ -162,10 +162,11 @@ pub fn is_in_future(at: Timestamp, now: Timestamp) -> bool {
     at.duration_since(now) > TOLERANCE
 }
 
-/// The newest backup of a cluster. `last` is the name of the last one that is known to belong to it.
+/// The newest backup of a cluster. `last` is the name of the last backup that is known to belong to the cluster.
 ///
 /// # Errors
-/// If clusters of the same name have backups here, and nothing says which one is meant: the newest of each.
+/// If the backups are from several clusters of the same name, and `last` does not identify the cluster. The error lists the newest
+/// backup of each cluster.
 pub fn find_newest<'n>(
     cluster: &ClusterName,
     last: Option<&str>,
@@ -208,16 +209,16 @@ pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Vers
     })
 }
 
-/// Whether a backup is of another cluster with the same name. `own` are the UIDs that are known of this one, whole or as in the names
-/// of backups: the one that it has now, and that of its last backup, which differ if it was created again to be restored.
+/// Whether a backup is from another cluster with the same name. `own` lists this cluster's known UIDs, in full or shortened as in
+/// backup names: its current UID, and the UID of its last backup. The two differ if the cluster was recreated for a restore.
 pub fn is_of_other_cluster(uid: Option<&str>, own: &[&str]) -> bool {
     uid.is_some_and(|uid| !own.is_empty() && own.iter().all(|own| own.get(..UID) != uid.get(..UID)))
 }
 
-/// By how much the revision of a snapshot is raised, so that it is later than any that a client has seen. The result is the time in
-/// microseconds: with a fixed amount, revisions would go backwards when a cluster is restored for the second time.
+/// The amount to add to a snapshot's revision, so that the revision exceeds any that a client has seen. The new revision is the
+/// current time in microseconds: with a fixed amount, revisions would go backwards when a cluster is restored for the second time.
 pub fn compute_revision_bump(revision: i64, now: Timestamp) -> i64 {
-    /// What etcd recommends, for a machine whose clock is behind.
+    /// The amount that etcd recommends, used if the machine's clock is behind.
     const FIXED: i64 = 1_000_000_000;
     Some(now.as_microsecond().saturating_sub(revision)).filter(|bump| *bump > 0).unwrap_or(FIXED)
 }

@@ -5,8 +5,8 @@ use crate::model::Machine;
 use crate::observed::BuildPlatforms;
 use crate::observed::Known;
 
-/// Whether the machine builds its system itself. If Nix did not report its platforms, `auto` builds on this computer:
-/// a build that fails there has neither loaded nor erased a machine.
+/// Whether the machine builds its system itself. If Nix did not report its platforms, `auto` builds on this computer, because a
+/// failed local build puts no load on a machine and erases none.
 pub fn is_built_on_machine(setting: BuildOn, machine: &Machine, platforms: &Known<BuildPlatforms>) -> bool {
     match setting {
         BuildOn::Local => false,

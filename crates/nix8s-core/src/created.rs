@@ -1,5 +1,4 @@
-//! Machines that Terraform or Lima creates: the record of them in the state directory, and the addresses that
-//! they got.
+//! The state directory's record of the machines that Terraform or Lima creates, and of their addresses.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,41 +16,41 @@ use crate::model::MachineName;
 use crate::model::Vm;
 use crate::model::VmSettings;
 
-/// The record.
+/// The record of the machines that Terraform or Lima has created.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Created {
-    /// The machines that were created, and where they are.
+    /// The machines that were created, with their addresses.
     pub machines: BTreeMap<MachineName, CreatedMachine>,
     /// Machines that were ordered, and whose first host key is not accepted yet.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ordered: BTreeSet<MachineName>,
-    /// A digest of what Terraform has carried out.
+    /// A digest of the configuration that Terraform last applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<String>,
-    /// The addresses that machines with `ip: auto` reported when they booted over the network. They have a file of their own,
-    /// which only the boot server writes.
+    /// The addresses that machines with `ip: auto` reported when they booted over the network. The addresses are stored in a
+    /// separate file, which only the boot server writes.
     #[serde(skip)]
     pub reported_addresses: BTreeMap<MachineName, IpAddr>,
-    /// What Lima says now; `None` if it was not asked, or has not answered.
+    /// The current state of each Lima VM; `None` if Lima was not queried, or has not answered.
     #[serde(skip)]
     pub lima: Option<BTreeMap<MachineName, VmState>>,
-    /// When Terraform was last asked.
+    /// When Terraform was last queried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<Timestamp>,
-    /// What Terraform would do next, if it was asked since.
+    /// Terraform's pending plan, if a plan was made since the last apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<TerraformPlan>,
 }
 
-/// What Lima says of a virtual machine.
+/// The state of a virtual machine, as Lima reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum VmState {
-    /// It runs.
+    /// The VM is running.
     Runs,
-    /// It is switched off.
+    /// The VM is switched off.
     Stopped,
-    /// Lima cannot use it.
+    /// Lima cannot use the VM.
     Broken,
 }
 
@@ -61,17 +60,17 @@ pub struct CreatedMachine {
     /// Its address in the cluster's network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip: Option<IpAddr>,
-    /// Where SSH reaches it, if not there.
+    /// The SSH host, if it differs from `ip`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// The port of SSH there.
+    /// The SSH port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// Whether nix8s had it created: until it is installed, nothing on it is worth keeping.
+    /// Whether the machine was created at nix8s's request. Such a machine holds nothing worth keeping until it is installed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "is_ours")]
     pub is_managed: bool,
-    /// The port on this computer at which its API server answers.
+    /// The port on this computer that leads to the machine's API server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<u16>,
     /// The settings that it was created with.
@@ -79,17 +78,17 @@ pub struct CreatedMachine {
     pub settings: VmSettings,
 }
 
-/// What Terraform would do, as it says itself.
+/// A plan as Terraform reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TerraformPlan {
-    /// A digest of the machines and files that it was made for.
+    /// A digest of the machines and files that the plan was made for.
     pub digest: String,
-    /// What it changes.
+    /// The planned resource changes.
     pub changes: Vec<ResourceChange>,
-    /// The machines of which Terraform knows any resource.
+    /// The machines for which Terraform knows at least one resource.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub known: BTreeSet<MachineName>,
-    /// The directory that it was made in.
+    /// The directory in which the plan was made.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub dir: String,
 }
@@ -124,7 +123,7 @@ pub enum ResourceAction {
 }
 
 impl ResourceAction {
-    /// Whether what exists is lost.
+    /// Whether the action destroys the existing resource.
     pub fn destroys(self) -> bool {
         matches!(self, Self::Replace | Self::Delete)
     }
@@ -136,7 +135,7 @@ impl Created {
         self.ordered.contains(name) || self.machines.get(name).is_some_and(|machine| machine.is_managed)
     }
 
-    /// The cluster with the addresses that its machines got; `None` if it has them.
+    /// Returns the cluster with the recorded addresses filled in; `None` if that changes nothing.
     pub fn locate(&self, cluster: &Cluster) -> Option<Cluster> {
         let moved = |machine: &Arc<Machine>| {
             let located = self.located(machine)?;
@@ -152,7 +151,7 @@ impl Created {
         Some(cluster)
     }
 
-    /// A machine at its address, if it is one that is created.
+    /// Returns the machine with its recorded address filled in; `None` if the machine has no `vm` settings.
     fn located(&self, machine: &Machine) -> Option<Machine> {
         let vm = machine.vm.as_deref()?;
         let created = self.machines.get(&machine.name);

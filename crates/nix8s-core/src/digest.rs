@@ -1,4 +1,4 @@
-//! Content digests: SHA-256 in hexadecimal digits, or the first 16 of them.
+//! Content digests: SHA-256 in hexadecimal, in full or shortened to 16 digits.
 
 use std::io;
 use std::io::Read;
@@ -6,7 +6,7 @@ use std::io::Read;
 use sha2::Digest;
 use sha2::Sha256;
 
-/// A short digest, enough to tell apart what nix8s itself made.
+/// A short digest, which is sufficient to distinguish content that nix8s itself has generated.
 pub fn of(bytes: &[u8]) -> String {
     hexadecimal(&Sha256::digest(bytes)[..8])
 }
@@ -16,10 +16,10 @@ pub fn sha256(bytes: &[u8]) -> String {
     hexadecimal(&Sha256::digest(bytes))
 }
 
-/// The full digest of a stream, which is never in memory as a whole.
+/// The full digest of a stream, computed without loading the whole stream into memory.
 ///
 /// # Errors
-/// If it cannot be read.
+/// If the stream cannot be read.
 pub fn sha256_of(mut from: impl Read) -> io::Result<String> {
     let (mut digest, mut part) = (Sha256::new(), vec![0; 64 * 1024]);
     loop {

@@ -21,7 +21,7 @@ enum Fact {
     Truth(bool),
 }
 
-/// Reads a fact.
+/// A function that reads one fact from a discovered machine.
 type Reads = fn(&Discovered) -> Fact;
 
 /// The facts that `discovery.rules[].match` can name.
@@ -45,7 +45,7 @@ const FACTS: &[(&str, Reads)] = &[
 /// Why a rule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoRule {
-    /// It names a fact that nix8s does not know.
+    /// The rule names a fact that nix8s does not know.
     #[error("{0:?} is not a known property of machines; known properties: {known}", known = names())]
     Unknown(String),
     /// The fact is a number, and the rule compares it with something else.
@@ -63,7 +63,7 @@ fn names() -> String {
 /// The template of the first rule that matches a machine.
 ///
 /// # Errors
-/// If a rule before that one is invalid.
+/// If a rule before the first match is invalid.
 pub fn find_template<'r>(
     rules: &'r [DiscoveryRule],
     machine: &Discovered,

@@ -11,10 +11,10 @@ use crate::history::History;
 use crate::model::MachineName;
 use crate::model::StorePath;
 
-/// A run after which the machines had passed their health checks with other systems than before.
+/// A run that changed at least one system, and after which the machines passed their health checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EarlierRun {
-    /// Counts these runs from 1.
+    /// The position of the run among these runs, starting at 1.
     pub number: u32,
     /// When the run ended.
     pub at: Timestamp,
@@ -45,7 +45,7 @@ pub fn list_earlier_runs(events: &[Event]) -> Vec<EarlierRun> {
     runs
 }
 
-/// The newest run in which a machine had another system than now.
+/// The newest run in which some machine had a different system from its current system.
 pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Option<&'r EarlierRun> {
     let differs = |(name, system): (&MachineName, &StorePath)| {
         let machine = history.machines.get(name).filter(|machine| machine.provisioned.is_some());
@@ -56,7 +56,8 @@ pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Optio
     runs.iter().rev().find(|run| run.systems.iter().any(differs))
 }
 
-/// A machine whose disks have got another unlock method since the run. The initrd of that run could no longer open the disks.
+/// Finds a machine whose disks were enrolled with another unlock method after the run. The initrd of that run could no longer open
+/// the disks.
 pub fn find_reenrolled_machine<'e>(events: &'e [Event], run: &EarlierRun) -> Option<&'e MachineName> {
     events.iter().filter(|event| event.at > run.at).find_map(|event| match &event.what {
         What::Started { effect: Effect::EnrolDisks { machine, system, finish: true } } => {

@@ -10,12 +10,12 @@ use jiff::tz::TimeZone;
 
 use crate::model::Version;
 
-/// The end of life of each minor release of Kubernetes, from <https://kubernetes.io/releases/>. k3s and k0s have no
-/// fixes of Kubernetes to ship after that day either.
+/// The end of life of each minor release of Kubernetes, from <https://kubernetes.io/releases/>. After that day, k3s and k0s no
+/// longer get Kubernetes fixes either.
 const KUBERNETES: [(u32, Date); 4] =
     [(34, date(2026, 10, 27)), (35, date(2027, 2, 28)), (36, date(2027, 6, 28)), (37, date(2027, 10, 28))];
 
-/// Kubernetes has three releases a year, so the dates that are missing in the table are estimated with this distance.
+/// Kubernetes has three releases a year, so dates that are missing from the table are estimated with this interval.
 const MONTHS_BETWEEN_KUBERNETES_RELEASES: i64 = 4;
 
 /// A release of NixOS is supported for one month after its successor has appeared. An earlier warning could not name a
@@ -42,7 +42,7 @@ pub enum Release {
     },
 }
 
-/// The support of a release on one day.
+/// The support status of a release on a given day.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Support {
     /// Until when the release is supported, as a sentence without its full stop.

@@ -19,7 +19,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
 
-/// The version of the event format that this nix8s writes; it reads this and every earlier one.
+/// The event format that this version of nix8s writes. Earlier formats can still be read.
 pub const EVENT_VERSION: u32 = 1;
 
 /// One line of `events.jsonl`.

@@ -1,4 +1,4 @@
-//! What identifies a machine, which disks and other equipment it has, and what a system needs from it.
+//! The hardware of a machine: its identity, its disks and other equipment, and a system's hardware requirements.
 
 mod disk;
 mod equipment;

@@ -34,7 +34,7 @@ pub use objects::*;
 pub use script::*;
 pub use shared::Fact;
 
-/// Everything that planning knows from the history.
+/// The facts that the planner derives from the event log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// The control plane that was elected last to initialise the cluster.
@@ -48,22 +48,22 @@ pub struct History {
     pub machines: BTreeMap<MachineName, MachineHistory>,
     /// Failures of steps that concern the cluster as a whole.
     pub failures: BTreeMap<EffectKind, Failures>,
-    /// When the last machine finished its update in a rollout: `upgrade.pause` starts then.
+    /// When a machine last finished its update in a rollout. `upgrade.pause` is measured from this time.
     pub last_roll_step: Option<Timestamp>,
     /// Since when the API server of an existing cluster has not answered.
     pub api_silent_since: Option<Timestamp>,
     /// Machines that this run has interrupted or removed (rule 17).
     pub affected: BTreeSet<MachineName>,
-    /// Whether a run has started and none has found everything as configured since.
+    /// Whether a run has started, and no run has converged since.
     #[serde(default)]
     pub is_under_way: bool,
     /// Machines whose installation this run has started: an approval to erase is valid only once.
     pub installed: BTreeSet<MachineName>,
-    /// Machines for which `node reinstall` turned out to be done already, and the run that found it: its
-    /// approval is used up.
+    /// Machines whose requested reinstallation turned out to be done already, each with the id of the run that noticed. The
+    /// approval to erase such a machine is used up.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub done_before: BTreeMap<MachineName, String>,
-    /// The number of machines from which `nix8s destroy` has removed Kubernetes, until it has finished.
+    /// The number of machines from which `nix8s destroy` has removed Kubernetes so far; `None` if no destruction is in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed: Option<u32>,
     /// The earlier systems that `nix8s rollback` has selected.
@@ -78,8 +78,7 @@ pub struct History {
     /// The number of runs: scripts that run in every run use it as their key.
     #[serde(default)]
     pub runs: u32,
-    /// The number of rounds of changes: each lasts from a run that found something to do until a run that
-    /// found everything done.
+    /// The number of rounds of changes. A round lasts from a run that found something to do until a run that converged.
     #[serde(default)]
     pub undertakings: u32,
     /// The history of the cluster's scripts, by name.
@@ -88,13 +87,13 @@ pub struct History {
     /// Object sets that were applied, and the last failure of each, if it failed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub objects: BTreeMap<String, Option<SetFailed>>,
-    /// Configured hooks, and since when they are known.
+    /// The configured hooks, each with the time at which it was first seen.
     #[serde(default)]
     pub hooks: BTreeMap<String, Timestamp>,
     /// When each transition last happened to any machine.
     #[serde(default)]
     pub transitions: BTreeMap<Transition, Timestamp>,
-    /// How often something failed that had not failed before.
+    /// How often a step failed that had not failed before.
     #[serde(default)]
     pub errors: Option<Occurrences>,
 }
@@ -109,12 +108,12 @@ impl History {
         history
     }
 
-    /// Whether the user removed a machine, which stays away until `node undelete`.
+    /// Whether the user removed a machine. A removed machine stays out of the cluster until `node undelete`.
     pub fn is_removed(&self, name: &MachineName) -> bool {
         self.machines.get(name).is_some_and(|history| history.removed)
     }
 
-    /// The history of a machine, to be changed.
+    /// The mutable history of a machine, which is created if it does not exist.
     pub fn machine(&mut self, name: &MachineName) -> &mut MachineHistory {
         self.machines.entry(name.clone()).or_default()
     }
@@ -124,7 +123,7 @@ impl History {
         self.objects_started(effect);
     }
 
-    /// Adds a step that succeeds, without its events.
+    /// Updates the history as if a step had started and succeeded, without needing the step's events.
     pub(crate) fn expect(&mut self, effect: &Effect, at: Timestamp) {
         self.begin(effect, at);
         self.done(effect, at);
@@ -132,15 +131,15 @@ impl History {
         self.script_done(effect, None, at);
     }
 
-    /// Adds one event.
+    /// Updates the history with one event.
     pub fn apply(&mut self, event: &Event) {
         let at = event.at;
         match &event.what {
             What::RunStarted { command } => {
                 let destroyed = self.destroyed.filter(|machines| *machines > 0);
                 self.destroyed = destroyed.or((command == "destroy").then_some(0));
-                // A loop that is restarted before everything is as configured keeps the machines that it had
-                // affected: restarting it does not approve more (rule 17).
+                // If `nix8s run` is restarted before the cluster has converged, the affected machines still count: a restart must
+                // not approve more machines (rule 17).
                 if !(self.is_under_way && command == "run") {
                     self.affected.clear();
                     self.runs += 1;
@@ -176,15 +175,14 @@ impl History {
                 let history = self.machine(machine);
                 history.provisioned =
                     Some(Provisioned { installation: installation.clone(), uuid: Some(uuid.clone()), at });
-                // Earlier failures do not matter any more: it is installed.
+                // The machine is installed, so earlier failures no longer matter.
                 history.failures.remove(&EffectKind::Install);
             }
             What::Imported { facts } => self.import_facts(facts, &event.run),
             What::BackupFound { .. } => self.has_had_data = true,
             What::Joined { machine, uid, role } => {
                 self.has_had_data = true;
-                // The result of joining it, or of initialising the cluster on it, was lost: the transition is
-                // recorded now, once.
+                // If the result of the machine's join or init step was lost, record the transition now, exactly once.
                 let began = self.first_server.as_ref() == Some(machine) && self.initialized.is_some();
                 let history = self.machine(machine);
                 if history.joining || (began && history.happened(Transition::Join) == 0) {
@@ -237,7 +235,7 @@ impl History {
                 self.objects.values_mut().for_each(|failed| *failed = None);
                 self.retry_scripts(machine);
             }
-            // Only for display: no plan depends on it.
+            // These events are only for display: no plan depends on them.
             What::Held { .. } | What::WaitBegan { .. } | What::WaitEnded { .. } => {}
             What::HooksKnown { names } => self.know_hooks(names, at),
             What::Rebuild { machine, action } => {
@@ -269,14 +267,14 @@ impl History {
         }
     }
 
-    /// Whether machines that nix8s has installed or adopted are members: they work with the secrets of the cluster.
+    /// Whether any machine that nix8s has installed or adopted is a member, and therefore uses the cluster's secrets.
     pub fn has_given_secrets(&self) -> bool {
         let is_managed =
             |history: &MachineHistory| history.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
         self.machines.values().any(|history| is_managed(history) && history.joined.is_some() && !history.lost)
     }
 
-    /// A machine that cozystack-bootstrap installed: its mark and its hardware will be observed later.
+    /// Records a machine that cozystack-bootstrap installed. The machine's identity mark and hardware will be observed later.
     fn migrated(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
         let history = self.machine(name);
         history.installs = history.installs.max(1);
@@ -288,15 +286,15 @@ impl History {
         }
     }
 
-    /// They are generated on this computer within moments: a new run finds the cause fixed, or reports it
-    /// again.
+    /// Forgets failures to generate secrets. Secrets are generated locally within moments, so each new run tries again, and either
+    /// succeeds or reports the cause again.
     fn retry_secrets(&mut self) {
         self.failures.remove(&EffectKind::GenerateSecrets);
     }
 
-    /// The mark is neither that of the installation which should be replaced, nor that of one that was
-    /// started: the log lacks events, for example because it was restored from a backup, and the
-    /// reinstallation has been done. One approval never erases a machine twice.
+    /// Uses up a reinstall approval if the machine's identity mark is from neither the installation to replace nor an installation
+    /// that was started. In that case the reinstallation is already done, and the log lacks its events, for example because the
+    /// log was restored from a backup. One approval never erases a machine twice.
     fn record_reinstallation(&mut self, name: &MachineName, found: &str, run: &str) {
         let history = self.machine(name);
         let known = history.provisioned.as_ref().map(|known| &known.installation).or(history.before.as_ref());
@@ -306,8 +304,8 @@ impl History {
         }
     }
 
-    /// The mark shows how an installation ended whose result was lost. With the mark of that installation it
-    /// succeeded. With an earlier mark nothing was erased, and the approval for it is not used up.
+    /// Derives the lost result of an installation from the machine's identity mark. If the mark has the id of that installation,
+    /// the installation succeeded. An earlier mark means that nothing was erased, so the approval to erase is not used up.
     fn record_installation(&mut self, name: &MachineName, found: &str, at: Timestamp) {
         let history = self.machine(name);
         match history.installing.take() {

@@ -27,7 +27,8 @@ pub struct Hold {
 pub struct HeldMachine {
     /// The system that the machine should run.
     pub system: System,
-    /// The systems that the configuration may have described at the time of the rollback, which evaluates nothing.
+    /// The systems that the configuration may have described at the time of the rollback. There can be several, because a rollback
+    /// does not evaluate the configuration.
     pub instead_of: BTreeSet<StorePath>,
 }
 

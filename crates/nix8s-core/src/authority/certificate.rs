@@ -7,15 +7,15 @@ use x509_cert::der::DecodePem;
 use x509_cert::der::Encode;
 use x509_cert::ext::pkix::SubjectAltName;
 
-/// How long before they expire certificates are renewed. k3s itself renews them at a start within 90 days
-/// before that.
+/// Certificates are renewed this long before they expire. k3s itself renews certificates when it starts within 90 days of their
+/// expiry.
 pub const RENEWAL: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// How early the expiry of a CA is reported. From then on, the CA expires before the certificates that it signs.
 pub const AUTHORITY_WARNING: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// When the first certificate in this PEM expires, which in a chain comes before those of its authorities.
-/// `None` if there is none, or if one cannot be read.
+/// The expiry of the first certificate in this PEM, which in a chain is the leaf certificate. `None` if the PEM has no
+/// certificate, or a certificate cannot be parsed.
 pub fn parse_expiry(pem: &str) -> Option<Timestamp> {
     // The parser panics on empty input.
     let all = if pem.is_empty() { return None } else { Certificate::load_pem_chain(pem.as_bytes()).ok()? };
@@ -47,8 +47,8 @@ pub fn has_key(pem: &str, key_pem: &str) -> Option<bool> {
     Some(key.windows(sample.len()).any(|window| window == sample))
 }
 
-/// Digests of the public keys in these PEM certificates, in order. Two certificates of one authority have the
-/// same digest. Empty if one of them cannot be read.
+/// Digests of the public keys in these PEM certificates, in order. Two certificates of the same CA have the same digest. Empty if
+/// a certificate cannot be parsed.
 pub fn digest_public_keys(pem: &str) -> Vec<String> {
     let all = if pem.is_empty() {
         Vec::new()

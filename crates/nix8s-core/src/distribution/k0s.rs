@@ -1,4 +1,4 @@
-//! k0s: one binary, whose version is that of the system; join tokens are created when needed.
+//! k0s: one binary, whose version is part of the NixOS system. Join tokens are created on demand.
 
 pub mod refused;
 
@@ -18,11 +18,11 @@ pub(super) const ROW: DistributionRow = DistributionRow {
     units: &["k0s.service"],
     upgrades_components: false,
     has_tokens: false,
-    // The packages are always the user's own.
+    // The user always supplies the k0s packages.
     offered: (32, 37),
-    // The first that can keep the kubelet's files in /var/lib/kubelet.
+    // The first release that can keep the kubelet's files in /var/lib/kubelet.
     oldest: Some(32),
-    // It labels an object with `k0s-ctrl-NAME` (replicatedhq/embedded-cluster#3792); labels have at most 63 characters.
+    // k0s labels an object with `k0s-ctrl-NAME` (replicatedhq/embedded-cluster#3792), and labels have at most 63 characters.
     control_plane_name_max: Some(63 - "k0s-ctrl-".len()),
     is_one_program: true,
     accepts_swap: true,

@@ -1,4 +1,4 @@
-//! k3s: one binary, whose version is that of the system; server and agent tokens live as long as the cluster.
+//! k3s: one binary, whose version is part of the NixOS system. Server and agent tokens live as long as the cluster.
 
 pub mod flags;
 

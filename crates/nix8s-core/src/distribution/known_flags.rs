@@ -34,8 +34,8 @@ impl Program {
     }
 }
 
-/// The keys of maps that are passed through, by their path. Kubernetes ignores an unknown key, with a line in a log at most.
-/// The source is the Go types of Kubernetes 1.35.
+/// The valid keys of the maps that nix8s passes through to Kubernetes, by the map's path. Kubernetes ignores an unknown key, and
+/// at most logs a line. The lists come from the Go types of Kubernetes 1.35.
 pub const KEYS: [(&str, &str); 7] = [
     ("KubeletConfiguration", include_str!("known_flags/KubeletConfiguration.txt")),
     ("KubeProxyConfiguration", include_str!("known_flags/KubeProxyConfiguration.txt")),

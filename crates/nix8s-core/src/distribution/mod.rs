@@ -1,4 +1,4 @@
-//! Kubernetes distributions. Each has its own file, and a variant and a row in this one.
+//! Kubernetes distributions. Each distribution has its own file, and an enum variant and a row in this file.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -37,7 +37,7 @@ pub struct DistributionRow {
     pub distribution: Distribution,
     /// Its name in the configuration.
     pub name: &'static str,
-    /// What its settings are for, in one sentence.
+    /// A one-sentence description of the distribution's settings.
     pub about: &'static str,
     /// The tables of its settings in a cluster.
     pub settings: &'static [&'static [Key]],
@@ -59,9 +59,9 @@ pub struct DistributionRow {
     /// The oldest and the newest minor release that nix8s offers (`nix/distributions/earlier.nix`). A flake may add others,
     /// and a later nixpkgs has newer ones.
     pub offered: (u32, u32),
-    /// The oldest minor release that nix8s can run at all, if that is later than for other distributions.
+    /// The oldest minor release that nix8s can run at all, if this distribution needs a later release than the others.
     pub oldest: Option<u32>,
-    /// The longest name of a control plane, if it is shorter than a host name.
+    /// The maximum length of a control plane's name, if the limit is lower than for host names.
     pub control_plane_name_max: Option<usize>,
     /// Whether one program starts the kubelet and everything else, and joins again when it is restarted. Otherwise a command
     /// joins the machine once, and refuses if it finds files of an earlier attempt.
@@ -140,7 +140,7 @@ impl Distribution {
         ROWS.iter().find(|row| row.name == name).map(|row| row.distribution)
     }
 
-    /// Its row in [`ROWS`].
+    /// The distribution's row in [`ROWS`].
     pub fn row(self) -> &'static DistributionRow {
         ROWS.iter().find(|row| row.distribution == self).expect("every distribution has a row")
     }

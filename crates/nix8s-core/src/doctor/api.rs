@@ -19,8 +19,8 @@ use crate::tool::reachability::Knocks;
 use crate::tool::reachability::PortState;
 use crate::tool::reachability::Reachability;
 
-/// Certificates that expire within this time, in seconds, cause a warning: 30 days, when those of control
-/// planes are renewed.
+/// A certificate that expires within this many seconds causes a warning. Control plane certificates are renewed at the same point,
+/// 30 days before they expire.
 const CERTIFICATE_S: i64 = 30 * 24 * 3600;
 
 /// The names to resolve and the ports to try from this computer.
@@ -38,7 +38,7 @@ fn list_managed_machines(cluster: &Cluster) -> impl Iterator<Item = &Machine> {
     cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip)
 }
 
-/// The virtual address of the API, which survives the loss of a control plane.
+/// The API endpoint at the virtual IP address, which survives the loss of a control plane.
 fn format_vip_endpoint(cluster: &Cluster) -> Option<String> {
     cluster.ha.public_ip.or(cluster.ha.vip).map(|vip| format_endpoint(&vip.to_string(), cluster.ha.port))
 }
@@ -53,7 +53,7 @@ fn format_endpoint(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The host name of a machine, or of its jump host if it has one. Names behind a jump host are resolved there.
+/// The host name of a machine, or of its jump host if it has one. The jump host resolves the names behind it.
 fn find_host_name(machine: &Machine) -> Option<&str> {
     let host = match &machine.ssh.jump {
         None => machine.ssh.host.as_deref()?,

@@ -10,7 +10,7 @@ use crate::authority::certificate::RENEWAL;
 use crate::model::Cluster;
 use crate::model::MachineName;
 
-/// Reports the certificate that expires first, and the authority. Machines that report none are left out.
+/// Reports the expiry of the CA, and of the certificate that expires first. Machines that report no certificates are skipped.
 pub fn check_expiry(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let probes =
         || facts.machines.iter().filter_map(|(name, probed)| Some((name, probed.seen.probe.as_ref()?)));

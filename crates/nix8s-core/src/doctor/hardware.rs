@@ -25,7 +25,7 @@ pub fn list_machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> V
     cluster.machines.values().filter_map(|machine| candidate(machine)).collect()
 }
 
-/// Compares each of these machines with its system, as the planner does.
+/// Compares the hardware of each machine that is to be installed with the needs of its system, as the planner does.
 pub fn check_hardware(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Err(why) = &facts.needs {
@@ -37,7 +37,7 @@ pub fn check_hardware(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         let needs = facts.needs.as_ref().ok().and_then(|needs| needs.get(name));
         let mut misfits = find_misfits(cluster, machine, needs, probe);
         if facts.needs.is_err() {
-            // Without an evaluation, missing needs are no sign of an earlier nix8s.
+            // If the evaluation failed, missing requirements do not indicate an older version of nix8s.
             for list in [&mut misfits.blocking, &mut misfits.suspected] {
                 list.retain(|misfit| misfit.check != HardwareCheck::DiskDriver);
             }
@@ -65,7 +65,7 @@ pub fn check_hardware(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// The correction as a sentence.
+/// Formats the correction for a hardware mismatch as a sentence.
 fn advise(misfit: &Misfit) -> String {
     let mut sentence = format!("{}.", misfit.correction);
     if let Some(first) = sentence.get_mut(..1) {

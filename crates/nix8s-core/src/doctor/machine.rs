@@ -1,4 +1,4 @@
-//! Checks one machine: how it answers, its clock, its disk space.
+//! Checks the SSH access, the clock and the disk space of one machine.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::observed::Space;
 use crate::tool::ssh::find_connection_hint;
 use crate::tool::ssh::known_hosts;
 
-/// Disk space on a machine.
+/// The free disk space that a machine needs in each directory.
 const ROOM: [Room; 4] = [
     Room {
         path: "/nix",
@@ -34,7 +34,7 @@ const ROOM: [Room; 4] = [
         path: "/boot",
         // A kernel and its initrd.
         least: 64 << 20,
-        // Three of them.
+        // Three kernels with their initrds.
         enough: 192 << 20,
         advice: "Keep fewer systems on the machine: lower `boot.loader.systemd-boot.configurationLimit`, then run `nix-collect-garbage -d`.",
     },
@@ -55,13 +55,13 @@ const ROOM: [Room; 4] = [
     },
 ];
 
-/// From this difference on, in seconds, etcd warns about its peers' clocks.
+/// The clock skew, in seconds, at which etcd starts to warn about its peers' clocks.
 const SKEW_WARNING_S: i64 = 1;
 
-/// From this difference on, in seconds, new certificates and tokens are not valid yet on other machines.
+/// The clock skew, in seconds, at which other machines reject new certificates and tokens as not yet valid.
 const SKEW_PROBLEM_S: i64 = 60;
 
-/// Checks one machine. One that does not answer has no clock and no disks to check.
+/// Checks one machine. The clock and the disks are checked only if the machine answers.
 pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
     let machine = cluster.machines.get(name).map(AsRef::as_ref);
     let mut findings = vec![examine_ssh(name, machine, probed)];
@@ -169,8 +169,8 @@ fn describe_os(os: &Os) -> String {
     }
 }
 
-/// The clock reported a whole second, at some moment between question and answer. Only a difference that is
-/// certain in spite of both is reported.
+/// Checks the clock skew. The machine reports whole seconds, at an unknown moment between request and response, so only the skew
+/// that exceeds this uncertainty is reported.
 fn examine_clock(
     name: &MachineName,
     probe: &Probe,
@@ -178,7 +178,7 @@ fn examine_clock(
 ) -> Option<Finding> {
     let shown = probe.clock?;
     let ahead = shown.saturating_sub(answered.as_second());
-    // That second may be almost over when the question arrives.
+    // The reported second may be almost over when the request arrives.
     let behind = asked.as_second().saturating_sub(shown);
     let (by, way) = if ahead > behind { (ahead, "ahead of") } else { (behind, "behind") };
     if by <= SKEW_WARNING_S {
@@ -198,7 +198,7 @@ fn examine_disk_space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
     if !matches!(probe.os, Os::NixOs { .. }) {
         return Vec::new();
     }
-    // Several of these paths may be on one disk: it is reported once, for the path that is shortest of space.
+    // Several of these paths may share a disk. Such a disk is reported once, for the path with the worst verdict.
     let mut short: BTreeMap<(u64, u64), Finding> = BTreeMap::new();
     for place in &probe.space {
         let Some(wanted) = ROOM.iter().find(|wanted| place.path.starts_with(wanted.path)) else { continue };

@@ -1,4 +1,4 @@
-//! Checks whether nix8s can work on a cluster: facts in, findings out.
+//! The checks of `nix8s doctor`, which turn facts about this computer and a cluster into findings.
 
 mod api;
 mod build;
@@ -36,7 +36,7 @@ pub use hardware::list_machines_to_install;
 pub use program::Program;
 pub use program::list_needed_programs;
 
-/// What was found out about this computer and the machines of a cluster.
+/// The facts that were collected about this computer and the machines of a cluster.
 #[derive(Debug, Clone)]
 pub struct Facts {
     /// The current time.
@@ -47,7 +47,7 @@ pub struct Facts {
     pub node_programs: Option<node_program::NodePrograms>,
     /// The branch of nixpkgs that systems are built from; `None` if the user's own flake chooses it.
     pub nixpkgs: Option<String>,
-    /// Why Nix cannot download nixpkgs or another input; `None` if it can, or if that was not tried.
+    /// Why Nix cannot download nixpkgs or another input; `None` if the download works, or was not tried.
     pub download_failure: Option<DownloadFailure>,
     /// The platforms for which Nix on this computer can build.
     pub build_platforms: Known<BuildPlatforms>,
@@ -59,20 +59,20 @@ pub struct Facts {
     pub secrets: Result<BTreeSet<Secret>, String>,
     /// Every machine that was checked.
     pub machines: BTreeMap<MachineName, Probed>,
-    /// What the systems of the machines to install need from the hardware, or why that is unknown.
+    /// The hardware requirements of each system that is to be installed, or the reason why they are unknown.
     pub needs: Result<BTreeMap<MachineName, Needs>, String>,
-    /// Names and ports, as seen from this computer; or why that is unknown.
+    /// The results of resolving names and connecting to ports from this computer, or the reason why that was not possible.
     pub knocked: Result<Reachability, String>,
     /// The stored kubeconfig, or why nothing is known about it.
     pub kubeconfig: Result<KubeconfigSeen, String>,
-    /// When its client certificate expires; `None` if it has none or it cannot be read.
+    /// When the kubeconfig's client certificate expires; `None` if there is no readable certificate.
     pub certificate: Option<Timestamp>,
     /// The cluster's history.
     pub history: History,
 }
 
 impl Facts {
-    /// Whether the cluster exists: according to its history, or to a control plane.
+    /// Whether the cluster exists, according to its history or to a control plane that has a datastore.
     fn has_begun(&self, cluster: &Cluster) -> bool {
         let has_datastore = |name: &MachineName| {
             let probe = self.machines.get(name).and_then(|probed| probed.seen.probe.as_ref());
@@ -82,14 +82,14 @@ impl Facts {
     }
 }
 
-/// The answer of a program that was asked for its version.
+/// The result of asking a program for its version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProgramSeen {
-    /// It is not installed.
+    /// The program is not installed.
     Missing,
-    /// It is installed, with this version; `None` if it reports none.
+    /// The program is installed, with this version; `None` if it reports no version.
     There(Option<crate::tool::version::Number>),
-    /// It could not be run.
+    /// The program could not be run.
     Failed(String),
 }
 
@@ -98,22 +98,22 @@ pub enum ProgramSeen {
 pub struct StateSeen {
     /// The path of the directory.
     pub path: String,
-    /// Why it cannot be written; `None` if it can.
+    /// Why the directory cannot be written; `None` if it is writable.
     pub unwritable: Option<String>,
-    /// Why it cannot be read; `None` if it can, or if it does not exist yet.
+    /// Why the state cannot be read; `None` if it is readable, or does not exist yet.
     pub unreadable: Option<String>,
     /// The process that holds the lock.
     pub held_by: Option<String>,
 }
 
-/// One check of a machine.
+/// The result of probing one machine.
 #[derive(Debug, Clone)]
 pub struct Probed {
-    /// What it answered.
+    /// The machine's response.
     pub seen: MachineSeen,
-    /// What went wrong, if that is not one of the answers in `seen`.
+    /// The error, if `seen` has no variant for it.
     pub why: Option<String>,
-    /// When the question was sent, and when the answer arrived.
+    /// When the request was sent, and when the response arrived.
     pub between: (Timestamp, Timestamp),
 }
 
@@ -221,7 +221,7 @@ impl Finding {
         Self { check, machine: None, verdict: Verdict::Ok, text: text.into(), advice: None }
     }
 
-    /// A check that has passed for now.
+    /// A check that passes now, but may fail later.
     pub fn warning(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
         let advice = Some(advice.into());
         Self { check, machine: None, verdict: Verdict::Warning, text: text.into(), advice }
@@ -274,14 +274,14 @@ fn bytes(bytes: u64) -> String {
     }
 }
 
-/// How much space a path needs.
+/// The free disk space that a path needs.
 struct Room {
     path: &'static str,
     /// Less than this is a problem.
     least: u64,
     /// Less than this is a warning.
     enough: u64,
-    /// What to do about it.
+    /// The advice for a user who has too little space.
     advice: &'static str,
 }
 
@@ -297,7 +297,7 @@ fn room(space: &Space, room: &Room) -> Option<Finding> {
     Some(Finding { check: Check::Space, machine: None, verdict, text, advice })
 }
 
-/// Joins several facts with commas.
+/// Joins the items with commas.
 fn listed<T: std::fmt::Display>(all: impl IntoIterator<Item = T>) -> String {
     all.into_iter().map(|one| one.to_string()).collect::<Vec<_>>().join(", ")
 }

@@ -31,7 +31,7 @@ pub fn check_node_programs(cluster: &Cluster, programs: &NodePrograms) -> Vec<Fi
     missing.map(report).collect()
 }
 
-/// Says that there is no program for an architecture.
+/// The message that `nix8s-node` is missing for an architecture.
 pub fn describe_missing(architecture: &str) -> String {
     format!("this nix8s has no nix8s-node program for {architecture} machines")
 }

@@ -47,13 +47,14 @@ pub enum Program {
 /// What `doctor` knows about a program.
 struct ProgramRow {
     name: &'static str,
-    /// The command that prints the program's version. If there is none, any command that shows that the program is installed.
+    /// The command that prints the program's version. For a program without such a command, any command that shows that the
+    /// program is installed.
     argv: &'static [&'static str],
-    /// The oldest version that has every option that nix8s uses, and which option that is.
+    /// The oldest version that has every feature that nix8s uses, and the feature that requires this version.
     least: Option<(&'static [u32], &'static str)>,
-    /// What it is needed for.
+    /// What nix8s needs the program for.
     purpose: &'static str,
-    /// Where to get it.
+    /// How to install the program.
     advice: &'static str,
 }
 
@@ -96,8 +97,8 @@ impl Program {
             },
             Self::Sops => ProgramRow {
                 name: "sops",
-                // Disables the check for a new version. Newer versions also have an option for that, which
-                // older ones refuse.
+                // Disables sops's check for a new version. Newer versions also have a flag for that, but older versions reject the
+                // flag.
                 argv: &["env", "SOPS_DISABLE_VERSION_CHECK=true", "sops", "--version"],
                 least: Some((&[3, 10], "`sops encrypt` of standard input, and of dates")),
                 purpose: "reads and writes the secrets",
@@ -151,7 +152,7 @@ impl Program {
         }
     }
 
-    /// The command that asks for its version.
+    /// The command that prints the program's version.
     pub fn argv(self) -> &'static [&'static str] {
         self.row().argv
     }
@@ -162,7 +163,7 @@ impl Program {
     }
 }
 
-/// The programs that this configuration needs; `in_git`: it is in a Git repository.
+/// The programs that this configuration needs. `in_git` says whether the project is in a Git repository.
 pub fn list_needed_programs(cluster: &Cluster, in_git: bool) -> BTreeSet<Program> {
     let mut all = BTreeSet::new();
     let worked_on: Vec<&Machine> =

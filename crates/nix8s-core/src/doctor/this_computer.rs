@@ -12,7 +12,8 @@ use crate::model::SecretProvider;
 use crate::secret::Secret;
 use crate::secret::list_wanted;
 
-/// Disk space in /nix on this computer. All other paths use [`ELSEWHERE`]: the path of the state directory varies.
+/// The free disk space that /nix needs on this computer. All other paths use [`ELSEWHERE`], because the path of the state
+/// directory varies.
 const NIX: Room = Room {
     path: "/nix",
     // One new system with another kernel and another Kubernetes.
@@ -98,7 +99,7 @@ fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         let number = wanted.len();
         return vec![Finding::ok(Check::Secrets, format!("all {number} secrets exist and can be read"))];
     }
-    /// Secrets that are listed by name; the rest is only counted.
+    /// How many missing secrets are listed by name; the rest are only counted.
     const NAMES_MAX: usize = 5;
     let mut names: Vec<String> = missing.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     if missing.len() > NAMES_MAX {

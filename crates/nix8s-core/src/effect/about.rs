@@ -1,4 +1,4 @@
-//! What is known about every effect: its kind, its machines and its limits.
+//! The properties of each effect: its kind, its machine, its concurrency lane and its step id.
 
 use super::Effect;
 use super::Lane;
@@ -82,7 +82,7 @@ impl Effect {
         }
     }
 
-    /// The machine that it changes; `None` if it concerns the cluster as a whole.
+    /// The machine that the effect changes; `None` if the effect concerns the cluster as a whole.
     pub fn machine(&self) -> Option<&MachineName> {
         match self {
             Self::GenerateSecrets { .. }
@@ -134,7 +134,7 @@ impl Effect {
         }
     }
 
-    /// The lane that limits how many run at once.
+    /// The lane that limits how many effects of this kind run at once.
     pub fn lane(&self) -> Lane {
         match self.kind() {
             EffectKind::Build => Lane::Build,
@@ -183,7 +183,7 @@ impl Effect {
         }
     }
 
-    /// Whether it interrupts something that runs: the machines of such effects count as affected (rule 17).
+    /// Whether the effect interrupts running workloads. The machines of such effects count as affected (rule 17).
     pub fn interrupts(&self) -> bool {
         if let Self::ApplyObjects { changes, method, .. } = self {
             return changes.iter().any(ObjectChange::interrupts) || !method.list_deletions().is_empty();

@@ -1,4 +1,4 @@
-//! Why something is not done, for programs.
+//! Machine-readable reasons why a step is blocked.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -90,7 +90,7 @@ pub enum Cause {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ResolvedBy {
-    /// Nothing has to happen: it is only information.
+    /// Nothing has to happen, because the wait is only informational.
     Info,
     /// Time, or work that is in progress.
     Time,

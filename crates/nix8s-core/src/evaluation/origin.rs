@@ -1,4 +1,5 @@
-//! Everything that an evaluated system depends on. Two systems with the same origin are the same system, on every computer.
+//! The origin of a system: everything that its evaluation depends on. Two systems with the same origin are identical, on every
+//! computer.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +22,10 @@ pub struct Origin {
     pub nixpkgs: String,
     /// The other locked inputs, such as disko.
     pub inputs: String,
-    /// The machine's modules; for a flake of the user, the whole flake.
+    /// The machine's modules, or the whole flake if the user supplies the flake.
     pub files: String,
-    /// The settings that the evaluation has read, by the names that `nix/lib/tracked.nix` reports. Empty for a flake of the user.
+    /// The settings that the evaluation has read, by the names that `nix/lib/tracked.nix` reports. Empty if the user supplies the
+    /// flake.
     pub settings: BTreeMap<String, String>,
 }
 
@@ -155,7 +157,8 @@ impl CurrentInputs {
 }
 
 impl Tracked {
-    /// `read` is `keys` or `value`, followed by a JSON pointer that begins with a module argument.
+    /// The digest of a setting that an evaluation has read. `read` is `keys` or `value`, followed by a JSON pointer that begins
+    /// with a module argument.
     fn digest_setting(&mut self, machine: &MachineName, read: &str) -> Option<String> {
         if let Some(known) = self.shared.get(read) {
             return known.clone();

@@ -1,5 +1,5 @@
-//! The digests of a generated flake's files, which nix8s writes into that flake. With them, an unchanged flake is recognised without
-//! starting Nix.
+//! The digests of a generated flake's files, which nix8s writes into that flake. The digests let nix8s recognise an unchanged
+//! flake without starting Nix.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

@@ -16,7 +16,8 @@ const KNOWN: SupportedKeys = SupportedKeys {
     machine: &["name", "ip", "role", "node", "extends"],
 };
 
-/// Writes a resolved cluster; notes are made only for keys in `written`, the configuration before defaults.
+/// Exports a resolved cluster as a `cluster.nix`. Unsupported keys get a note only if they are in `written`, the configuration
+/// before defaults are applied.
 pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported {
     let mut notes = Vec::new();
     let path = format!("clusters.{name}");

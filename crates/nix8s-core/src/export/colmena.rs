@@ -31,14 +31,15 @@ const KNOWN: SupportedKeys = SupportedKeys {
     ],
 };
 
-/// The comment at the top of a hive: readers might think that it describes the machines completely.
+/// The comment at the top of a hive. Without this warning, readers might think that the hive describes the machines completely.
 const WARNING: &str = "\
 # How these machines are reached, and their own NixOS options. What nix8s adds is missing here: Kubernetes, users, keys, and the disks
 # that it partitioned. Deploying this hive removes all of that from the machines. For a complete hive, use the output `colmena` of a
 # flake with nix8s.
 ";
 
-/// Writes a resolved cluster; notes are made only for keys in `written`, the configuration before defaults.
+/// Exports a resolved cluster as a colmena hive. Unsupported keys get a note only if they are in `written`, the configuration
+/// before defaults are applied.
 pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
     let mut notes = Vec::new();
     let nixpkgs = match written["nixpkgs"].as_str() {

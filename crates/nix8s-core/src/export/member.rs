@@ -47,7 +47,7 @@ impl MemberFile<'_> {
     }
 }
 
-/// A comment of one line. YAML ends lines at more characters than ASCII has, so only ASCII is kept.
+/// Formats a one-line comment. YAML also treats some non-ASCII characters as line breaks, so only printable ASCII is kept.
 pub fn format_comment(text: &str, indent: usize) -> String {
     format!(
         "{:indent$}# {}\n",

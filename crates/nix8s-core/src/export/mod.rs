@@ -1,4 +1,4 @@
-//! Exports clusters to the formats of other tools, with a list of what those cannot express.
+//! Exports clusters to the formats of other tools, and lists the settings that a format cannot express.
 
 pub mod cluster_nix;
 pub mod colmena;
@@ -16,11 +16,12 @@ use crate::import::Why;
 pub struct Exported {
     /// The content of the file.
     pub text: String,
-    /// What the format cannot express, by path.
+    /// The settings that the format cannot express, by path.
     pub notes: Vec<Note>,
 }
 
-/// The members of a resolved cluster, control planes first, and the one that initialises the cluster.
+/// The members of a resolved cluster in export order: the first server, the other control planes, the workers, and then all other
+/// machines.
 fn members(cluster: &Value) -> Vec<(&String, &Value)> {
     let first = cluster["ha"]["firstServer"].as_str().unwrap_or_default();
     let mut all: Vec<_> = cluster["members"].as_object().into_iter().flatten().collect();
@@ -35,7 +36,7 @@ fn members(cluster: &Value) -> Vec<(&String, &Value)> {
     all
 }
 
-/// The keys that a format can express: all others are noted.
+/// The keys that a format can express. Every other key gets a note.
 struct SupportedKeys {
     tool: &'static str,
     cluster: &'static [&'static str],
@@ -43,8 +44,7 @@ struct SupportedKeys {
     machine: &'static [&'static str],
 }
 
-/// Notes every key that is written in the configuration and that the format cannot express. Defaults are not
-/// noted.
+/// Adds a note for every key that is written in the configuration and that the format cannot express. Defaults get no note.
 fn note_unsupported_keys(name: &str, written: &Value, known: &SupportedKeys, notes: &mut Vec<Note>) {
     note_other_keys(written, "", &["nodes", "clusters", "nixpkgs"], known.tool, notes);
     let cluster = &written["clusters"][name];

@@ -44,7 +44,7 @@ pub fn format_key(key: &str) -> String {
     if first && rest && !WORDS.contains(&key) { key.to_owned() } else { quote_string(key) }
 }
 
-/// Formats a file's path; relative ones are relative to the file that contains the expression.
+/// Formats a file's path. A relative path is relative to the file that contains the expression.
 pub fn format_path(text: &str) -> String {
     let relative = text.strip_prefix("./").unwrap_or(text);
     if text.starts_with('/') {

@@ -75,7 +75,7 @@ impl Writer<'_> {
         }
     }
 
-    /// An item of a list; the first key of a map is on the same line.
+    /// Writes an item of a list. The first key of a map goes on the same line as the dash.
     fn write_item(&mut self, value: &Value, kind: Option<&Kind>, depth: usize) {
         let indent = "  ".repeat(depth);
         let _ = write!(self.out, "{indent}-");
@@ -142,7 +142,8 @@ fn format_scalar(value: &Value) -> String {
     }
 }
 
-/// Quoted as in JSON, which is valid YAML, unless every parser reads the plain text as this string.
+/// Formats a string. The string is quoted as in JSON, which is valid YAML, unless every parser would read the plain text as the
+/// same string.
 fn format_string(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/' | '+');
     let first = text.starts_with("./") || text.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '/');

@@ -15,9 +15,9 @@ use crate::plan::Mismatch;
 const KEXEC_MIB: u64 = 1300;
 /// The preflight check of kubeadm fails below this amount.
 const KUBEADM_CONTROL_PLANE_MIB: u64 = 1700;
-/// A machine with 1 GB, the least that k0s documents for a controller. k3s recommends more, but starts with that.
+/// Corresponds to 1 GB, the minimum that k0s documents for a controller. k3s recommends more, but starts with 1 GB.
 const CONTROL_PLANE_MIB: u64 = 850;
-/// A machine with 512 MB, the least that k3s and k0s document for a worker.
+/// Corresponds to 512 MB, the minimum that k3s and k0s document for a worker.
 const WORKER_MIB: u64 = 400;
 
 pub(super) fn check_architecture(pair: &Pair<'_>) -> Option<Misfit> {

@@ -9,7 +9,7 @@ use crate::plan::Correction;
 use crate::plan::Misfit;
 use crate::plan::Mismatch;
 
-/// Common disk drivers that the initrd lacked in every nix8s whose systems do not report their modules.
+/// Common disk drivers that are missing from the initrd in the older nix8s versions whose systems do not report their modules.
 const MISSING_EARLIER: [&str; 11] = [
     "aacraid",
     "megaraid_sas",
@@ -24,8 +24,9 @@ const MISSING_EARLIER: [&str; 11] = [
     "xen_blkfront",
 ];
 
-/// The installer has every driver, and finds any disk. The installed system has only its initrd until it has mounted its
-/// root file system. Disks for etcd and for data are mounted later, but any disk of a custom layout may hold the root.
+/// Checks that the initrd has the drivers for every disk that may hold the root file system. The installer has every driver, but
+/// the installed system has only its initrd until the root is mounted. Disks for etcd and for data are mounted later, but any disk
+/// of a custom layout may hold the root.
 pub(super) fn check_disks(pair: &Pair<'_>) -> Vec<Misfit> {
     let configured = &pair.machine.disks;
     let mut misfits: Vec<Misfit> = Vec::new();
@@ -54,7 +55,8 @@ fn check_earlier_initrd(pair: &Pair<'_>, disk: &str, device: &str) -> Option<(Mi
     Some((Mismatch::EarlierInitrd { disk: disk.to_owned(), modules }, Correction::UpdateInput))
 }
 
-/// A running system loads any driver of Linux by itself, so only unusual systems and drivers fail here.
+/// Checks that the system has the drivers for its network cards. A running system loads in-tree drivers automatically, so only
+/// unusual systems and drivers fail this check.
 pub(super) fn check_cards(pair: &Pair<'_>) -> Vec<Misfit> {
     let Some(system) = &pair.needs.modules else { return Vec::new() };
     let is_absent = |module: &str| {
@@ -82,7 +84,7 @@ pub(super) fn check_cards(pair: &Pair<'_>) -> Vec<Misfit> {
     misfits
 }
 
-/// Devices with the same driver need the same correction, which is reported once.
+/// Adds a misfit unless its correction is already listed. Devices with the same driver need the same correction.
 fn add_misfit(misfits: &mut Vec<Misfit>, check: HardwareCheck, found: Option<(Mismatch, Correction)>) {
     if let Some((mismatch, correction)) = found
         && misfits.iter().all(|known| known.correction != correction)
@@ -104,7 +106,7 @@ fn select_drivers(pair: &Pair<'_>, device: &str, condition: impl Fn(&str) -> boo
     (!selected.is_empty()).then_some(selected)
 }
 
-/// NixOS puts the listed modules into the initrd, and all modules that they depend on.
+/// Whether the initrd contains a module. NixOS adds the listed modules and all of their dependencies.
 fn is_in_initrd(pair: &Pair<'_>, system: &Modules, module: &str) -> bool {
     let mut dependents = pair.equipment.dependents.get(module).into_iter().flatten();
     is_listed(&system.initrd, module) || dependents.any(|dependent| is_listed(&system.initrd, dependent))

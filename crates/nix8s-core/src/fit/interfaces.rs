@@ -1,4 +1,4 @@
-//! Finds the interfaces of a machine that its configuration means, and those over which nix8s reaches the machine.
+//! Finds the network interfaces that a machine's configuration refers to, and the interfaces over which nix8s reaches the machine.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use crate::model::NamedCard;
 pub(super) type Found<'a> = (&'a String, &'a Interface);
 
 impl<'a> Pair<'a> {
-    /// The cards that the system will use: the configured cards, or else those that nix8s talks to now.
+    /// The network cards that the system will use: the configured cards, or else the cards that carry the current SSH connection.
     pub(super) fn needed_cards(&self) -> Vec<Found<'a>> {
         let mut cards = self.configured_cards();
         if cards.is_empty() {
@@ -30,14 +30,14 @@ impl<'a> Pair<'a> {
         self.equipment.interfaces.iter().filter(is_configured).collect()
     }
 
-    /// The configured names that the system really looks for. A NixOS module may rename a card or override a match.
+    /// The configured card names that the evaluated system actually uses. A NixOS module may rename a card or override a match.
     pub(super) fn named_cards(&self) -> impl Iterator<Item = &'a NamedCard> {
         let sought = self.needs.interfaces.as_ref();
         let cards = self.machine.requirements.cards.iter();
         cards.filter(move |card| sought.is_none_or(|sought| sought.contains(&card.name)))
     }
 
-    /// The wired network cards of the machine. In a container, which has none, its virtual interfaces take their place.
+    /// The wired network cards of the machine. A container has no cards, so its virtual interfaces are returned instead.
     pub(super) fn cards(&self) -> Vec<Found<'a>> {
         let all = || self.equipment.interfaces.iter();
         let cards: Vec<Found<'a>> = all().filter(|(_, found)| found.kind == InterfaceKind::Card).collect();
@@ -69,8 +69,8 @@ impl<'a> Pair<'a> {
         all.find(|(known, interface)| *known == name || interface.altnames.iter().any(|alt| alt == name))
     }
 
-    /// Whether the installed system will have an interface of this name. With the kernel's names, the cards are
-    /// numbered from `eth0` on, whatever the installer calls them.
+    /// Whether the installed system will have an interface of this name. If the system uses the kernel's names, the cards are
+    /// numbered from `eth0`, whatever their names are in the installer.
     pub(super) fn will_have(&self, name: &str) -> bool {
         let number = name.strip_prefix("eth").and_then(|number| number.parse::<usize>().ok());
         let is_numbered = self.needs.uses_kernel_names && number.is_some_and(|at| at < self.cards().len());

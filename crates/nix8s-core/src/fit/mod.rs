@@ -25,12 +25,12 @@ use crate::plan::rule::Rule;
 pub struct Misfits {
     /// The misfits that block an installation.
     pub blocking: Vec<Misfit>,
-    /// The misfits that may disappear after kexec, because another Linux may name interfaces differently than NixOS and
-    /// use other drivers. The installer decides these.
+    /// The misfits that may disappear after kexec, because another Linux may name interfaces differently than NixOS and use other
+    /// drivers. They are checked again in the installer.
     pub suspected: Vec<Misfit>,
 }
 
-/// Compares a machine with its system. Without `evaluated` needs, those that follow from the configuration apply.
+/// Compares a machine with its system. If `evaluated` is `None`, the needs are derived from the configuration.
 pub fn find_misfits(
     cluster: &Cluster,
     machine: &Machine,

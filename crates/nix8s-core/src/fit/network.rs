@@ -16,7 +16,7 @@ pub(super) fn check_interfaces(pair: &Pair<'_>) -> Vec<Misfit> {
     if cards.is_empty() {
         return Vec::new();
     }
-    // The best guess for a wrong name is the card that nix8s talks to, then any card with a cable.
+    // The best replacement for a wrong name is the card that carries the SSH connection, then any card with a link.
     let (used, path) = (pair.configured_cards(), pair.ssh_path());
     let mut spare: Vec<&Found<'_>> = cards.iter().filter(|card| !used.contains(card)).collect();
     spare.sort_by_key(|card| (!path.contains(card), card.1.has_link != Some(true)));
@@ -43,7 +43,8 @@ pub(super) fn check_uplink(pair: &Pair<'_>) -> Option<Misfit> {
     Some(Misfit { check: HardwareCheck::Interface, mismatch, correction })
 }
 
-/// The credentials of a Wi-Fi network do not pass from the installer to the installed system.
+/// Checks that the machine does not depend on Wi-Fi, because the installed system does not inherit the installer's Wi-Fi
+/// credentials.
 fn check_wireless(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     let has_cable = pair.cards().iter().any(|(_, card)| card.has_link == Some(true));
     let used = match pair.uplinks() {
@@ -72,7 +73,8 @@ fn check_name(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     Some((mismatch, Correction::SetInterface { key: card.key.clone(), interface: name.clone() }))
 }
 
-/// With a wrong name next to the right MAC address, the machine would get its address, but k3s would not start.
+/// Checks that `network.interface` names the card with the configured MAC address. Otherwise the machine would get its address,
+/// but k3s would not start.
 fn check_name_of_mac(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     let interface = pair.machine.requirements.name_of_mac.clone()?;
     let is_k3s = pair.cluster.distribution == Distribution::K3s;
@@ -83,7 +85,7 @@ fn check_name_of_mac(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     Some((Mismatch::MacElsewhere { interface, name: name.clone() }, correction))
 }
 
-/// On a server with several cards, a wrong name often belongs to a card without a cable.
+/// Checks that the uplink has a link. On a server with several cards, a wrong name often belongs to a card without a cable.
 fn check_link(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     let (key, uplinks) = pair.uplinks()?;
     if !uplinks.iter().all(|(_, found)| found.kind == InterfaceKind::Card && found.has_link == Some(false)) {
@@ -94,7 +96,8 @@ fn check_link(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     Some((Mismatch::NoLink { interfaces: uplinks.iter().map(|(name, _)| name).collect() }, correction))
 }
 
-/// Where the machine has its address now is the best evidence of where that address works.
+/// Checks that the machine's address is configured on the card that has the address now, which is the best evidence of where the
+/// address works.
 fn check_address(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     let (key, uplinks) = pair.uplinks()?;
     let holder = pair.find_holder(pair.machine.ip?)?;
@@ -114,7 +117,7 @@ fn check_address(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     Some((Mismatch::AddressElsewhere { interface: holder.0.clone(), configured }, correction))
 }
 
-/// Writes cards as the values that a key takes: MAC addresses or names.
+/// Lists cards in the form that a configuration key takes: as MAC addresses or as names.
 fn list_for_key<'a>(key: &str, cards: impl Iterator<Item = Found<'a>>) -> List {
     let write = |(name, card): Found<'_>| match card.mac {
         Some(mac) if key == "network.mac" => mac.to_string(),
@@ -123,8 +126,8 @@ fn list_for_key<'a>(key: &str, cards: impl Iterator<Item = Found<'a>>) -> List {
     cards.map(write).collect()
 }
 
-/// nixos-anywhere's installer gives addresses back to network cards by MAC address, and creates no VLANs, bonds or
-/// bridges. It cannot join a Wi-Fi network either.
+/// Checks that the machine stays reachable after kexec. nixos-anywhere's installer restores the addresses of network cards by MAC
+/// address, but creates no VLANs, bonds or bridges, and cannot join a Wi-Fi network.
 pub(super) fn check_kexec(pair: &Pair<'_>) -> Option<Misfit> {
     if !pair.boots_default_installer {
         return None;

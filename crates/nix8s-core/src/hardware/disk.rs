@@ -83,7 +83,8 @@ impl Disk {
             .filter(|path| *path != RULE_DISK && !path.starts_with("/dev/disk/by-id/lvm-pv-uuid-"))
     }
 
-    /// The path that it keeps when other disks are added, if it has one.
+    /// The disk's `/dev/disk/by-id` path, which does not change when other disks are added. Falls back to the first permanent
+    /// path.
     pub fn lasting_path(&self) -> Option<&str> {
         let paths = || self.list_permanent_paths();
         paths().find(|path| path.starts_with("/dev/disk/by-id/")).or_else(|| paths().next())
@@ -94,7 +95,7 @@ impl Disk {
         self.paths.iter().any(|known| known == path)
     }
 
-    /// Says what is on the disk, as an object of "contains".
+    /// Describes the disk's content, as a phrase that can follow "contains".
     pub fn describe_content(&self) -> String {
         let file_systems = &self.details.file_systems;
         let is_of_windows = file_systems.iter().any(|kind| ["ntfs", "BitLocker"].contains(&kind.as_str()));
@@ -125,7 +126,7 @@ impl fmt::Display for Disk {
     }
 }
 
-/// A size as it is printed on disks.
+/// Formats a size in decimal units, as on a disk's label.
 fn format_size(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["MB", "GB", "TB", "PB"];
     let mut value = bytes as f64 / 1e6;

@@ -1,4 +1,4 @@
-//! What a machine offers to a system: processor, firmware, memory, network interfaces and their drivers.
+//! The equipment of a machine: processor, firmware, memory, network interfaces and their drivers.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub struct Equipment {
     /// The loadable modules that drive a disk (`/dev/sda`) or a network card (`eno1`) and all of its controllers.
     /// Drivers that are built into the kernel are left out.
     pub drivers: BTreeMap<String, BTreeSet<String>>,
-    /// For each of these modules, the modules that depend on it.
+    /// For each module in `drivers`, the modules that depend on it.
     pub dependents: BTreeMap<String, BTreeSet<String>>,
     /// The drivers that are not part of Linux.
     pub out_of_tree: BTreeSet<String>,
@@ -88,7 +88,7 @@ pub enum InterfaceKind {
     Other,
 }
 
-/// Whether Tailscale or WireGuard creates the interface with this name. `nix/lib/is-vpn.nix` agrees.
+/// Whether Tailscale or WireGuard creates the interface with this name. `nix/lib/is-vpn.nix` has the same rule.
 pub fn is_vpn_interface(name: &str) -> bool {
     name.starts_with("tailscale") || name.starts_with("wg")
 }

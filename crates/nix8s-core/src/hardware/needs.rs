@@ -1,4 +1,4 @@
-//! What a system needs from the machine that it is installed on.
+//! The hardware requirements of a system.
 
 use std::collections::BTreeSet;
 

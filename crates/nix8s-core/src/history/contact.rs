@@ -43,7 +43,8 @@ impl Contact {
         })
     }
 
-    /// Describes the machine well enough for its removal. The settings that a removal does not use are those of another machine.
+    /// Builds a `Machine` that is complete enough for its removal. The settings that a removal does not use are copied from
+    /// another machine.
     ///
     /// A contact comes from a control plane and ends up in the arguments of ssh, so its strings are checked like the configuration.
     pub fn to_machine(&self, name: &MachineName, cluster: &Cluster) -> Option<Machine> {

@@ -1,4 +1,4 @@
-//! What steps change in the history when they start, fail or are done.
+//! Updates the history when a step starts, fails or succeeds.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl History {
         if let Effect::RunScript { .. } = effect {
             return self.script_failed(effect, failure, at);
         }
-        // The user repeats a procedure, so its failures must not delay the plans that follow.
+        // The user retries a failed procedure by hand, so its failures must not delay later plans.
         if let Effect::Procedure { machine, action } = effect
             && !action.records_end()
         {
@@ -209,9 +209,9 @@ impl History {
                 let history = self.machine(machine);
                 history.good = Some(system.clone());
                 history.untried = false;
-                // The last restart only renewed certificates: there was nothing to heal.
+                // A restart that only renewed certificates does not count as a repair attempt.
                 history.restarts.take_if(|restarts| Some(restarts.last) == history.renewed);
-                // The answer was lost or came too late: the system is running now.
+                // The system is running now, so a failed confirmation only means that its response was lost or late.
                 history.failures.remove(&EffectKind::Confirm);
             }
             Effect::Switch { machine, system, action, restarts, .. } => {
@@ -223,7 +223,7 @@ impl History {
                 self.last_roll_step = Some(at);
                 self.machine(machine).drains += 1;
             }
-            // A corrected secret deserves new attempts.
+            // The new secret may fix the cause of failed restarts, so those restarts are retried.
             Effect::WriteSecretFiles { machine, .. } => {
                 drop(self.machine(machine).failures.remove(&EffectKind::Restart));
             }
@@ -253,7 +253,7 @@ impl History {
             }
             Effect::Forget { machine, tombstone } => {
                 if *tombstone && self.machine(machine).lost {
-                    // The next machine with this name is other hardware.
+                    // The next machine with this name will be different hardware.
                     let MachineHistory { installs, replace, .. } = *self.machine(machine);
                     *self.machine(machine) =
                         MachineHistory { removed: !replace, installs, ..MachineHistory::default() };
@@ -272,7 +272,7 @@ impl History {
                     if history.was_there() {
                         self.transitions.insert(Transition::Delete, at);
                     }
-                    // Its virtual machine is still there, until it is named to be erased.
+                    // The virtual machine still exists until the user names it for erasure.
                     if history.created.is_some() {
                         let MachineHistory { installs, created, .. } = history;
                         *self.machine(machine) =

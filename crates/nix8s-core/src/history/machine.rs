@@ -24,7 +24,7 @@ pub struct MachineHistory {
     /// When Terraform or Lima created the machine for nix8s. The machine exists until the user names it for erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
-    /// How many installations were started: the next one's id is derived from it.
+    /// How many installations were started. The id of the next installation is derived from this count.
     pub installs: u32,
     /// The membership that nix8s made or recognised.
     pub joined: Option<Joined>,
@@ -33,7 +33,7 @@ pub struct MachineHistory {
     pub joining: bool,
     /// Failures of steps since the last success of the same kind.
     pub failures: BTreeMap<EffectKind, Failures>,
-    /// Since when it has not answered.
+    /// Since when the machine has not answered.
     pub silent_since: Option<Timestamp>,
     /// Since when its Node has not been Ready.
     pub not_ready_since: Option<Timestamp>,
@@ -45,7 +45,7 @@ pub struct MachineHistory {
     /// at once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
-    /// Whether it has left, and stays away until `node undelete` or until it is no longer in the
+    /// Whether the machine has left the cluster. The machine stays out until `node undelete`, or until it is removed from the
     /// configuration.
     pub removed: bool,
     /// Systems that failed their health checks on this machine, with the message.
@@ -54,24 +54,24 @@ pub struct MachineHistory {
     pub good: Option<StorePath>,
     /// Whether `node rebuild` was run, or the exported config-hash file was removed.
     pub rebuild: bool,
-    /// The action that was asked for; `None` for the configured one.
+    /// The action that `node rebuild` requested; `None` for the configured action.
     #[serde(default)]
     pub rebuild_by: Option<Action>,
-    /// The system that was activated by another action than a switch. The result of a reboot is kept until
-    /// another system is wanted or the user asks for a change.
+    /// A system that was activated with `boot` or `test` instead of `switch`. After a reboot, the machine keeps the system that it
+    /// has booted until another system is wanted or the user asks for a change.
     #[serde(default)]
     pub held: Option<PendingActivation>,
-    /// Whether `node reinstall` was run, and how much may be erased for it. The next run uses this approval,
-    /// and it ends with that installation.
+    /// Whether `node reinstall` was run, and how much may be erased. The next run uses this approval, which expires with that
+    /// installation.
     #[serde(default)]
     pub reinstall: Option<EraseScope>,
     /// The id of an installation that was started and whose result is not known yet.
     #[serde(default)]
     pub installing: Option<String>,
-    /// The installation that was on the machine when the last one was started.
+    /// The id of the installation that was on the machine when the latest installation was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
-    /// How often its kubelet was restarted since the node was last Ready, and when last.
+    /// How often the kubelet was restarted since the node was last Ready, and the time of the last restart.
     pub restarts: Option<Restarts>,
     /// When its certificates were last renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,13 +85,13 @@ pub struct MachineHistory {
     /// Whether `nix8s shutdown` has switched the machine off, and the machine has not answered since the cluster was started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_powered_off: bool,
-    /// What nix8s has tried with its power since the machine last answered.
+    /// The power action that nix8s has tried since the machine last answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_attempt: Option<EffectKind>,
     /// The system that the machine is booting on trial, and since when.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial_boot: Option<(StorePath, Timestamp)>,
-    /// When nix8s cordoned the node, until nix8s uncordons the node.
+    /// When nix8s cordoned the node. Cleared when nix8s uncordons the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned_at: Option<Timestamp>,
     /// How long the node was cordoned the last time.
@@ -103,16 +103,16 @@ pub struct MachineHistory {
     /// The system of a switch that was started and whose result is not known yet.
     #[serde(default)]
     pub updating: Option<StorePath>,
-    /// Whether the system that it was last switched to has not passed its health checks yet.
+    /// Whether the system of the machine's last switch has yet to pass its health checks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub untried: bool,
-    /// How many drains have ended: with a new system, with its removal, or because pods may return.
+    /// How many drains have ended. A drain ends with a switch to a new system, with the machine's removal, or with an uncordon.
     #[serde(default)]
     pub drains: u32,
-    /// How often each transition happened to it, and when last.
+    /// How often each transition happened to the machine, and when it last happened.
     #[serde(default)]
     pub transitions: BTreeMap<Transition, Occurrences>,
-    /// How often something failed on it that had not failed before.
+    /// How often a step failed on the machine that had not failed before.
     #[serde(default)]
     pub errors: Option<Occurrences>,
 }
@@ -131,7 +131,7 @@ pub struct RebootRequest {
 pub struct Restarts {
     /// The number of restarts.
     pub count: u32,
-    /// When the last one was.
+    /// The time of the last restart.
     pub last: Timestamp,
 }
 
@@ -151,18 +151,18 @@ pub struct Provisioned {
     pub installation: String,
     /// The hardware's DMI UUID at that time.
     pub uuid: Option<String>,
-    /// When it was made or recognised.
+    /// When the installation was made or recognised.
     pub at: Timestamp,
 }
 
 /// The membership of a machine in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joined {
-    /// The role in which it joined.
+    /// The role in which the machine joined.
     pub role: Role,
-    /// The uid of its Node, once that was seen.
+    /// The uid of the machine's Node, once nix8s has observed the Node.
     pub uid: Option<String>,
-    /// When it joined or was recognised.
+    /// When the machine joined or was recognised.
     pub at: Timestamp,
 }
 
@@ -171,7 +171,7 @@ pub struct Joined {
 pub struct Failures {
     /// The number of consecutive failures.
     pub count: u32,
-    /// When the last one was.
+    /// The time of the last failure.
     pub last: Timestamp,
     /// Whether a retry can help.
     pub class: FailureClass,

@@ -1,4 +1,4 @@
-//! The history of object sets: which ones exist, and how the last failed one failed.
+//! The history of object sets: which sets were applied, and the last failure of each.
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -12,10 +12,9 @@ use crate::event::Failure;
 /// The failure of an object set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetFailed {
-    /// Digest of the content that failed: other content has not failed yet. Empty if objects could not be
-    /// deleted.
+    /// The digest of the content that failed; the failure does not apply to other content. Empty if a deletion failed.
     pub digest: String,
-    /// The number of failures, and the last one.
+    /// The number of failures, and the details of the last failure.
     pub failures: Failures,
 }
 
@@ -47,7 +46,7 @@ impl History {
         }
     }
 
-    /// Records the failure if the effect changes an object set.
+    /// Records the failure if the effect changes an object set, and returns whether the failure was recorded.
     pub(super) fn objects_failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) -> bool {
         let Some((set, digest)) = subject(effect) else { return false };
         let before = self.objects.get(set).and_then(Option::as_ref).filter(|failed| failed.digest == digest);

@@ -1,4 +1,4 @@
-//! What reboots, shutdowns and power control change in the history.
+//! Updates the history for reboots, shutdowns and power control.
 
 use jiff::Timestamp;
 
@@ -9,7 +9,8 @@ use crate::effect::EffectKind;
 use crate::model::MachineName;
 
 impl History {
-    /// A power cycle counts from its start, so that a killed run never cuts the power a second time.
+    /// Records the start of a step in the machine's power state. A power cycle is recorded as soon as it starts, so that a killed
+    /// run never leads to a second power cut.
     pub(super) fn begin_power_step(&mut self, effect: &Effect, at: Timestamp) {
         let Some(name) = effect.machine() else { return };
         match effect {
@@ -49,14 +50,15 @@ impl History {
         }
     }
 
-    /// A power cycle that may have reached the BMC fails permanently, so every other failure may be retried.
+    /// Records the failure of a step in the machine's power state. A failed power cycle no longer counts as an attempt. That is
+    /// safe, because a power cycle that may have reached the BMC fails permanently, and so is not retried.
     pub(super) fn fail_power_step(&mut self, effect: &Effect, has_rolled_back: bool) {
         let Some(machine) = effect.machine().and_then(|name| self.machines.get_mut(name)) else { return };
         machine.power_attempt.take_if(|_| effect.kind() == EffectKind::PowerCycle);
         machine.trial_boot.take_if(|_| has_rolled_back);
     }
 
-    /// `nix8s start` tries again to switch machines on.
+    /// Forgets earlier attempts to switch machines on, so that `nix8s start` tries again.
     pub(super) fn retry_power_on(&mut self) {
         for machine in self.machines.values_mut() {
             machine.power_attempt.take_if(|kind| *kind == EffectKind::PowerOn);
@@ -76,7 +78,7 @@ impl History {
         }
     }
 
-    /// The health checks end a reboot, whether they pass or fail.
+    /// Clears a reboot request once the health checks have run, whether they passed or failed.
     pub(super) fn end_reboot(&mut self, name: &MachineName) {
         let machine = self.machine(name);
         if machine.reboot.take_if(|request| request.boot.is_some()).is_some() {

@@ -1,4 +1,4 @@
-//! The history of users' scripts, and of what triggers them: transitions of machines, and errors.
+//! The history of users' scripts, and of their triggers: machine transitions and errors.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -30,16 +30,16 @@ pub struct Occurrences {
 pub struct ScriptHistory {
     /// The last run that succeeded.
     pub done: Option<ScriptDone>,
-    /// The last failure, if it failed since then.
+    /// The last failure, if the script has failed since its last success.
     pub failed: Option<ScriptFailed>,
-    /// Whether it ran on the machine itself, so that its effects are lost with the disk.
+    /// Whether the script ran on the machine itself, so that its effects are lost when the disk is erased.
     pub on_machine: bool,
 }
 
 /// A successful run of a script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptDone {
-    /// Identifies the occasion that it ran for.
+    /// Identifies the occasion that the script ran for.
     pub key: String,
     /// When it ended.
     pub at: Timestamp,
@@ -47,11 +47,11 @@ pub struct ScriptDone {
     pub note: Option<String>,
 }
 
-/// The beginning of the note of a script whose condition was false.
+/// The prefix of the note for a script that was skipped because its condition was false.
 pub const NOT_NEEDED: &str = "not needed: ";
 
 impl ScriptDone {
-    /// Whether it was skipped because its condition was false.
+    /// Whether the script was skipped because its condition was false.
     pub fn was_not_needed(&self) -> bool {
         self.note.as_ref().is_some_and(|note| note.starts_with(NOT_NEEDED))
     }
@@ -60,7 +60,7 @@ impl ScriptDone {
 /// A failed run of a script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptFailed {
-    /// Identifies the occasion that it ran for.
+    /// Identifies the occasion that the script ran for.
     pub key: String,
     /// Digest of the content that failed.
     pub digest: String,
@@ -81,7 +81,7 @@ impl MachineHistory {
         self.transitions.get(&transition).map_or(0, |happened| happened.count)
     }
 
-    /// Whether it was ever installed or a member: a machine that never was cannot leave.
+    /// Whether the machine was ever installed or a member. Only such a machine can leave the cluster.
     pub fn was_there(&self) -> bool {
         let outcome = self.happened(Transition::Provision) + self.happened(Transition::Join);
         self.provisioned.is_some() || self.joined.is_some() || outcome > 0
@@ -147,14 +147,14 @@ impl History {
         self.transitions.insert(transition, at);
     }
 
-    /// Hooks react only to transitions that happen after they became known.
+    /// Records the configured hooks, each with the time at which it was first seen. A hook reacts only to later transitions.
     pub(super) fn know_hooks(&mut self, names: &BTreeSet<String>, at: Timestamp) {
         let before = std::mem::take(&mut self.hooks);
         let since = |name: &String| before.get(name).copied().unwrap_or(at);
         self.hooks = names.iter().map(|name| (name.clone(), since(name))).collect();
     }
 
-    /// The user has fixed something: failed scripts may run again.
+    /// Forgets the failures of the machine's and the cluster's scripts after `node retry`, so that the scripts run again.
     pub(super) fn retry_scripts(&mut self, machine: &MachineName) {
         let retry = |scripts: &mut BTreeMap<String, ScriptHistory>| {
             scripts.values_mut().for_each(|script| script.failed = None);
@@ -163,7 +163,7 @@ impl History {
         retry(&mut self.scripts);
     }
 
-    /// An erased machine has lost the effects of scripts that ran on it.
+    /// Forgets the scripts that ran on a machine, because erasing the machine has undone their effects.
     pub(super) fn lose_scripts(&mut self, machine: &MachineName) {
         self.machine(machine).scripts.retain(|_, script| !script.on_machine);
     }

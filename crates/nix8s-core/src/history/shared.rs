@@ -1,7 +1,7 @@
 //! The parts of the history that all computers share. Each part is one fact, which is replaced as a whole.
 //!
-//! Failures, retries and silences stay local, because they may be caused by one computer's network. So does an unused approval to
-//! erase a machine, because a file on a machine must not be able to order an erasure.
+//! Failures, retries and the times at which machines stopped answering stay local, because one computer's network may cause them.
+//! An unused approval to erase a machine also stays local, because a file on a machine must not be able to order an erasure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -143,7 +143,7 @@ pub enum Fact {
 }
 
 impl Fact {
-    /// The name under which a later fact replaces this fact.
+    /// The key of this fact. A later fact with the same key replaces this fact.
     pub fn format_key(&self) -> String {
         match self {
             Self::Existence(_) => "existence".to_owned(),
@@ -163,7 +163,7 @@ impl Fact {
         }
     }
 
-    /// The fact with the same key that says that nothing is known.
+    /// Returns the empty fact with the same key.
     pub fn to_empty(&self) -> Self {
         match self {
             Self::Existence(_) => Self::Existence(Existence::default()),

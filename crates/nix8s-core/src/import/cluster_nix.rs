@@ -1,8 +1,8 @@
 //! Imports a `cluster.nix` for k3s with keepalived: a name, an address for the API, control planes and
 //! workers.
 //!
-//! That tool hard-codes everything else: one layout for all disks, one interface, VRRP router 51. The import
-//! writes it out, so that the machines stay the same.
+//! The flake that reads this file hard-codes everything else: one layout for all disks, one interface, and VRRP router 51. The
+//! import writes these values into the configuration, so that the machines stay the same.
 
 use serde_json::Value;
 use serde_json::json;
@@ -105,7 +105,7 @@ fn import_member(
 /// The hard-coded gateway of every machine.
 const GATEWAY: std::net::Ipv4Addr = std::net::Ipv4Addr::new(192, 168, 1, 1);
 
-/// Whether every machine is in the network of that gateway.
+/// Whether every machine is in the subnet of the hard-coded gateway.
 fn is_at_gateway(addresses: &[std::net::Ipv4Addr]) -> bool {
     !addresses.is_empty() && addresses.iter().all(|ip| ip.octets()[..3] == GATEWAY.octets()[..3])
 }
@@ -140,7 +140,8 @@ fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) 
     all.note(Why::Added, &["machine-ssh-private-key"], message, help);
 }
 
-/// The token of the running cluster is in a file next to this one, or in the document.
+/// Removes secrets from the document, with a note for each. The token of the running cluster is either in the document or in a
+/// file next to it.
 fn drop_secrets(all: &mut Part<'_>) {
     for key in all.keys() {
         let Some(text) = all.peek(&[&key]).and_then(|tree| tree.text().map(String::from)) else { continue };

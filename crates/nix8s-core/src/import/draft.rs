@@ -13,7 +13,7 @@ pub struct Draft {
 /// A setting that the imported document contains twice, with different values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Twice {
-    /// Its new path.
+    /// The setting's path in the new document.
     pub path: String,
     /// The first value.
     pub first: Value,
@@ -22,7 +22,7 @@ pub struct Twice {
 }
 
 impl Draft {
-    /// Sets the value at a path; a map is merged into an existing one, key by key.
+    /// Sets the value at a path. A map is merged into an existing map, key by key.
     pub fn put(&mut self, path: &[&str], value: impl Into<Value>) {
         let at = path.iter().fold(&mut self.root, |at, key| {
             if !at.is_object() {

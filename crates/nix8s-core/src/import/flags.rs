@@ -1,5 +1,5 @@
-//! Imports flags of k3s, which each machine has separately. They become settings of the cluster or the machine, or are
-//! dropped if nix8s sets the same.
+//! Imports the k3s flags of each machine. A flag becomes a setting of the cluster or of the machine, or is dropped if nix8s sets
+//! the flag itself.
 
 use serde_json::json;
 
@@ -10,7 +10,7 @@ use super::source::Part;
 use crate::distribution::k3s::flags;
 use crate::distribution::k3s::flags::Flag;
 
-/// Flags that are about one machine, even if the cluster has only one.
+/// Flags that stay with their machine, even if the cluster has only one machine.
 const OWN: &[&str] = &[
     "advertise-address",
     "bind-address",
@@ -28,7 +28,7 @@ const CLUSTER: &[(&str, &[&str])] = &[
     ("service-cidr", &["network", "serviceCidr"]),
 ];
 
-/// Flags that become lists of the cluster: values from any server apply to all.
+/// Flags that become list settings of the cluster. The values of all servers are merged.
 const LISTS: &[(&str, &[&str])] =
     &[("disable", &["k3s", "disable"]), ("tls-san", &["k3s", "apiServerAddresses"])];
 
@@ -39,7 +39,7 @@ pub struct Machine {
     pub key: String,
     /// `control-plane` or `worker`.
     pub role: &'static str,
-    /// Its flags, except those that became its own settings.
+    /// The machine's flags, except the flags that became machine settings.
     pub flags: Vec<Flag>,
 }
 
@@ -77,7 +77,7 @@ fn split_words(text: &str) -> Vec<String> {
     words
 }
 
-/// Imports the flags that are about one machine, and returns the rest.
+/// Imports the flags that become settings of one machine, and returns the remaining flags.
 pub fn import_machine_flags(
     flags: Vec<Flag>,
     own: &[&str],
@@ -133,7 +133,7 @@ pub fn find_node_ip(flags: &[Flag]) -> Option<String> {
     flag.value.as_deref()?.split(',').next().map(str::to_owned)
 }
 
-/// Flags that all machines of a role share become settings of the cluster; the rest stays with the machines.
+/// Imports the flags that all machines of a role share as settings of the cluster. The other flags stay with their machines.
 pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Part<'_>, draft: &mut Draft) {
     for role in ["control-plane", "worker"] {
         let of: Vec<&Machine> = machines.iter().filter(|machine| machine.role == role).collect();

@@ -1,7 +1,7 @@
 //! Imports a hive of NixOS machines: colmena's `hive.nix`, or a directory with one file for each machine.
 //!
-//! What nix8s needs to know (addresses, SSH, the role of k3s) becomes settings. Everything else stays in
-//! NixOS options, or in the machine's own file, which is then named as a module.
+//! Addresses, SSH options and the k3s role become nix8s settings. Everything else stays in NixOS options, or in the machine's own
+//! file, which is then listed as a module.
 
 mod stages;
 
@@ -16,10 +16,10 @@ use super::source::Source;
 use super::source::read_mark;
 use crate::distribution::k3s::flags::Flag;
 
-/// The path of the cluster. A hive does not name it.
+/// The path of the cluster in the new document. A hive has no cluster name.
 const CLUSTER: &[&str] = &["clusters", "hive"];
 
-/// Settings that only move.
+/// The settings whose values are imported unchanged, with their old and new paths.
 const MOVES: &[(&[&str], &[&str])] = &[
     (&["deployment", "targetPort"], &["ssh", "port"]),
     (&["deployment", "targetUser"], &["ssh", "user"]),
@@ -35,16 +35,16 @@ const MOVES: &[(&[&str], &[&str])] = &[
 /// Where a machine's other settings go.
 #[derive(Clone, Copy, PartialEq)]
 enum Rest {
-    /// Into NixOS options.
+    /// The settings become NixOS options.
     Options,
-    /// They stay in the machine's own file.
+    /// The settings stay in the machine's own file.
     File,
 }
 
 /// Settings that nix8s needs even if the machine's file contains them, too.
 const NEEDED: &[&str] = &["ssh", "stateVersion"];
 
-/// Features of colmena that nix8s replaces.
+/// The options that are not imported, each with the message and the help text of its note.
 const LEFT: &[(&[&str], &str, &str)] = &[
     (&["deployment", "allowLocalDeployment"], "nix8s reaches every machine over SSH", "nothing to do"),
     (
@@ -122,7 +122,7 @@ fn note_meta(all: &mut Part<'_>) {
     }
 }
 
-/// Users other than root use sudo, which is colmena's default.
+/// Sets `ssh.sudo` for SSH users other than root, because colmena uses sudo by default.
 fn add_default_sudo(all: &mut Part<'_>, draft: &mut Draft) {
     let template: &[&str] = &["nodes", "hive"];
     let members = draft.get(&[CLUSTER, &["members"]].concat()).and_then(Value::as_object);
@@ -141,7 +141,7 @@ fn add_default_sudo(all: &mut Part<'_>, draft: &mut Draft) {
     }
 }
 
-/// What all machines share becomes a template that every machine extends.
+/// Imports the hive's `defaults` as a template that every machine extends.
 fn import_defaults(all: &mut Part<'_>, draft: &mut Draft) {
     draft.put(&["nodes", "hive"], json!({}));
     let mut part = all.below(&["defaults"]);
@@ -223,7 +223,7 @@ fn import_name(part: &mut Part<'_>, key: &str, own: &[&str], draft: &mut Draft) 
     draft.put(&[own, &["name"]].concat(), name);
 }
 
-/// Flags of k3s, including those for which newer NixOS modules have options.
+/// Takes the k3s flags, including the flags that newer NixOS modules express as options.
 fn take_k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
     let mut all = flags::take_flags(part, &["services", "k3s", "extraFlags"]);
     for (option, name) in [
@@ -240,8 +240,8 @@ fn take_k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
     all
 }
 
-/// The machine's address: the k3s flag, else colmena's target host, else the first address in its network
-/// configuration.
+/// Imports the machine's address: from the k3s flag `--node-ip`, or else from colmena's target host, or else from the first static
+/// address in the network configuration.
 fn import_address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String>, draft: &mut Draft) {
     let mut static_one = None;
     for interface in part.below(&["networking", "interfaces"]).keys() {
@@ -400,7 +400,7 @@ fn import_role(
     }
 }
 
-/// nix8s manages tokens itself.
+/// Removes the k3s token options, with a note for each, because nix8s manages tokens itself.
 fn drop_tokens(part: &mut Part<'_>) {
     for key in ["token", "agentToken", "tokenFile", "agentTokenFile"] {
         let path = ["services", "k3s", key];
@@ -424,7 +424,7 @@ fn drop_tokens(part: &mut Part<'_>) {
     }
 }
 
-/// Notes that the token of a running cluster has to be kept: k3s does not start with another one.
+/// Notes that the token of a running cluster has to be kept, because k3s does not start with a different token.
 fn note_missing_token(all: &mut Part<'_>, found: &Found) {
     if found.flags.iter().any(|machine| machine.role == "control-plane") {
         let message = "if this cluster already runs, import its token: otherwise nix8s generates a new token, and k3s does not start";
@@ -434,7 +434,7 @@ fn note_missing_token(all: &mut Part<'_>, found: &Found) {
     }
 }
 
-/// Moves what every machine repeats to the cluster.
+/// Moves the flags that every machine repeats to the cluster's settings.
 fn move_flags_to_cluster(all: &mut Part<'_>, draft: &mut Draft, found: &Found) {
     flags::import_shared_flags(&found.flags, CLUSTER, all, draft);
 }

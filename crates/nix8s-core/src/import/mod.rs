@@ -1,7 +1,7 @@
-//! Imports documents of other tools, once, with a list of what could not be converted.
+//! Converts the configurations of other tools, and lists the settings that could not be converted.
 //!
-//! Each importer takes settings out of the document and puts them where nix8s expects them. What is left at
-//! the end is reported, so that no key is lost silently.
+//! Each importer takes settings out of the document and puts them where nix8s expects them. The keys that remain at the end are
+//! reported, so that no key is lost silently.
 
 pub mod cluster_config;
 pub mod cluster_nix;
@@ -29,7 +29,7 @@ use source::Source;
 pub struct Imported {
     /// The configuration for nix8s.
     pub document: Value,
-    /// What was not imported, or was changed, by path.
+    /// The notes about settings that were changed or not imported, by path.
     pub notes: Vec<Note>,
     /// Errors of the imported document, which its own tool did not report.
     pub problems: Vec<Diagnostic>,
@@ -60,7 +60,7 @@ impl Design {
     }
 }
 
-/// The format that a document with these keys has, if only one has them.
+/// The format of a document with these top-level keys, if the keys identify a format.
 fn detect_design(keys: &[String]) -> Option<Design> {
     let has = |names: &[&str]| keys.iter().any(|key| names.contains(&key.as_str()));
     if has(&["clusterConfig", "nodeConfigurations", "provisioners"]) {
@@ -78,7 +78,7 @@ fn is_nix8s_configuration(keys: &[String], design: Design) -> bool {
     has("clusters") && (design != Design::Hive || has("nodes"))
 }
 
-/// Imports a document in JSON; `name` is how problems refer to its source.
+/// Imports a JSON document. `name` identifies the document in diagnostics.
 ///
 /// # Errors
 /// If the text is not JSON, not a map, or clearly in another format.

@@ -1,4 +1,4 @@
-//! Recognises values that look like secrets, so that none is copied from one file to another unnoticed.
+//! Recognises values that look like secrets, so that an import never copies a secret unnoticed.
 
 /// Suffixes of keys whose values are secrets, in lower case without `-` and `_`.
 const KEYS: &[&str] = &[
@@ -32,7 +32,7 @@ pub fn is_secret(key: &str, text: &str) -> bool {
     named && !elsewhere
 }
 
-/// `$NAME` or `${NAME}`, but not the `$6$…` of a hashed password.
+/// Whether the text is `$NAME` or `${NAME}`, as opposed to the `$6$…` of a hashed password.
 fn is_variable(text: &str) -> bool {
     let Some(name) = text.strip_prefix('$') else { return false };
     let name = name.strip_prefix('{').and_then(|name| name.strip_suffix('}')).unwrap_or(name);

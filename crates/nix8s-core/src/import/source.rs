@@ -1,4 +1,4 @@
-//! The document to import. Settings are taken out of it, and what is left at the end is reported.
+//! The document to import. Importers take settings out of the document, and the keys that remain at the end are reported.
 
 use std::collections::BTreeSet;
 
@@ -28,8 +28,8 @@ const MARK: &str = "_nix8s";
 pub struct Source {
     root: Tree,
     notes: Vec<Note>,
-    /// Maps and lists that were empty in the original. Others that are empty at the end were taken piece by
-    /// piece.
+    /// The paths of the maps and lists that were empty in the original. Any other map or list that ends up empty was emptied by
+    /// the importer.
     empty: BTreeSet<String>,
 }
 
@@ -49,7 +49,7 @@ impl Source {
     /// Reads a document in JSON.
     ///
     /// # Errors
-    /// If it is not JSON, not a map, or empty.
+    /// If the document is not JSON, not a map, or empty.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, Vec<Diagnostic>> {
         let mut report = Report::on(vec![Some(name.to_owned())]);
         let Some(root) = parse_source(0, bytes, &mut report) else { return Err(report.into_diagnostics()) };
@@ -99,7 +99,7 @@ impl Source {
         self.notes.push(Note { path, why: Why::Changed, message, help });
     }
 
-    /// Returns the notes, including one for everything that was not taken.
+    /// Returns the notes, including a note for every key that no importer has taken.
     pub fn finish(mut self) -> Vec<Note> {
         let mut left = Vec::new();
         collect_leftovers(&self.root, "", &self.empty, &mut left);
@@ -157,7 +157,7 @@ fn collect_leftovers(tree: &Tree, path: &str, empty: &BTreeSet<String>, all: &mu
 
 /// Appends a key to a path, in the notation of diagnostics.
 fn join_path(path: &str, key: &str) -> String {
-    // An item of a list that was put back: its index is not part of the name.
+    // A list item that was put back has a key such as `name[0]`, whose index is not part of the name.
     let (name, index) = match key.split_once('[') {
         Some((name, index)) if index.strip_suffix(']').is_some_and(|n| n.parse::<usize>().is_ok()) => {
             (name, Some(index))
@@ -213,7 +213,7 @@ impl Part<'_> {
         self.peek(path).is_none_or(is_empty)
     }
 
-    /// Takes everything that is left here.
+    /// Takes all remaining keys of this map.
     pub fn take_all(&mut self) {
         for key in self.keys() {
             self.take(&[&key]);
@@ -232,7 +232,7 @@ impl Part<'_> {
         self.take(path)?.truth()
     }
 
-    /// Takes the items of a list; keys of the notes about them are `key[0]`, `key[1]`, ….
+    /// Takes the items of a list. Notes refer to the items as `key[0]`, `key[1]`, and so on.
     pub fn items(&mut self, path: &[&str]) -> Vec<Tree> {
         if self.peek(path).is_none_or(|tree| !matches!(tree.value, Value::List(_))) {
             return Vec::new();
@@ -253,7 +253,7 @@ impl Part<'_> {
         texts
     }
 
-    /// Takes the value at a path as JSON. What cannot or must not be imported is removed and noted.
+    /// Takes the value at a path as JSON. Parts that cannot or must not be imported are removed, with a note.
     pub fn value(&mut self, path: &[&str]) -> Option<Json> {
         let tree = self.take(path)?;
         self.carry(path, &tree)
@@ -266,7 +266,7 @@ impl Part<'_> {
         carry(tree, key, &at, &mut self.source.notes)
     }
 
-    /// Puts a value back under a key, to be imported as a part of its own.
+    /// Puts a value back under a key, so that the value can be imported as a separate `Part`.
     pub fn put_back(&mut self, key: &str, tree: Tree) {
         let at = self.path.iter().try_fold(&mut self.source.root, |tree, key| {
             let entries = tree.entries_mut()?;
@@ -289,7 +289,7 @@ impl Part<'_> {
         self.source.notes.push(Note { path, why, message: message.into(), help: help.into() });
     }
 
-    /// Removes the items of a list for which `gone` is true, and notes the reason.
+    /// Removes the items of a list for which `gone` returns a reason, and notes that reason.
     pub fn retain(&mut self, path: &[&str], gone: impl Fn(&Tree) -> Option<String>) {
         let Some((last, above)) = path.split_last() else { return };
         let Some(Tree { value: Value::List(items), span }) = self.peek(path).cloned() else { return };

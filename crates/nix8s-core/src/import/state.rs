@@ -1,7 +1,7 @@
 //! Reads the state directory of cozystack-bootstrap, in any of its three layouts, and turns it into an event.
 //!
-//! Its files are trusted only if that makes nix8s more careful: a machine that any of them calls installed is
-//! never erased without approval. Everything else is checked on the machines.
+//! The files are trusted only where that makes nix8s more careful: a machine that any file marks as installed is never erased
+//! without approval. Everything else is checked on the machines.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -25,10 +25,10 @@ pub type Files = BTreeMap<String, String>;
 /// The result of a migration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
-    /// The event to record. There is only one, so that the migration is recorded completely or not at all.
-    /// `None` if there is nothing to migrate.
+    /// The event to record. A single event ensures that the migration is recorded completely or not at all. `None` if there is
+    /// nothing to migrate.
     pub what: Option<What>,
-    /// What was not migrated.
+    /// The notes about files and machines that were not migrated.
     pub notes: Vec<Note>,
 }
 
@@ -100,7 +100,7 @@ fn build_left_out_note(path: &str, message: &str, help: &str) -> Note {
     Note { path: path.to_owned(), why: Why::Left, message, help }
 }
 
-/// Applies a file's content to what is known about a machine.
+/// A function that updates a machine's record from a file's content.
 type Says = fn(&mut ImportedMachine, &str);
 
 enum Read<'a> {
@@ -188,7 +188,7 @@ fn role_in(text: &str) -> Option<Role> {
     }
 }
 
-/// The configured machine that an old name refers to: its own name, or that of its member.
+/// Finds the configured machine whose name, or whose key in `members`, is the old name.
 fn find_machine_by_old_name<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a MachineName> {
     let own = cluster.machines.keys().find(|name| name.as_str() == older);
     let member = || cluster.machines.values().find(|machine| machine.member.as_str() == older);
@@ -207,16 +207,16 @@ fn mark_first_server_joined(cluster: &Cluster, known: &mut BTreeMap<MachineName,
         .map(|(name, _)| name.clone())
         .collect();
     let others = known.iter().any(|(name, record)| record.joined && is_control_plane(name));
-    // cozystack-bootstrap chose the first one by name. If others have joined and several have not, it cannot
-    // be determined.
+    // cozystack-bootstrap chose the first control plane by name. If some control planes have joined and several have not, the
+    // first server cannot be determined.
     let first = if others && installed.len() > 1 { None } else { installed.into_iter().next() };
     if let Some(record) = first.and_then(|name| known.get_mut(&name)) {
         record.joined = true;
     }
 }
 
-/// The machine that initialised the cluster: the first control plane by name, as cozystack-bootstrap chose
-/// it, if it is a member.
+/// The machine that initialised the cluster: the first control plane by name that is a member. cozystack-bootstrap chose the first
+/// server by name.
 fn find_first_server(
     cluster: &Cluster,
     known: &BTreeMap<MachineName, ImportedMachine>,

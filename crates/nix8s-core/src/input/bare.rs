@@ -67,7 +67,7 @@ impl Machine {
 }
 
 impl Parts {
-    /// The digests that this function has for the names of the parts.
+    /// Builds the digests by calling `digest` with the name of each part.
     pub fn each(digest: impl Fn(&str) -> String) -> Self {
         Self {
             kernel: digest("kernel"),

@@ -1,4 +1,4 @@
-//! Builds the fleet from a document: `fleet` reads the parts, and `check` checks them.
+//! Builds the fleet from a document, with the readers in `fleet` and the checks in `check`.
 
 mod cluster;
 mod machine;
@@ -35,7 +35,7 @@ pub struct FleetContext<'d> {
     pub settings: BTreeMap<&'d str, Arc<Settings>>,
     /// How often each MAC address is used.
     pub macs: Macs,
-    /// The loop's settings.
+    /// The settings of the reconcile loop.
     pub reconciler: ReconcilerSettings,
     /// The fleet's policy.
     pub policy: Policy,
@@ -83,7 +83,7 @@ pub fn build_fleet(document: &Tree, templates: &Templates, report: &mut Report) 
     Fleet { clusters, reconciler: cx.reconciler, policy: cx.policy, nixpkgs, pxe }
 }
 
-/// Warns about empty clusters and members: they count as not configured, so what runs under their name is removed.
+/// Warns about empty clusters and members. An empty entry counts as not configured, so the machines with that name are removed.
 fn warn_about_empty_entries(document: &Tree, report: &mut Report) {
     let mut none = |entry: &Entry, path: &Path<'_>| {
         let message =

@@ -1,4 +1,5 @@
-//! Rewrites deprecated keys to their current names before templates are resolved; warns if a setting is given under both.
+//! Rewrites deprecated keys to their current names before templates are resolved, and warns if a setting is given under both
+//! names.
 
 use std::sync::Arc;
 
@@ -105,7 +106,7 @@ fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-/// A template, an inline template or a member.
+/// Rewrites the deprecated keys of a template, an inline template or a member.
 fn rewrite_machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
     for (from, to) in MACHINE {
         expand_null_parent(tree, from, to);
@@ -139,7 +140,8 @@ fn rewrite_machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-/// Replaces `disks: null` next to `disk` by a map of nulls, which still removes the template's other disks when `disk` moves into it.
+/// Replaces `disks: null` next to `disk` with a map of nulls. That map still removes the template's other disks after `disk` has
+/// moved into it.
 fn expand_null_parent(tree: &mut Tree, from: &[&str], to: &[&str]) {
     let has_older_key = from.iter().try_fold(&*tree, |tree, key| Some(&tree.entry(key)?.tree)).is_some();
     let parents = &to[..to.len() - 1];
@@ -203,7 +205,7 @@ fn move_value(tree: &mut Tree, from: &[&str], to: &[&str], path: &Path<'_>, repo
     }
 }
 
-/// Puts an entry at its current path, unless that has a value already.
+/// Inserts an entry under its new path, unless that path already has a value.
 fn insert_entry(
     tree: &mut Tree,
     from: &[&str],

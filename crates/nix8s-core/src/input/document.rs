@@ -44,7 +44,7 @@ pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &F
                 shown.get_mut(above).into_iter().for_each(|above| add_enable_flags(above, features));
             }
             overlay(&mut shown, machine_defaults(machine, member));
-            // The address is from a template that several members use, so it identifies none of them (N8S-0100).
+            // Remove a MAC address that comes from a shared template, because it identifies none of the members (N8S-0100).
             if machine.mac.is_none() {
                 shown.get_mut("network").and_then(Json::as_object_mut).map(|network| network.remove("mac"));
             }
@@ -74,7 +74,7 @@ fn add_enable_flags(shown: &mut Json, features: &[&str]) {
     }
 }
 
-/// Keys that only affect what nix8s does: changing them does not change the NixOS system.
+/// The keys that only affect what nix8s does, and not the NixOS system: at the top level, in a cluster, and in a member.
 const NOT_OF_SYSTEMS: [&[&str]; 3] = [
     &["reconciler", "policy", "bootstrap", "acknowledgedWarnings"],
     &["upgrade", "maintenance", "notify", "gates", "scripts", "helm", "manifests", "provisioner", "build"],

@@ -1,4 +1,4 @@
-//! Reads settings from a checked tree. Values of the wrong type have been reported and count as absent.
+//! Reads settings from a checked tree. Values of the wrong type have already been reported, and count as absent.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -10,38 +10,38 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 use crate::value::size::parse_duration;
 
-/// A string.
+/// The string at a path.
 pub fn text(tree: &Tree, path: &[&str]) -> Option<String> {
     tree.at(path)?.text().map(std::borrow::Cow::into_owned)
 }
 
-/// A string parsed as `T`.
+/// The string at a path, parsed as `T`.
 pub fn parsed<T: FromStr>(tree: &Tree, path: &[&str]) -> Option<T> {
     tree.at(path)?.text()?.parse().ok()
 }
 
-/// A boolean.
+/// The boolean at a path.
 pub fn flag(tree: &Tree, path: &[&str]) -> Option<bool> {
     tree.at(path)?.truth()
 }
 
-/// An integer that fits `T`.
+/// The integer at a path, if it fits `T`.
 pub fn number<T: TryFrom<i64>>(tree: &Tree, path: &[&str]) -> Option<T> {
     T::try_from(tree.at(path)?.integer()?).ok()
 }
 
-/// A duration.
+/// The duration at a path.
 pub fn duration(tree: &Tree, path: &[&str]) -> Option<Duration> {
     parse_duration(&tree.at(path)?.text()?).ok()
 }
 
-/// A list of strings.
+/// The strings of the list at a path.
 pub fn texts(tree: &Tree, path: &[&str]) -> Vec<String> {
     let items = tree.at(path).map(Tree::items).unwrap_or_default();
     items.iter().filter_map(|item| item.text().map(std::borrow::Cow::into_owned)).collect()
 }
 
-/// The value that belongs to a word in a table.
+/// The value that `words` maps the string at a path to.
 pub fn word<T: Copy>(tree: &Tree, path: &[&str], words: &[(&str, T)]) -> Option<T> {
     let text = tree.at(path)?.text()?;
     words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value)
@@ -65,35 +65,35 @@ impl<'a> Table<'a> {
         Self { written, schema }
     }
 
-    /// A table in this one.
+    /// The nested table under a key.
     pub fn below(self, key: &str) -> Self {
         let schema = self.schema.below(key).expect("the schema has this table");
         Self { written: self.written.and_then(|tree| tree.get(key)), schema }
     }
 
-    /// A boolean.
+    /// The boolean under a key, or its default.
     pub fn flag(self, key: &str) -> bool {
         self.value(key, Tree::truth, |default| default.parse().ok())
     }
 
-    /// An integer that fits `T`.
+    /// The integer under a key if it fits `T`, or else its default.
     pub fn number<T: TryFrom<i64>>(self, key: &str) -> T {
         let fitting = |number: i64| T::try_from(number).ok();
         self.value(key, |tree| fitting(tree.integer()?), |default| fitting(default.parse().ok()?))
     }
 
-    /// A duration.
+    /// The duration under a key, or its default.
     pub fn duration(self, key: &str) -> Duration {
         let parse = |text: &str| parse_duration(text).ok();
         self.value(key, |tree| parse(&tree.text()?), parse)
     }
 
-    /// A string parsed as `T`.
+    /// The string under a key, or its default, parsed as `T`.
     pub fn parsed<T: FromStr>(self, key: &str) -> T {
         self.value(key, |tree| tree.text()?.parse().ok(), |default| default.parse().ok())
     }
 
-    /// The value that belongs to a word in a table.
+    /// The value in `words` for the string under a key, or for its default.
     pub fn word<T: Copy>(self, key: &str, words: &[(&str, T)]) -> T {
         let find = |text: &str| words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
         self.value(key, |tree| find(&tree.text()?), find)

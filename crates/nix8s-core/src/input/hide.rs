@@ -8,7 +8,7 @@ use crate::redacted::credential::replace_ranges;
 use crate::redacted::word::is_secret;
 use crate::syntax::report::Path;
 
-/// Redacts them in a resolved cluster before it is printed.
+/// Redacts the secrets in a resolved cluster's manifests and chart values, before the cluster is printed.
 pub fn redact_cluster(cluster: &mut Value) {
     let below = |value: &mut Value, path: &str, key: &str, hide: fn(&mut Value)| {
         let all = value.pointer_mut(path).and_then(Value::as_object_mut);
@@ -39,7 +39,7 @@ fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &s
             }
         }
         Value::Array(items) => {
-            // In a list of arguments, a flag names the next item.
+            // In a list of arguments, a flag serves as the name of the next item.
             let mut flag = None;
             for (index, item) in items.iter_mut().enumerate() {
                 let next = item.as_str().filter(|text| text.starts_with("--")).map(str::to_owned);

@@ -15,7 +15,7 @@ const PATHS: [&[&str]; 3] = [
     &["clusters", "*", "cozystack", "values"],
 ];
 
-/// Reads the `ambiguous` scalars in values and manifests again.
+/// Parses the `ambiguous` scalars in chart values and manifests again, as Helm and kubectl would.
 pub fn reinterpret_objects(document: &mut Tree, ambiguous: &BTreeMap<Span, String>) {
     for path in PATHS {
         reinterpret_below(document, path, ambiguous);

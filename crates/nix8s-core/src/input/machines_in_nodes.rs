@@ -13,14 +13,15 @@ use crate::syntax::tree::Value;
 /// How many machines the corrected configuration shows.
 const SHOWN_MAX: usize = 5;
 
-/// Reports such machines once, and removes them from the document, so that their keys cause no further errors.
+/// Reports the machines under `nodes` in one error, and removes them from the document, so that their keys cause no further
+/// errors.
 pub fn report_and_remove(document: &mut Tree, report: &mut Report) {
     let Some(nodes) = document.get("nodes") else { return };
     let in_map = nodes.entries().iter().map(|entry| (Some(entry.key.to_string()), &entry.tree));
     let in_list = nodes.items().iter().map(|item| (get::text(item, &["name"]), item));
     let machines: Vec<(Option<String>, &Tree)> =
         in_map.chain(in_list).filter(|(_, tree)| tree.get("ip").is_some()).collect();
-    // A template that a member uses is a template with a wrong key.
+    // If a member uses the entry, the entry is a template with a wrong key, and not a misplaced machine.
     let clusters = document.get("clusters").map(Tree::entries).unwrap_or_default();
     let mut members =
         clusters.iter().filter_map(|cluster| cluster.tree.get("members")).flat_map(Tree::entries);

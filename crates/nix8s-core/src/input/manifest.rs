@@ -1,4 +1,4 @@
-//! Tells Kubernetes manifests from sources of nix8s: other tools have directories called `clusters` too.
+//! Distinguishes Kubernetes manifests from nix8s configuration files, because other tools also use directories called `clusters`.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use super::schema::DOCUMENT;
 use crate::setting::Kind;
 use crate::syntax::text::decode_lossy;
 
-/// Top-level keys that both have: `provisioner` of a StorageClass, `secrets` of a ServiceAccount.
+/// The nix8s keys that also occur at the top level of manifests: `provisioner` in a StorageClass, and `secrets` in a
+/// ServiceAccount.
 const SHARED: [&str; 2] = ["provisioner", "secrets"];
 
 /// Whether a file is a Kubernetes manifest: it has `apiVersion` and `kind`, and no key of nix8s. A file with a key of

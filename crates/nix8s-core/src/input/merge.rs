@@ -1,4 +1,4 @@
-//! Merges sources into one document. A key given twice is an error that names both places.
+//! Merges sources into one document. A key that is given twice is an error, which names both positions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

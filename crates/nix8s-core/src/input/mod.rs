@@ -1,4 +1,4 @@
-//! Reads the document into a tree with places, then builds the fleet from it and collects all problems.
+//! Reads the document into a tree with source positions, then builds the fleet from the tree and collects all problems.
 
 mod bare;
 mod build;
@@ -37,7 +37,7 @@ use resolve::Templates;
 pub struct Source {
     /// The file as the user named it; `<stdin>` for standard input.
     pub name: String,
-    /// Which part of the document it is.
+    /// The part of the document that the file holds.
     pub at: At,
     /// YAML or JSON.
     pub bytes: Vec<u8>,
@@ -46,12 +46,12 @@ pub struct Source {
 /// The part of the document that a source holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum At {
-    /// All of it, or a fragment with any of the top-level keys.
+    /// The whole document, or a fragment with any of the top-level keys.
     Document,
     /// The whole document, as Nix printed it. Line and column numbers do not refer to any file that the user wrote.
     Flake,
-    /// All of it, derived from Nix files that were not written for nix8s. Other sources override its values. Each
-    /// setting that had to be left out or changed has its original path, a message and advice.
+    /// The whole document, derived from Nix files that were not written for nix8s. Other sources override its values. For each
+    /// setting that had to be left out or changed, the list has the original path, a message and advice.
     Derived(Vec<[String; 3]>),
     /// The source is one template, at `nodes.<name>`.
     Node(String),
@@ -66,7 +66,7 @@ pub enum At {
 pub struct Loaded {
     /// The fleet; `None` when there is at least one error.
     pub fleet: Option<Fleet>,
-    /// Every problem, by place.
+    /// Every problem, sorted by source position.
     pub diagnostics: Vec<Diagnostic>,
     /// The credentials that the document has in plain text.
     pub credentials: Vec<Redacted>,
@@ -77,8 +77,8 @@ pub fn load(sources: &[Source]) -> Loaded {
     load_and(sources, |_, _, _| {})
 }
 
-/// Reads a document, and also reports NixOS modules and other files that it names and that do not exist. `is_there`
-/// looks up a path of the configuration.
+/// Reads a document, and also reports the NixOS modules and other files that it names but that do not exist. `is_there` says
+/// whether a path in the project exists.
 pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> Loaded {
     load_and(sources, |document, templates, report| {
         check::module::check_modules_exist(document, templates, &is_there, report);

@@ -17,7 +17,8 @@ static REFUSED: LazyLock<Refused> = LazyLock::new(|| {
     serde_json::from_str(text).expect("a test reads it")
 });
 
-/// Why a flag is refused, if it is: for `--token-file`, with or without a value.
+/// The reason why a flag is refused; `None` if the flag is allowed. `argument` is a flag such as `--token-file`, with or without a
+/// value.
 pub fn check_flag(argument: &str) -> Option<&'static str> {
     let name = argument.split('=').next().unwrap_or_default();
     REFUSED.flags.get(name).map(String::as_str)

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-/// The list that the NixOS side reads, too.
+/// The table of k3s flags, which the NixOS modules also read.
 static KNOWN: LazyLock<FlagTable> = LazyLock::new(|| {
     let text = include_str!("../../../../../nix/distributions/k3s/flags.json");
     serde_json::from_str(text).expect("a test reads it")
@@ -17,7 +17,7 @@ struct FlagTable {
     short: BTreeMap<String, String>,
     /// Flags that users may not set, with reasons.
     refused: BTreeMap<String, String>,
-    /// Flags of servers that an agent fetches when it starts.
+    /// The server flags that an agent fetches when it starts.
     #[serde(rename = "fromServers")]
     from_servers: Vec<String>,
 }
@@ -40,8 +40,7 @@ impl std::fmt::Display for Flag {
     }
 }
 
-/// The flags of a command line, and arguments that belong to none. A value follows `=` or is the next
-/// argument.
+/// Splits a command line into flags and the arguments that belong to no flag. A flag's value follows `=` or is the next argument.
 pub fn parse_arguments<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec<&'a str>) {
     let (mut flags, mut others) = (Vec::<Flag>::new(), Vec::new());
     for argument in arguments {
@@ -65,7 +64,7 @@ pub fn expand_short_name(name: &str) -> &str {
     KNOWN.short.get(name).map_or(name, String::as_str)
 }
 
-/// Why users may not set a flag, if they may not.
+/// The reason why users may not set a flag; `None` if the flag is allowed.
 pub fn find_refusal(name: &str) -> Option<&'static str> {
     KNOWN.refused.get(expand_short_name(name)).map(String::as_str)
 }

@@ -1,4 +1,4 @@
-//! Node configurations become templates, and machines inside provisioners become members.
+//! Imports node configurations as templates, and the machines of provisioners as members.
 
 use serde_json::Value;
 
@@ -68,7 +68,8 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
     let cluster = cx.cluster.clone();
     let at = ["clusters", cluster.as_str(), "members", name.as_str()];
     if part.peek(&["modules"]).is_some() {
-        // cozystack-bootstrap adds a node's modules to its template's modules, but a list of nix8s replaces them.
+        // cozystack-bootstrap appends a node's modules to its template's modules, but in nix8s a member's list replaces the
+        // template's list.
         let inherited = find_inherited(cx, &at, &["nixosModules"]).and_then(Value::as_array).cloned();
         for module in inherited.unwrap_or_default() {
             cx.draft.push(&[&at[..], &["nixosModules"]].concat(), module);
@@ -125,7 +126,7 @@ fn find_inherited<'a>(cx: &'a Import<'_>, member: &[&str], keys: &[&str]) -> Opt
     }
 }
 
-/// Users other than root need sudo; cozystack-bootstrap had no setting for that.
+/// Sets `ssh.sudo` for an SSH user other than root. Such a user needs sudo, and cozystack-bootstrap had no setting for it.
 pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let of = |key| cx.draft.get(&[at, &["ssh", key]].concat());
     if of("sudo").is_none() && of("user").is_some_and(|user| user != "root") {
@@ -168,7 +169,7 @@ fn move_settings(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Impo
     }
 }
 
-/// Imports NixOS options; those of cozystack-bootstrap's own modules become settings.
+/// Imports NixOS options. The options of cozystack-bootstrap's own modules become nix8s settings.
 fn import_nixos_options(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
     import_disko(&mut part.below(&[key, "cozystack", "disko"]), at, cx);
     move_settings(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSIONS, at, cx);
@@ -190,7 +191,7 @@ fn import_nixos_options(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Im
     }
 }
 
-/// Removes invalid addresses: NixOS would only notice them on the machine.
+/// Removes invalid IP addresses, which NixOS would only notice on the machine.
 fn remove_invalid_addresses(networking: &mut Part<'_>) {
     for interface in networking.below(&["interfaces"]).keys() {
         for family in ["ipv4", "ipv6"] {

@@ -17,7 +17,7 @@ use super::source::Part;
 use super::source::Source;
 use names::Names;
 
-/// A setting that only moves: its old path, and its new path below the cluster.
+/// A setting whose value is imported unchanged: its old path, and its new path below the cluster.
 type Move = (&'static [&'static str], &'static [&'static str]);
 
 const CLUSTER: &[Move] = &[
@@ -48,7 +48,7 @@ struct Import<'d> {
     machines: Names,
     /// Names of scripts that were imported.
     scripts: Vec<String>,
-    /// How many hooks have become scripts: hooks have no names, scripts need one.
+    /// How many hooks have become scripts. Hooks have no names, so this count is used to name their scripts.
     hooks: usize,
 }
 
@@ -132,7 +132,7 @@ fn import_cluster_settings(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-/// cozystack-bootstrap uses kube-vip as its load balancer.
+/// Imports the high-availability settings. cozystack-bootstrap uses kube-vip as its load balancer.
 fn import_ha(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["ha", "loadBalancer"];
     let enabled = part.flag(&["ha", "enabled"]).or_else(|| part.flag(&["ha", "enable"]));
@@ -183,8 +183,7 @@ fn import_reconciler(part: &mut Part<'_>, cx: &mut Import<'_>) {
     import_discovery_rules(&mut discovery, cx);
 }
 
-/// Imports the rules that choose a template by hardware. Their conditions were nested; here they are in one
-/// map.
+/// Imports the rules that choose a template by hardware. The nested conditions of each rule are flattened into one map.
 fn import_discovery_rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["autoConfiguration", "rules"];
     for (index, rule) in discovery.items(AT).into_iter().enumerate() {
@@ -222,7 +221,7 @@ fn import_discovery_rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-/// Takes a number of seconds, or a duration in the format of nix8s.
+/// Takes a duration from the source: either a number of seconds, or a duration in nix8s's format.
 fn seconds(part: &mut Part<'_>, path: &[&str]) -> Option<Value> {
     match part.peek(path)?.integer() {
         Some(seconds) => {

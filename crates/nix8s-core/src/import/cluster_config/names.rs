@@ -15,7 +15,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// The new name of something; `None` if nothing has the old name.
+    /// The new name for an old name; `None` if the old name is unknown.
     pub fn today(&self, name: &str) -> Option<&str> {
         self.today.get(name).map(String::as_str)
     }
@@ -41,14 +41,14 @@ pub fn to_dns_label(name: &str) -> String {
     if (form::LABEL.check)(plain).is_ok() { plain.to_owned() } else { "unnamed".to_owned() }
 }
 
-/// The names of a map's keys, with notes about those that change.
+/// Assigns new names to a map's keys, and adds a note for each name that changes.
 pub fn collect_key_names(part: &mut Part<'_>, path: &[&str]) -> Names {
     let mut names = Names::default();
     add(part, path, &mut names);
     names
 }
 
-/// The names of all machines.
+/// Assigns new names to all machines.
 pub fn collect_machine_names(part: &mut Part<'_>) -> Names {
     let mut names = Names::default();
     for kind in part.below(&["provisioners"]).keys() {

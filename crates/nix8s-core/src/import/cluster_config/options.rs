@@ -1,4 +1,4 @@
-//! Options of the provisioning modules of cozystack-bootstrap, which may be next to the other settings.
+//! Imports the options of cozystack-bootstrap's provisioning modules, which a document may contain next to the other settings.
 
 use serde_json::Value;
 

@@ -15,7 +15,8 @@ const KINDS: &[&str] = &["nixos-anywhere", "pxe", "terraform", "manual", "nixos-
 /// SSH settings, which each provisioner can give defaults for.
 const SSH: &[&str] = &["host", "port", "user", "keyFile"];
 
-/// Settings of any provisioner that only move: they are at its top level or below `defaults`.
+/// The settings of each provisioner whose values are imported unchanged. They are at the provisioner's top level or below
+/// `defaults`.
 const SETTINGS: &[(&str, &[Move])] = &[
     ("nixos-anywhere", &[(&["extraFlags"], &["extraFlags"]), (&["buildOnRemote"], &["buildOnRemote"])]),
     (
@@ -124,7 +125,7 @@ pub fn import_settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
 
 fn import_nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["provisioning", "nixos-anywhere", "kexec"];
-    // cozystack-bootstrap names the image as a Nix package, which cannot be imported; a path can.
+    // cozystack-bootstrap names the image as a Nix package, which cannot be imported. Only a path can be imported.
     let enable = part.flag(&["kexec"]).or_else(|| part.flag(&["kexec", "enable"]));
     match (enable, part.value(&["kexec", "image"])) {
         (Some(false), Some(_)) => {

@@ -11,7 +11,7 @@ use super::seconds;
 use crate::model::EXTENSION;
 use crate::syntax::tree::Tree;
 
-/// Steps of cozystack-bootstrap's own modules, which nix8s replaces by its own.
+/// The built-in steps of cozystack-bootstrap, which nix8s replaces with its own steps.
 const ITS_OWN: &[&str] = &[
     "check-ssh-keys",
     "nixos-anywhere-provision",
@@ -26,7 +26,7 @@ const ITS_OWN: &[&str] = &[
     "drbd-healthcheck",
 ];
 
-/// Reconcilers of cozystack-bootstrap, and the ones of nix8s that do the same.
+/// The reconcilers of cozystack-bootstrap, each with its equivalent in nix8s.
 const RECONCILERS: &[(&str, &str)] = &[
     ("nixos-anywhere", "machine"),
     ("pxe", "machine"),
@@ -36,7 +36,7 @@ const RECONCILERS: &[(&str, &str)] = &[
     ("drbd", EXTENSION),
 ];
 
-/// The hooks of its reconciler, and when they run.
+/// The hooks of cozystack-bootstrap's reconciler, each with the `when` value that it becomes.
 const HOOKS: &[(&str, &str)] = &[
     ("preProvision", "pre-provision"),
     ("postProvision", "post-provision"),
@@ -48,11 +48,11 @@ const HOOKS: &[(&str, &str)] = &[
     ("onError", "on-error"),
 ];
 
-/// What a hook belongs to.
+/// The owner of a hook.
 pub enum Of<'n> {
     /// A hook of the whole cluster.
     Cluster,
-    /// A machine, by its new name.
+    /// A hook of the machine with this new name.
     Machine(&'n str),
 }
 
@@ -100,7 +100,7 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, 
         cx.hooks += 1;
         let number = cx.hooks;
         let mut script = json!({ "name": format!("{when}-{number}"), "when": when });
-        // cozystack-bootstrap ran hooks on the computer that it ran on.
+        // cozystack-bootstrap ran hooks locally.
         script["where"] = "local".into();
         script["scope"] = if matches!(of, Of::Machine(_)) { "node" } else { "cluster" }.into();
         script[what] = body;
@@ -112,7 +112,7 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, 
     }
 }
 
-/// The command of a hook: a file, a program with arguments, or a bash script.
+/// Converts a hook's command (a file, a program with arguments, or a bash script) to a script's `run` or `text` key and its value.
 fn convert_hook_command(
     part: &mut Part<'_>,
     path: &[&str],

@@ -18,7 +18,7 @@ fn list_texts(tree: Option<&Tree>) -> Vec<String> {
         .collect()
 }
 
-/// Logs in as the first user with keys in the group `wheel`, if root cannot log in and colmena names no user.
+/// Makes the first member of `wheel` who has SSH keys the SSH user, if root cannot log in and colmena names no user.
 pub fn choose_admin(part: &Part<'_>, own: &[&str], draft: &mut Draft) {
     let read = |key| draft.get(&[own, &["ssh", key]].concat());
     if read("user").is_some() || read("rootLogin").is_none_or(|login| login != "no") {
@@ -55,7 +55,7 @@ pub fn copy_network(part: &Part<'_>, own: &[&str], (interface, length): (&str, i
     draft.put(&[own, &["network"]].concat(), network);
 }
 
-/// Names the disks that an installation erases. The layout stays in the machine's file.
+/// Copies the device paths of the disks that an installation erases. The layout stays in the machine's file.
 pub fn copy_disk_devices(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
     for name in part.below(&["disko", "devices", "disk"]).keys() {
         let path = ["disko", "devices", "disk", &name, "device"];
@@ -65,7 +65,8 @@ pub fn copy_disk_devices(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
     }
 }
 
-/// Notes a role that only NixOS could evaluate, such as `enable = lib.mkDefault true`. The role `none` would take k3s off the machine.
+/// Notes a role that only NixOS could evaluate, such as `enable = lib.mkDefault true`, and returns whether the role is unknown.
+/// Assuming the role `none` would remove k3s from the machine.
 pub fn note_unknown_role(part: &mut Part<'_>) -> bool {
     const PATHS: [&[&str]; 5] = [
         &[],

@@ -63,7 +63,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
-/// Builds a cluster. `None` when its name is invalid, which has been reported.
+/// Builds a cluster. `None` if its name is invalid; that error has already been reported.
 pub fn build_cluster(
     cx: &FleetContext<'_>,
     entry: &Entry,
@@ -158,7 +158,8 @@ fn collect_machines(members: Vec<Member<'_>>, has_cozystack: bool) -> BTreeMap<M
     machines.collect()
 }
 
-/// `provisioning.nixos-rebuild.flakeRef`. The names of systems in it are those of the machines.
+/// Reads `provisioning.nixos-rebuild.flakeRef` without its `#` fragment, because each system in the flake is named after its
+/// machine. `None` for the project's own directory.
 fn read_flake_ref(document: &Tree) -> Option<String> {
     let reference = get::text(document, &["provisioning", "nixos-rebuild", "flakeRef"])?;
     let flake = reference.split('#').next().unwrap_or_default();
@@ -250,14 +251,14 @@ fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, membe
     }
 }
 
-/// A number from 1 to 255, derived from the name, so that clusters in the same network rarely share one.
+/// Derives a VRRP id from 1 to 255 from the cluster's name, so that clusters in the same network rarely share an id.
 fn derive_vrrp_id(cluster: &ClusterName) -> u8 {
     let hash = digest::of(cluster.as_str().as_bytes());
     u8::from_str_radix(&hash[..2], 16).expect("digests are hexadecimal").max(1)
 }
 
-/// The configured first server, else the first control plane by name. A cluster without control planes gets its own
-/// name, which nothing uses.
+/// The configured first server, or else the first control plane by name. For a cluster without control planes, the cluster's name
+/// serves as an unused placeholder.
 fn choose_first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>]) -> MachineName {
     let named = get::text(tree, &["ha", "firstServer"]);
     let is_named = |m: &&Member<'_>| {

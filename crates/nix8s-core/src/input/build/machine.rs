@@ -73,7 +73,7 @@ struct Common<'c, 'd> {
     action: Action,
     /// The requirements for machines that the user installs.
     by_hand: ByHand,
-    /// Digests of machines that override nothing, by template settings and role.
+    /// A cache of the digests of machines that override nothing, keyed by template settings and role.
     shared: BTreeMap<(usize, Role), Arc<Parts>>,
 }
 
@@ -120,7 +120,7 @@ impl<'d> Members<'d> {
         let members = cluster.tree.get("members").map(Tree::entries).unwrap_or_default();
         let above = cluster.path.key("members");
         for entry in members {
-            // A value that is not a map has been reported.
+            // A value that is not a map has already been reported as an error.
             if is_extension(&entry.key) || !matches!(entry.tree.value, Value::Map(_)) {
                 continue;
             }
@@ -133,7 +133,7 @@ impl<'d> Members<'d> {
     }
 }
 
-/// The template of a member, and the templates that it extends. A cycle has been reported, and ends the list.
+/// The template of a member, and the templates that it extends. The list ends at a cycle, which has already been reported.
 fn list_templates(document: &Tree, member: &Tree) -> Vec<String> {
     let mut names = Vec::new();
     let mut next = get::text(member, &["node"]).or_else(|| get::text(member, &["node", "extends"]));
@@ -187,7 +187,7 @@ fn is_made_for_lima(document: &Tree, cluster: &Tree) -> bool {
     )
 }
 
-/// The settings with the disk that virtual machines of this kind have, if they name none.
+/// Adds the provisioner's default system disk to settings that name no disk.
 fn with_usual_disk(settings: Arc<Settings>, provisioner: Provisioner) -> Arc<Settings> {
     let SystemDisk::Usual(disk) = provisioner.row().disk else { return settings };
     if settings.disks.main.is_some() || !settings.install || settings.tree.get("disko").is_some() {
@@ -251,7 +251,8 @@ impl<'d> Common<'_, 'd> {
         Some(member)
     }
 
-    /// The settings of a member. `None` when its template does not exist: what else is missing is then unknown.
+    /// The settings of a member. `None` if the member's template does not exist, because it is then unknown which other settings
+    /// are missing.
     fn settings(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Settings>> {
         let template = member.get("node").and_then(Tree::text).and_then(|name| self.cx.settings.get(&*name));
         let tree = self.cx.templates.member(member, path, report);
@@ -362,7 +363,7 @@ fn read_ip(
         });
     }
     let all: Vec<IpAddr> = read_addresses(&entry.tree).collect();
-    // As one string it is invalid, which has been reported.
+    // If the two addresses are written as one string, the error has already been reported.
     if let [first, second] = all.as_slice()
         && first.is_ipv4() == second.is_ipv4()
         && !written.items().is_empty()

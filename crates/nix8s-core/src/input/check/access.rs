@@ -14,7 +14,7 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
-/// Checks how machines reach registries, and how people reach the API server.
+/// Checks the proxy, registry, OIDC and audit settings.
 pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
     let (proxy, path) = (cx.tree.get("proxy"), &cx.path.key("proxy"));
     check_required_key(proxy, "url", path, report);

@@ -12,7 +12,7 @@ use crate::model::Distribution;
 use crate::syntax::code;
 use crate::syntax::report::Report;
 
-/// Directories that are not for volumes; the first one is the root.
+/// System directories that must not hold volumes. The empty string stands for `/`.
 const OF_THE_SYSTEM: &[&str] =
     &["", "/boot", "/etc", "/home", "/nix", "/run", "/tmp", "/usr", "/var", "/var/lib", "/var/log"];
 

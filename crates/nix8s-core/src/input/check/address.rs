@@ -1,4 +1,4 @@
-//! Checks addresses: overlapping networks, machines inside of them, the virtual address.
+//! Checks IP addresses: overlapping networks, machine addresses inside the cluster's networks, and the virtual IP.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -79,7 +79,8 @@ pub fn check_addresses(
     check_addresses_outside_range(cx, ha, members, document, report);
 }
 
-/// Checks the addresses of bonds, VLANs and additional interfaces: a template would give the same ones to all of its members.
+/// Checks that the addresses of bonds, VLANs and additional interfaces are unique. A template would give the same addresses to all
+/// of its members.
 fn check_additional_addresses<'m>(
     members: &'m [Member<'_>],
     above: &Path<'_>,
@@ -158,7 +159,7 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     report_ip_version_mismatch(cx, kept, message, help, report);
 }
 
-/// Whether a machine has an address of the right IP version, but not as its first.
+/// Whether a machine has an address of the first Service network's IP version, but not as its first address.
 fn is_turned(member: &Member<'_>, services: Networks) -> bool {
     let first = Networks::from(services.first());
     member.machine.ip.is_some_and(|ip| !first.is_spoken_by(ip))
@@ -218,7 +219,7 @@ fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], re
     }
 }
 
-/// A network, the path of its setting and its place.
+/// A network, with the path and the source position of its setting.
 struct Net {
     name: String,
     net: IpNet,

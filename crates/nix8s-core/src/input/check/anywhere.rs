@@ -12,7 +12,7 @@ use crate::syntax::tree::Value;
 use crate::tool::nixos_anywhere::Flag;
 use crate::tool::nixos_anywhere::classify_flag;
 
-/// Checks the settings.
+/// Checks the phases and the extra flags of nixos-anywhere.
 pub fn check_anywhere_settings(document: &Tree, report: &mut Report) {
     let Some(anywhere) = document.at(&["provisioning", "nixos-anywhere"]) else { return };
     let root = Path::Root;
@@ -51,7 +51,8 @@ fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-/// Checks flags and the number of their arguments. Unknown flags are refused, because one could name another machine.
+/// Checks flags and the number of their arguments. Unknown flags are refused, because an unknown flag could select another
+/// machine.
 fn check_extra_flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(tree) = anywhere.get("extraFlags") else { return };
     let path = path.key("extraFlags");

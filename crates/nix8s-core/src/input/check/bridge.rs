@@ -15,7 +15,7 @@ use crate::syntax::tree::Tree;
 /// The MTU of a link for which none is configured.
 const DEFAULT_MTU: u32 = 1500;
 
-/// A mistake: its place, its message and its advice.
+/// A mistake: its source position, its message and its advice.
 type Mistake = (Span, String, String);
 
 /// Checks the bridges, the MTUs of VLANs, and that a machine with its address in a VPN has a network card.
@@ -118,7 +118,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
     mistakes
 }
 
-/// `network.dhcp` decides for the link with the machine's address.
+/// Finds a `dhcp` key on the link with the machine's address. Only `network.dhcp` applies to that link.
 fn find_misplaced_dhcp(settings: &Tree, network: &Tree) -> Option<Mistake> {
     let link = find_link(settings, &get::text(network, &["interface"])?)?;
     let flag = link.tree.get("dhcp").filter(|_| network.at(&["interfaces", &link.key]).is_none())?;
@@ -129,7 +129,7 @@ fn find_misplaced_dhcp(settings: &Tree, network: &Tree) -> Option<Mistake> {
     ))
 }
 
-/// Linux refuses an MTU for a VLAN that is larger than the MTU of its parent.
+/// Finds a VLAN whose MTU is larger than the MTU of its parent, which Linux refuses.
 fn compare_mtu(settings: &Tree, network: &Tree, vlan: &Entry) -> Option<Mistake> {
     let main = get::text(network, &["interface"]);
     let resolve = |name: String| find_bond(network, &name).map_or(name, |bond| bond.key.to_string());

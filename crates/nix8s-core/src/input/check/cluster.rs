@@ -92,7 +92,8 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
     }
 }
 
-/// Whether it is a control plane in the usual network of Lima, whose machines this computer reaches by ports.
+/// Whether a member is a control plane in Lima's default network, where this computer reaches machines only through forwarded
+/// ports.
 fn has_no_address_here(member: &Member<'_>) -> bool {
     let network = member.machine.vm.as_ref().and_then(|vm| vm.settings.get("network"));
     let is_usual =
@@ -182,7 +183,7 @@ fn check_first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mu
     }
 }
 
-/// Refuses a restart after every change with the action `test`, because a restart removes the tested system.
+/// Refuses `upgrade.reboot: always` together with the action `test`, because a reboot discards the tested system.
 fn check_test_action(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let always = get::text(cx.tree, &["upgrade", "reboot"]).is_some_and(|word| word == "always");
     let Some(member) = members.iter().find(|m| always && m.machine.action == Action::Test) else { return };

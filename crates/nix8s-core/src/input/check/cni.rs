@@ -1,4 +1,4 @@
-//! Checks `network.cni`: the pod network must suit the cluster, and be the only one.
+//! Checks `network.cni`: the pod network must suit the cluster, and no second pod network may be configured.
 
 use super::super::fleet::cni::Facts;
 use super::super::fleet::cni::find_pod_network;

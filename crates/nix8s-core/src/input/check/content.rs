@@ -37,7 +37,7 @@ pub fn check_required_key(tree: Option<&Tree>, key: &str, path: &Path<'_>, repor
     }
 }
 
-/// Reports a command that names no program: it would do nothing, successfully.
+/// Reports a command that names no program. Such a command would do nothing, and report success.
 pub fn check_command_not_empty(tree: &Tree, key: &str, path: &Path<'_>, report: &mut Report) {
     let Some(command) = tree.get(key) else { return };
     let first = match &command.value {
@@ -150,7 +150,8 @@ fn check_metallb(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-/// Backups are always encrypted with age, also if sops encrypts the secrets for other kinds of keys.
+/// Checks that backups have an age recipient. Backups are always encrypted with age, even if sops encrypts the secrets with other
+/// kinds of keys.
 fn check_backup_recipients(cx: &CheckContext<'_>, report: &mut Report) {
     let recipients = items(cx.tree, &["secrets", "recipients"]);
     let is_for_age = |recipient: &Tree| recipient.text().is_none_or(|text| text.starts_with("age1"));

@@ -1,4 +1,4 @@
-//! What the checks of a cluster read.
+//! The inputs that the checks of a cluster share.
 
 use crate::model::ClusterNetwork;
 use crate::model::Distribution;
@@ -12,20 +12,20 @@ use crate::syntax::tree::Tree;
 /// The context for checking a cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct CheckContext<'d> {
-    /// Its settings.
+    /// The cluster's settings.
     pub tree: &'d Tree,
-    /// Its entry in `clusters`.
+    /// The cluster's entry in `clusters`.
     pub entry: &'d Entry,
-    /// Its path in the document.
+    /// The cluster's path in the document.
     pub path: &'d Path<'d>,
     /// The distribution of Kubernetes.
     pub distribution: Distribution,
-    /// Its networks.
+    /// The cluster's networks.
     pub network: &'d ClusterNetwork,
 }
 
 impl CheckContext<'_> {
-    /// The place of a setting, or of the cluster if it is not set.
+    /// The source position of a setting, or of the cluster if the setting is absent.
     pub fn span(&self, path: &[&str]) -> Span {
         self.tree.at(path).map_or(self.entry.key_span, |tree| tree.span)
     }

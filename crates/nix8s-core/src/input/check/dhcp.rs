@@ -15,7 +15,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
-/// The first and the last address, if the boot server assigns addresses at all.
+/// The first and the last address of the DHCP range, if the boot server assigns addresses at all.
 fn read_range(document: &Tree) -> Option<(IpAddr, IpAddr)> {
     let dhcp = pxe::read_settings(document).dhcp;
     dhcp.range.filter(|_| dhcp.mode == DhcpMode::Full)

@@ -1,4 +1,5 @@
-//! Refuses settings of a distribution that its systems do not support. `nix/distributions` and `nix/ha` refuse the same.
+//! Refuses distribution settings that nix8s's NixOS modules do not support. `nix/distributions` and `nix/ha` refuse the same
+//! settings.
 
 use super::super::fleet::distribution_setting::FLANNEL;
 use super::super::get;
@@ -45,7 +46,7 @@ const KUBEADM: &[&str] = &[
 const PLACES: &[(&str, &str)] =
     &[("certificatesDir", "certificates"), ("etcd.external", "etcd"), ("etcd.local.dataDir", "etcd's data")];
 
-/// Ports of Kubernetes itself on control planes.
+/// The ports that Kubernetes itself uses on control planes.
 const TAKEN: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 10257, 10259];
 
 /// Checks the settings of the distribution.
@@ -85,7 +86,7 @@ fn check_api_port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     refuse_setting(cx, &["ha", "port"], code::PORT_TAKEN, message, help, report);
 }
 
-/// Checks that `pki` is complete, and that the distribution can use it.
+/// Checks that `pki` is complete, and that the distribution supports a user-supplied CA.
 fn check_own_authority(cx: &CheckContext<'_>, report: &mut Report) {
     let is_own = get::flag(cx.tree, &["pki", "external"]) == Some(true);
     let files = ["caCert", "caKey"];
@@ -121,7 +122,8 @@ fn check_own_authority(cx: &CheckContext<'_>, report: &mut Report) {
     }
 }
 
-/// Checks `network.mesh`: flannel encrypts traffic between machines, and it comes with k3s.
+/// Checks that the distribution and the pod network support `network.mesh: wireguard`. With k3s, the built-in flannel encrypts the
+/// traffic between machines.
 fn check_mesh(cx: &CheckContext<'_>, report: &mut Report) {
     let at = ["network", "mesh"];
     if cx.network.mesh != Mesh::Wireguard {

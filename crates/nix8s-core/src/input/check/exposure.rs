@@ -1,5 +1,5 @@
-//! Warns if the pod network is open to the internet. Its tunnel has no authentication, and `nix/distributions/tunnel.nix`
-//! can restrict the tunnel to members only if every machine names its interface.
+//! Warns if the pod network is open to the internet. The pod network's tunnel has no authentication, and
+//! `nix/distributions/tunnel.nix` can restrict the tunnel to members only if every machine names its interface.
 
 use std::net::IpAddr;
 
@@ -19,7 +19,7 @@ use crate::tool::terraform;
 /// How machines exchange the packets of pods.
 #[derive(Debug, Clone, Copy)]
 struct Tunnel {
-    /// What the firewall of a machine opens for the tunnel.
+    /// The port or protocol that a machine's firewall opens for the tunnel.
     port: &'static str,
     /// Whether nix8s can restrict the port to the addresses of members.
     can_be_restricted: bool,
@@ -37,7 +37,8 @@ pub fn check_tunnel_exposure(
         return;
     }
     let cloud_server = members.iter().find(|member| is_unprotected_cloud_server(document, member));
-    // Other machines may be behind a firewall that nix8s cannot see, so they get a warning only if a setting ends it.
+    // Other machines may be behind a firewall that nix8s cannot see, so they get a warning only if a setting can remove the
+    // exposure.
     let with_public_ip =
         || members.iter().find(|member| tunnel.can_be_restricted && member.machine.ip.is_some_and(is_public));
     let Some(exposed) = cloud_server.or_else(with_public_ip) else { return };
@@ -66,7 +67,7 @@ pub fn check_tunnel_exposure(
     });
 }
 
-/// The tunnel of the cluster's pod network; `None` if it asks for a key, or if nix8s opens no port for it.
+/// The tunnel of the cluster's pod network; `None` if the tunnel is authenticated with a key, or if nix8s opens no port for it.
 fn find_tunnel(cx: &CheckContext<'_>) -> Option<Tunnel> {
     let is_vxlan = match FLANNEL.find_in_distribution(cx.tree, cx.distribution) {
         Some((backend, _)) => backend == "vxlan",

@@ -7,11 +7,11 @@ use crate::syntax::report::Report;
 use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
-/// The sources of a cluster's objects: the table, the entries in it, and the keys with paths.
+/// Where a cluster's object sets name files: the table, the map of entries in that table, and the keys that hold paths.
 const SETS: [(&str, &str, &[&str]); 2] =
     [("manifests", "resources", &["file", "dir", "kustomize"]), ("helm", "charts", &["valuesFile"])];
 
-/// Reports missing files; `is_there` looks one up.
+/// Reports missing files. `is_there` says whether a path exists.
 pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Report) {
     let mut observation = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
         for entry in tree.entries().iter().filter(|entry| keys.contains(&&*entry.key)) {

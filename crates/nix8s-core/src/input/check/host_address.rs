@@ -10,8 +10,8 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Span;
 
-/// Reports an address that cannot belong to a machine, in a network with this prefix length if it is known. Returns
-/// whether it can.
+/// Reports an address that cannot belong to a machine, and returns whether the address is usable. `length` is the network's prefix
+/// length, if known.
 pub fn check_host_address(
     ip: IpAddr,
     length: Option<u8>,

@@ -18,13 +18,13 @@ use crate::syntax::tree::Tree;
 /// The number of members with a MAC address, in the whole document.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Uses {
-    /// Including those that have it from their template.
+    /// All members with the address, including members that inherit it from a template.
     pub all: u32,
-    /// Members that set it themselves.
+    /// The members that set the address themselves.
     pub own: u32,
 }
 
-/// The names of all machines in the fleet, with their places.
+/// The names of all machines in the fleet, with their source positions.
 pub type Names = BTreeMap<MachineName, Span>;
 
 /// MAC addresses and their uses.

@@ -1,4 +1,4 @@
-//! Refuses settings of k0s that its systems do not support. `nix/distributions/k0s` refuses the same.
+//! Refuses k0s settings that nix8s's NixOS modules do not support. `nix/distributions/k0s` refuses the same settings.
 
 use super::super::get::is_asked_for;
 use super::super::resolve::suggest_name;

@@ -1,4 +1,4 @@
-//! Refuses impossible disk layouts. `nix/disko/checks.nix` refuses the same.
+//! Refuses impossible disk layouts. `nix/disko/checks.nix` refuses the same layouts.
 
 use super::super::fleet::member::Member;
 use super::super::get;

@@ -1,4 +1,4 @@
-//! Checks the interfaces, bonds and VLANs of a machine. `nix/nixos/network.nix` refuses the same.
+//! Checks the interfaces, bonds and VLANs of a machine. `nix/nixos/network.nix` refuses the same settings.
 
 use super::super::fleet::member::Member;
 use super::super::get;
@@ -47,7 +47,7 @@ struct Links<'t> {
     named: Option<String>,
     /// Whether the machine has a MAC address of its own.
     has_mac: bool,
-    /// Whether an address that is missing has been reported, or is a misspelt key that has been.
+    /// Whether a missing `ip` has already been reported, either directly or as a misspelt key.
     is_reported: bool,
 }
 

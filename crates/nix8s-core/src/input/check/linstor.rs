@@ -1,4 +1,4 @@
-//! Checks that LINSTOR has what it needs: disks on enough machines.
+//! Checks that enough machines have disks for LINSTOR.
 
 use super::super::fleet::linstor;
 use super::super::fleet::linstor::Source;
@@ -13,7 +13,7 @@ use crate::syntax::tree::Span;
 /// The shortest name of a storage pool that Piraeus accepts.
 const NAME_MIN: usize = 3;
 
-/// Checks `linstor` of a cluster, and the disks for it.
+/// Checks a cluster's `linstor` settings and the members' LINSTOR disks.
 pub fn check_linstor(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let has_cozystack = cx.tree.get("cozystack").is_some_and(is_asked_for);
     let with_disks = members.iter().filter(|member| Source::of(member).is_some()).count();

@@ -1,4 +1,4 @@
-//! Checks that nix8s can log in to an installed machine and become root. `nix/nixos/users.nix` refuses the same.
+//! Checks that nix8s can log in to an installed machine and become root. `nix/nixos/users.nix` refuses the same settings.
 
 use super::super::fleet::member::Member;
 use super::super::get;
@@ -45,7 +45,7 @@ pub fn check_login(
         }
         return;
     }
-    // An invalid name has been reported.
+    // An invalid name has already been reported.
     if (form::USER.check)(user).is_err() {
         return;
     }

@@ -45,7 +45,7 @@ pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>
     }
 }
 
-/// `nix/profiles/default.nix` has the same names.
+/// The built-in profiles. `nix/profiles/default.nix` has the same names.
 const PROFILES: [&str; 5] = ["minimal", "base", "kubernetes", "control-plane", "worker"];
 
 fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
@@ -107,7 +107,8 @@ pub fn warn_about_empty_feature(feature: &Entry, above: &Path<'_>, report: &mut 
     }
 }
 
-/// Whether a machine has one disk and no settings that need the checks of disks. Saves time, because most are like that.
+/// Whether a machine has one disk and no settings that need the disk checks. Most machines qualify, so skipping the checks saves
+/// time.
 fn is_plain(tree: &Tree) -> bool {
     let install = tree.get("install").map(Tree::entries).unwrap_or_default();
     let disks = tree.at(&["install", "disks"]).map(Tree::entries).unwrap_or_default();
@@ -243,7 +244,7 @@ fn check_file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) 
     }
 }
 
-/// Refuses swap with kubeadm, whose kubelet does not start with it. The kubelets of k3s and k0s do.
+/// Refuses swap with kubeadm, whose kubelet does not start on a machine with swap. The kubelets of k3s and k0s accept swap.
 fn check_swap(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     if cx.distribution.row().accepts_swap || member.machine.role == Role::None {
         return;

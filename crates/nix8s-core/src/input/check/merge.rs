@@ -5,7 +5,7 @@ use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 
-/// Warns about each set of objects with `false`.
+/// Warns about each manifest with `serverSide: false`.
 pub fn check_server_side_apply(cx: &CheckContext<'_>, report: &mut Report) {
     let Some(sets) = cx.tree.at(&["manifests", "resources"]) else {
         return;

@@ -8,7 +8,7 @@ use crate::syntax::report::Report;
 use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
-/// Reports each of the members' `nixosModules` that does not exist; `is_there` looks one up in the project.
+/// Reports each of the members' `nixosModules` that does not exist. `is_there` says whether a path exists in the project.
 pub fn check_modules_exist(
     document: &Tree,
     templates: &Templates,
@@ -21,7 +21,7 @@ pub fn check_modules_exist(
         let members = clusters.key(&cluster.key);
         let members = members.key("members");
         for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
-            // Problems of templates have been reported.
+            // Problems in templates have already been reported.
             let settings = templates.member(&member.tree, &Path::Root, &mut Report::default());
             let modules = settings.as_ref().and_then(|settings| settings.get("nixosModules"));
             let at = members.key(&member.key);

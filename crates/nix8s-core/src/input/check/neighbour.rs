@@ -17,10 +17,10 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
-/// The use of an address.
+/// The owner of an address.
 struct Taken<'f> {
     cluster: &'f Cluster,
-    /// `None` if it is the vip of the cluster.
+    /// The machine; `None` if the address is the cluster's virtual IP.
     machine: Option<&'f Machine>,
 }
 
@@ -49,7 +49,7 @@ pub fn check_addresses_across_clusters(
     check_metallb_pools(document, clusters, &seen, report);
 }
 
-/// Checks that no MetalLB range has addresses of another cluster or of its MetalLB.
+/// Checks that no MetalLB range contains another cluster's addresses, or overlaps another cluster's MetalLB range.
 fn check_metallb_pools(
     document: &Tree,
     clusters: &BTreeMap<ClusterName, Arc<Cluster>>,
@@ -120,14 +120,14 @@ fn report_shared_address(
 enum Meets {
     /// Both are in the same network.
     Here,
-    /// It is not known whether they are in the same network.
+    /// It is not known whether the addresses are in the same network.
     Perhaps,
-    /// They are in different networks: they are reached through different jump hosts.
+    /// The addresses are in different networks, because they are reached through different jump hosts.
     Never,
 }
 
 impl Taken<'_> {
-    /// Describes the use for messages.
+    /// Describes the owner of the address, for messages.
     fn describe_owner(&self) -> String {
         match self.machine {
             Some(machine) => format!("the address of {}, a machine of {}", machine.member, self.cluster.name),
@@ -156,12 +156,12 @@ impl Taken<'_> {
         }
     }
 
-    /// Whether it is an external load balancer, which can serve several clusters on different ports.
+    /// Whether the address belongs to an external load balancer, which can serve several clusters on different ports.
     fn is_balancer(&self) -> bool {
         self.machine.is_none() && self.cluster.ha.mode == HaMode::External
     }
 
-    /// The path in its cluster, and the place.
+    /// The path of the address's setting within its cluster, and the setting's source position.
     fn place(&self, document: &Tree) -> (Vec<&str>, Span) {
         let keys = match self.machine {
             Some(machine) => vec!["members", machine.member.as_str(), "ip"],

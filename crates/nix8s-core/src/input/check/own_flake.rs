@@ -15,7 +15,7 @@ const OF_CLUSTER: &str = "audit clusterDomain cozystack domain etcd ha.interface
 
 const OF_MACHINE: &str = "boot extensions hardware install.disks k0s k3s kubeadm lima network nixos nixosModules profiles ssh.authorizedKeys ssh.rootLogin stateVersion";
 
-/// Reports each such setting.
+/// Reports each setting that would have to change a system from the user's `nixosConfigurations`.
 pub fn refuse_system_settings(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let mut refuse = |at: &[&str], help| {
         let message =
@@ -29,7 +29,7 @@ pub fn refuse_system_settings(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
         refuse(&["ha", "mode"], "set ha.mode: external, and let the flake provide the address");
     }
     for member in members {
-        // A MAC address identifies the machine.
+        // `network.mac` alone is allowed, because it only identifies the machine.
         let is_only_mac = |tree: &Tree| matches!(tree.entries(), [only] if &*only.key == "mac");
         for at in
             split(OF_MACHINE).filter(|at| member.settings.tree.at(at).is_some_and(|tree| !is_only_mac(tree)))

@@ -153,7 +153,7 @@ fn check_flag(cx: &CheckContext<'_>, flag: &PassedFlag, path: &Path<'_>, report:
         return;
     } else {
         let message = format!("{program} has no flag {name}");
-        // A flag of another release is rarely so close to a known flag.
+        // A name that differs from a known flag by one edit is probably a typo, and not a flag of another release.
         let is_misspelt = |known: &&str| name.len() > 5 && strsim::damerau_levenshtein(name, known) == 1;
         match (flag.program.list_flags().find(is_misspelt), find_nearest(name, flag.program.list_flags())) {
             (Some(known), _) => (code::BAD_FLAG, [message, format!("did you mean {known}?")]),

@@ -24,7 +24,7 @@ use crate::syntax::tree::Tree;
 pub struct Pool<'d> {
     /// The first and the last address.
     pub ends: (IpAddr, IpAddr),
-    /// Its index in the list.
+    /// The range's index in `metallb.addresses`.
     pub index: usize,
     /// The value in the document.
     pub tree: &'d Tree,

@@ -50,7 +50,7 @@ fn check_discovery_rules(document: &Tree, report: &mut Report) {
     }
 }
 
-/// The user's directory, or a provider that nix8s writes files for.
+/// Checks that Terraform has exactly one source of files: the user's directory, or a provider for which nix8s writes the files.
 fn check_terraform_source(document: &Tree, report: &mut Report) {
     let Some(configured) = document.at(&["provisioning", "terraform"]) else { return };
     if matches!(configured.value, Value::Map(_))

@@ -14,7 +14,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
-/// Checks the network of a machine with this address. `is_one`: whether the address can belong to a machine.
+/// Checks the network of a machine with this address. `is_one` says whether the address is a valid host address.
 pub fn check_machine_network(
     member: &Member<'_>,
     ip: IpAddr,
@@ -50,7 +50,8 @@ pub fn check_machine_network(
     }
 }
 
-/// The network of a machine's address, and whether the document has its prefix length. Otherwise it is the usual one of routers.
+/// The subnet of a machine's address, and whether its prefix length is configured. The default prefix length is 24 for IPv4 and 64
+/// for IPv6.
 pub fn find_subnet(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
     let configured = settings.at(&["network", "prefixLength"]).and_then(Tree::integer);
     let length =
@@ -103,7 +104,7 @@ pub fn list_links(settings: &Tree) -> impl Iterator<Item = &Entry> {
     kinds.filter_map(|kind| settings.at(&["network", kind])).flat_map(Tree::entries)
 }
 
-/// The static addresses of a link, with their places.
+/// The static addresses of a link, each with its node in the document.
 pub fn list_static_addresses(link: &Entry) -> impl Iterator<Item = (IpAddr, &Tree)> {
     let written = link.tree.get("addresses").map(Tree::items).unwrap_or_default();
     written.iter().filter_map(|tree| Some((tree.text()?.parse::<IpNet>().ok()?.addr(), tree)))

@@ -20,7 +20,8 @@ use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
-/// What users' reconcilers may depend on: the reconcilers in the list of `reconcile`, as a test there checks, and extensions.
+/// The names that users' reconcilers may depend on: the built-in reconcilers and extensions. A test in `reconcile` checks that
+/// this list matches the list of reconcilers there.
 pub const RECONCILERS: &[&str] = &[
     "secrets",
     "creation",
@@ -100,7 +101,7 @@ pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'
     check_phase_order(document, &phases, report);
 }
 
-/// Checks that the built-in phases keep their order: each depends on the one before.
+/// Checks that the built-in phases keep their order, because each phase depends on the previous phase.
 fn check_phase_order(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) {
     let names: Vec<&str> = list_built_in_phases().map(|(name, _)| name).collect();
     for pair in names.windows(2) {
@@ -130,7 +131,7 @@ fn read_phase_orders(document: &Tree) -> BTreeMap<&str, i64> {
     all
 }
 
-/// The scripts of a list, in which `name` is a key.
+/// Collects the scripts of a `scripts` list, in which each script has a `name` key.
 fn collect_listed_scripts<'d>(
     scripts: Option<&'d Tree>,
     path: &Path<'_>,
@@ -298,7 +299,7 @@ fn check_dependency_phase(
     }
 }
 
-/// Reports a cycle: removes scripts without dependencies until only cycles, and what depends on them, are left.
+/// Reports a dependency cycle. Scripts without dependencies are removed repeatedly, until only cycles and their dependents remain.
 fn report_cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Report) {
     let mut left: Vec<usize> = (0..all.len()).collect();
     loop {

@@ -1,4 +1,5 @@
-//! Checks the sizes of pod and service networks: each machine takes a part of the first, and the API server limits the second.
+//! Checks the sizes of the pod and service networks. Each machine takes a subnet of the pod network, and the API server limits the
+//! size of the service network.
 
 use ipnet::IpNet;
 
@@ -21,9 +22,10 @@ use crate::syntax::tree::Tree;
 /// The last minor release in which the API server kept one bit for each service address (`MultiCIDRServiceAllocator`
 /// and `DisableAllocatorDualWrite` are both on from 1.34).
 const LAST_WITH_BITS: u32 = 33;
-/// The most host bits of a service network in those releases, and with kubeadm in every release.
+/// The maximum number of host bits in a service network up to Kubernetes 1.33, and with kubeadm in every release.
 const SERVICE_BITS: u8 = 20;
-/// The most parts of a pod network, as a power of two: a limit of the controller manager for IPv6, and of kubeadm for both.
+/// The maximum number of node subnets in a pod network, as a power of two. The controller manager has this limit for IPv6, and
+/// kubeadm has it for both IP versions.
 const PARTS: u8 = 16;
 
 /// Checks the sizes of a cluster's networks.
@@ -79,7 +81,7 @@ fn check_service_network(cx: &CheckContext<'_>, version: &Version, net: IpNet, r
     }
 }
 
-/// Checks that the network has a part with this prefix length for every machine.
+/// Checks that the pod network has a subnet with this prefix length for every machine.
 fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) {
     let example = if net.addr().is_ipv4() { "10.42.0.0/16" } else { "fd42::/56" };
     let bits = length.checked_sub(net.prefix_len());
@@ -140,7 +142,7 @@ fn report_network_size(
     severity(report, Problem { code: code::NETWORK_SIZE, span, path, message, help: Some(help) });
 }
 
-/// The arguments of the controller manager in the document. Of several with the same name, the last one counts.
+/// The arguments of the controller manager in the document. If a name is repeated, the last value counts.
 fn read_controller_manager_arguments(cx: &CheckContext<'_>) -> Vec<(String, String)> {
     match cx.distribution {
         Distribution::K3s => {

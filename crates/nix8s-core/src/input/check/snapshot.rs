@@ -1,4 +1,4 @@
-//! Checks snapshots in buckets: k3s also deletes the old snapshots of other clusters if they are in the same place.
+//! Checks the S3 locations of etcd snapshots. If clusters share a location, k3s also prunes the other clusters' snapshots.
 
 use super::super::fleet::distribution_setting::DistributionSetting;
 use crate::model::Cluster;
@@ -26,7 +26,7 @@ struct Place<'d> {
     prefix: String,
 }
 
-/// Checks that no cluster would delete another one's snapshots.
+/// Checks that no cluster would delete another cluster's snapshots.
 pub fn check_snapshot_locations<'d>(
     document: &'d Tree,
     clusters: impl Iterator<Item = &'d Cluster>,

@@ -1,4 +1,4 @@
-//! Checks the settings for Terraform, of the machines of all clusters.
+//! Checks the Terraform settings across all clusters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 use crate::tool::terraform::RESERVED;
 
-/// Checks that Terraform can create the machines that it is to create, and destroys none of another cluster.
+/// Checks that Terraform can create the configured machines, and would not destroy another cluster's machines.
 pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, report: &mut Report) {
     let has_some = |cluster: &&Arc<Cluster>| {
         cluster.machines.values().any(|machine| machine.provisioner == Provisioner::Terraform)

@@ -15,7 +15,7 @@ pub fn is_offered(version: &Version, distribution: Distribution) -> bool {
 /// Parses a version in the format of a distribution.
 ///
 /// # Errors
-/// When it is not a version, or one of another distribution. Returns the message and a correction.
+/// If the text is not a version, or is a version of another distribution. The error has the message and a correction.
 pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, (String, Option<String>)> {
     let first_build = distribution.row().first_build;
     let suffix = first_build.map(|build| format!("+{build}")).unwrap_or_default();

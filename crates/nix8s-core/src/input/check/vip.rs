@@ -1,4 +1,4 @@
-//! Checks the address of the API: it must be unused, and in the network of the control planes.
+//! Checks the virtual IP of the API, which must be unused and in the subnet of the control planes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -117,7 +117,7 @@ fn find_other_default_route<'m>(member: &'m Member<'_>) -> Option<&'m str> {
     Some(&card.key)
 }
 
-/// What already uses an address, according to the settings of a member.
+/// Describes how a member's settings already use an address; `None` if they do not use it.
 fn find_address_use(member: &Member<'_>, vip: IpAddr) -> Option<String> {
     let (network, name) = (member.settings.tree.get("network"), &member.entry.key);
     if network.and_then(|network| get::parsed(network, &["gateway"])) == Some(vip) {

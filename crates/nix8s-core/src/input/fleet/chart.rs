@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-/// Where such a chart comes from, and where it goes.
+/// The source of a feature's chart, and the release that the chart is installed as.
 #[derive(Debug)]
 pub struct ChartRow {
     /// The name of its release.
@@ -18,13 +18,13 @@ pub struct ChartRow {
 }
 
 impl ChartRow {
-    /// Whether it has a namespace of its own, which has to be created.
+    /// Whether the chart has its own namespace, which has to be created.
     pub fn is_apart(&self) -> bool {
         self.namespace != "kube-system"
     }
 }
 
-/// Such a chart in a cluster.
+/// A feature's chart, with its values for one cluster.
 pub struct FeatureChart {
     /// The chart.
     pub row: &'static ChartRow,

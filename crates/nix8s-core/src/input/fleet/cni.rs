@@ -25,15 +25,15 @@ use crate::model::Networks;
 use crate::model::Role;
 use crate::syntax::tree::Tree;
 
-/// The API on every machine with k3s: the load balancer of the agent on workers, the API server on control planes.
+/// The local API endpoint on every k3s machine: the agent's load balancer on workers, and the API server on control planes.
 const K3S_API: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 6444);
 
 /// A pod network that is installed as a chart.
 #[derive(Debug)]
 pub struct PodNetworkRow {
-    /// Its chart, which has the name that it has in `network.cni`.
+    /// The chart, whose release name is also the value of `network.cni`.
     pub chart: ChartRow,
-    /// Whether it handles Services itself, so that the cluster needs no kube-proxy.
+    /// Whether the pod network handles Services itself, so that the cluster needs no kube-proxy.
     pub replaces_kube_proxy: bool,
     /// The values of the chart.
     values: fn(&Facts<'_>) -> Json,
@@ -87,7 +87,7 @@ pub const ALL: &[PodNetworkRow] = &[
     },
 ];
 
-/// The facts about a cluster that the values depend on.
+/// The facts about a cluster that the chart values depend on.
 pub struct Facts<'c> {
     /// The networks of the cluster.
     pub network: &'c ClusterNetwork,
@@ -97,7 +97,7 @@ pub struct Facts<'c> {
     pub endpoint: Option<SocketAddr>,
     /// Whether kube-proxy handles Services.
     pub has_kube_proxy: bool,
-    /// The addresses of the control planes, the first server first. `None` if one of them is not known yet.
+    /// The addresses of the control planes, starting with the first server. `None` if any address is not known yet.
     pub control_planes: Option<Vec<IpAddr>>,
     /// The number of machines that run pods.
     pub nodes: usize,
@@ -205,9 +205,9 @@ fn build_cilium_values(facts: &Facts<'_>) -> Json {
         "ipam": { "mode": "kubernetes" },
         "ipv4": { "enabled": has(true) },
         "ipv6": { "enabled": has(false) },
-        // Two replicas never run on one machine, so that the wait for the second would not end.
+        // Two replicas never run on the same machine, so with one machine the second replica would never become ready.
         "operator": { "replicas": facts.nodes.clamp(1, 2) },
-        // Its certificates would be created once, and never renewed.
+        // Hubble's certificates would be created once, and never renewed.
         "hubble": { "enabled": false },
         "kubeProxyReplacement": !facts.has_kube_proxy,
     });
@@ -222,8 +222,8 @@ fn build_cilium_values(facts: &Facts<'_>) -> Json {
     values
 }
 
-/// A pool with all defaults of Calico's operator (`pkg/controller/ippool/defaults.go`). The list of pools has one owner as a whole, so
-/// nix8s would keep removing the fields that the operator adds.
+/// An IP pool with all the defaults of Calico's operator (`pkg/controller/ippool/defaults.go`). Server-side apply gives the whole
+/// list of pools a single owner, so nix8s would otherwise keep removing the fields that the operator adds.
 fn describe_calico_pool(network: IpNet) -> Json {
     let (name, block_size, nat) = match network {
         IpNet::V4(_) => ("default-ipv4-ippool", 26, "Enabled"),
@@ -281,7 +281,7 @@ fn build_kube_ovn_values(facts: &Facts<'_>) -> Json {
         "stack": stack,
         "pods": { "cidr": {}, "gateways": {} },
         "services": { "cidr": {} },
-        // Without TLS, anyone who can reach its databases can change them.
+        // Without TLS, anyone who can reach kube-ovn's databases can change them.
         "enableSsl": true,
     });
     for (is_v4, key) in [(true, "v4"), (false, "v6")] {
@@ -295,7 +295,7 @@ fn build_kube_ovn_values(facts: &Facts<'_>) -> Json {
     }
     let masters: Vec<String> = facts.control_planes.iter().flatten().map(ToString::to_string).collect();
     json!({
-        // The first one initialises the database, and must be available when the others are not.
+        // The first node initialises the database, and must be available when the other nodes are not.
         "masterNodes": masters,
         "masterNodesLabels": { "kube-ovn/role": null, "node-role.kubernetes.io/control-plane": "" },
         "clusterDomain": facts.domain,

@@ -1,4 +1,4 @@
-//! `cozystack`: the Package that tells its operator what to install.
+//! `cozystack`: the Package that tells Cozystack's operator what to install.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::platform::PACKAGE;
 use crate::syntax::json;
 use crate::syntax::tree::Tree;
 
-/// The name of the object set with the Package. The pod network is installed with it.
+/// The name of the object set that contains the Package. This set also installs the pod network.
 pub const SET: &str = "cozystack";
 
-/// The namespace of its MetalLB.
+/// The namespace of Cozystack's MetalLB.
 pub const METALLB: &str = "cozy-metallb";
 
 /// Whether nix8s installs Cozystack, which is the default.
@@ -33,7 +33,7 @@ pub fn read_join_cidr(cozystack: &Tree) -> IpNet {
     Table::new(Some(cozystack), &COZYSTACK).below("network").parsed("joinCidr")
 }
 
-/// Adds the label by which Cozystack finds control planes: kubeadm leaves its value empty.
+/// Adds the label by which Cozystack finds control planes, with the value `true`. kubeadm leaves the value empty.
 pub fn add_control_plane_label(machine: &mut Machine) {
     let labels = &mut Arc::make_mut(&mut machine.node).labels;
     labels.entry("node-role.kubernetes.io/control-plane".to_owned()).or_insert_with(|| "true".to_owned());

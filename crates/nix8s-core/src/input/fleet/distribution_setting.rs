@@ -6,15 +6,15 @@ use crate::distribution::k3s::flags;
 use crate::model::Distribution;
 use crate::syntax::tree::Tree;
 
-/// A setting that the distribution's own settings may have as well, such as networks that a cluster keeps for its
-/// lifetime. The first of these fields takes precedence.
+/// A setting that can also be written in the distribution's own configuration, such as the pod and service networks. A value in
+/// the distribution's configuration takes precedence over the nix8s key.
 #[derive(Debug, Clone, Copy)]
 pub struct DistributionSetting {
     /// The flag of k3s.
     flag: &'static str,
     /// The key of kubeadm's `networking`.
     networking: &'static str,
-    /// The key of the document.
+    /// The path of the nix8s key in the cluster.
     pub own: &'static [&'static str],
 }
 

@@ -26,7 +26,7 @@ pub fn has_plugin(member: &Member<'_>) -> bool {
         && member.machine.role != Role::None
 }
 
-/// Labels the machines that get the plugin, and returns its objects if there are any such machines.
+/// Labels the machines that get the plugin, and returns the plugin's objects if there are any such machines.
 pub fn add_device_plugin(members: &mut [Member<'_>]) -> Option<ObjectSet> {
     let mut count = 0;
     for member in members.iter_mut().filter(|member| has_plugin(member)) {

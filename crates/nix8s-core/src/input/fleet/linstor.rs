@@ -31,7 +31,8 @@ pub const CHART: ChartRow = ChartRow {
     namespace: "piraeus-datastore",
 };
 
-/// The chart, unless one of the user's `own` charts and manifests, or something else, installs Piraeus.
+/// The Piraeus chart; `None` if Piraeus is installed in another way, such as by a chart or manifest in `own`, the user's object
+/// sets.
 pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let is_installed = is_on(cluster)
         && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
@@ -42,7 +43,7 @@ pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
         .map(|values| FeatureChart { row: &CHART, values })
 }
 
-/// The default values of Piraeus, also if its chart comes from a mirror.
+/// The default values of the Piraeus chart, which also apply if the chart comes from a mirror.
 pub fn choose_values(cluster: &Tree, release: &str) -> Option<Json> {
     let installs = release == CHART.name
         && is_on(cluster)
@@ -69,7 +70,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     }
     let brought = others.iter().find(|set| installs_piraeus(set));
     let mut objects = Vec::new();
-    // Cozystack has its own, also where the user installs it.
+    // Cozystack has its own LinstorCluster, even if the user installs Cozystack.
     if !cluster.get("cozystack").is_some_and(is_asked_for) {
         objects.push(object("LinstorCluster", "linstorcluster", &json!({})));
     }
@@ -78,7 +79,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
         written.unwrap_or_else(|| STORAGE_POOL.default_of(key).to_owned())
     };
     let (pool, kind) = (text("poolName"), text("type"));
-    // The order of members has no meaning.
+    // Sort by name, because the order of members in the document is not significant.
     let sources: BTreeMap<&MachineName, Source> =
         members.iter().filter_map(|member| Some((&member.machine.name, Source::of(member)?))).collect();
     for (name, source) in sources {
@@ -91,7 +92,7 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     }
     objects.extend(build_storage_classes(&pool, read_copy_count(cluster)));
     Some(ObjectSet {
-        // Nothing in a StorageClass can be changed in place. Existing volumes keep what they were made with.
+        // A StorageClass cannot be changed in place. Existing volumes keep the parameters that they were created with.
         replace: true,
         after: brought.map(|set| set.name.clone()),
         ..ObjectSet::of_feature("linstor", objects)
@@ -110,7 +111,7 @@ fn installs_piraeus(set: &ObjectSet) -> bool {
     }
 }
 
-/// What a machine has for LINSTOR.
+/// The storage that a machine provides to LINSTOR.
 pub enum Source {
     /// Whole disks, and a partition.
     Devices(Vec<String>),
@@ -119,7 +120,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// Reads it from a machine's settings; `None` if there is nothing, or the machine is no node.
+    /// Reads the storage from a machine's settings; `None` if the machine has no storage for LINSTOR, or is not a Kubernetes node.
     pub fn of(member: &Member<'_>) -> Option<Self> {
         if member.machine.role == Role::None {
             return None;
@@ -143,7 +144,7 @@ impl Source {
         }
     }
 
-    /// The pool in a LinstorSatelliteConfiguration. Piraeus makes it on empty devices, if it is not there yet.
+    /// The storage pool for a LinstorSatelliteConfiguration. Piraeus creates the pool on empty devices if it does not exist yet.
     fn pool(self, name: &str, kind: &str) -> Json {
         match self {
             Self::ThinProfile => {
@@ -166,8 +167,8 @@ fn object(kind: &str, name: &str, spec: &Json) -> Json {
     json!({ "apiVersion": "piraeus.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 
-/// One class for volumes on a single machine, and one for replicated volumes. Without quorum, programs wait instead of
-/// getting errors, and can be started on another machine.
+/// One StorageClass for volumes on a single machine, and one for replicated volumes. If a replicated volume loses quorum, its I/O
+/// is suspended instead of failing, and the workload can be started on another machine.
 fn build_storage_classes(pool: &str, copies: usize) -> [Json; 2] {
     let class = |name: &str, is_default: bool, binding: &str, parameters: &[(&str, &str)]| {
         let parameters: serde_json::Map<String, Json> = parameters

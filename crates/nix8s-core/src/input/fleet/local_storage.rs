@@ -1,4 +1,4 @@
-//! `localStorage`: volumes that are directories, made by Rancher's local-path-provisioner.
+//! `localStorage`: volumes in local directories, provisioned by Rancher's local-path-provisioner.
 
 use serde_json::Value as Json;
 use serde_json::json;
@@ -46,7 +46,7 @@ pub fn build_objects(cluster: &Tree, distribution: Distribution) -> Option<Objec
         "provisioner": "rancher.io/local-path",
         "volumeBindingMode": "WaitForFirstConsumer",
     });
-    // Its helpers mount directories of the machines.
+    // The provisioner's helper pods mount host directories.
     let labels = json!({ "pod-security.kubernetes.io/enforce": "privileged" });
     let mut objects = vec![
         json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE, "labels": labels } }),
@@ -92,7 +92,7 @@ fn build_config_map(path: &str) -> Json {
         "kind": "Pod",
         "metadata": { "name": "helper" },
         "spec": {
-            // It is needed most when a disk is full.
+            // The helper pod is needed most when a disk is full.
             "priorityClassName": "system-node-critical",
             "tolerations": [{ "operator": "Exists", "effect": "NoSchedule" }],
             "containers": [{ "name": "helper", "image": HELPER }],

@@ -18,7 +18,7 @@ pub struct Member<'d> {
     pub entry: &'d Entry,
     /// The machine.
     pub machine: Machine,
-    /// Its settings; most members share their template's.
+    /// The member's settings. Most members share the settings of their template.
     pub settings: Arc<Settings>,
 }
 
@@ -30,7 +30,7 @@ const TEMPLATES: Path<'static> = Path::Key(&Path::Root, "nodes");
 pub enum Owner<'p> {
     /// The member.
     Member(&'p Path<'p>),
-    /// Its template with this name, or one that this extends.
+    /// The member's template with this name, or a template that it extends.
     Template(Cow<'p, str>),
 }
 

@@ -1,4 +1,4 @@
-//! `metallb`: its chart, its pool of addresses, and how they are announced.
+//! `metallb`: the MetalLB chart, the address pool, and how the addresses are announced.
 
 use serde_json::Value as Json;
 use serde_json::json;
@@ -23,13 +23,14 @@ pub const CHART: ChartRow = ChartRow {
     namespace: "metallb-system",
 };
 
-/// The chart, unless one of the user's `own` charts and manifests, or something else, installs MetalLB.
+/// The MetalLB chart; `None` if MetalLB is installed in another way, such as by a chart or manifest in `own`, the user's object
+/// sets.
 pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
     let is_installed = Table::new(Some(metallb), &METALLB).flag("install")
         && !cluster.get("cozystack").is_some_and(is_asked_for)
         && !own.iter().any(is_installed_by);
-    // MetalLB speaks BGP itself, with IPv4 only. FRR is five more containers on each node.
+    // MetalLB's native BGP supports only IPv4. FRR adds five containers to each node, so it is enabled only for IPv6.
     let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
     let mut addresses = get::texts(metallb, &["addresses"]);
     addresses.extend(peers.iter().filter_map(|peer| get::text(peer, &["address"])));

@@ -33,13 +33,14 @@ pub fn build_chart(cluster: &Tree) -> Option<FeatureChart> {
     let nix8s = json!({ "job_name": "nix8s", "static_configs": [{ "targets": get::texts(cluster, &["monitoring", "targets"]) }] });
     let off = json!({ "enabled": false });
     let values = json!({
-        // It is a service of each machine, which also reports units of systemd, and works while the kubelet does not.
+        // The node exporter runs as a NixOS service on each machine, where it also reports systemd units, and keeps working when
+        // the kubelet is down.
         "nodeExporter": { "enabled": false, "forceDeployDashboards": true },
-        // These listen on the loopback interface, and would raise alerts for being down.
+        // These components listen only on the loopback interface, so Prometheus would report them as down.
         "kubeControllerManager": off, "kubeEtcd": off, "kubeProxy": off, "kubeScheduler": off,
         "prometheus": { "prometheusSpec": {
             "additionalScrapeConfigs": [build_node_exporter_job(), nix8s],
-            // Monitors and rules of other charts are found without a label of this one.
+            // Also select the monitors and rules of other charts, which lack this release's label.
             "podMonitorSelectorNilUsesHelmValues": false,
             "ruleSelectorNilUsesHelmValues": false,
             "scrapeConfigSelectorNilUsesHelmValues": false,
@@ -49,7 +50,7 @@ pub fn build_chart(cluster: &Tree) -> Option<FeatureChart> {
     Some(FeatureChart { row: &CHART, values })
 }
 
-/// The job that finds the exporter of each node. The chart's rules and dashboards expect its name.
+/// The scrape job for the node exporter of each node. The chart's rules and dashboards expect this job name.
 fn build_node_exporter_job() -> Json {
     let address = |regex: &str, replacement: &str| {
         json!({

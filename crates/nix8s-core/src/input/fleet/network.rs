@@ -80,7 +80,7 @@ fn find_built_in_pod_network(tree: &Tree, distribution: Distribution) -> Option<
             match provider.as_deref() {
                 _ if is_off => None,
                 Some("custom") => None,
-                // This Calico differs from the one of `network.cni`, and cannot be changed into it.
+                // k0s's Calico differs from the Calico of `network.cni`, and cannot be migrated to it.
                 Some("calico") => Some("k0s-calico".to_owned()),
                 _ => Some("kube-router".to_owned()),
             }
@@ -89,7 +89,8 @@ fn find_built_in_pod_network(tree: &Tree, distribution: Distribution) -> Option<
     }
 }
 
-/// The tenth address, the usual one of DNS. For smaller networks the first, which is reported.
+/// The tenth address of a service network, which is the conventional DNS address. If the network is too small, returns the network
+/// address, which a check then reports.
 pub fn compute_dns_address(net: ipnet::IpNet) -> IpAddr {
     let tenth = match net.network() {
         IpAddr::V4(ip) => IpAddr::V4(u32::from(ip).saturating_add(10).into()),

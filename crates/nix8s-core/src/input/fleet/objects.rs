@@ -19,14 +19,15 @@ use crate::syntax::json;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
-/// The charts and manifests of a cluster, each after the one that it depends on. `network` is the chart of the pod network.
+/// The charts and manifests of a cluster, in dependency order. `network` is the chart of the pod network.
 pub fn read_object_sets(cluster: &Tree, network: Option<FeatureChart>) -> Vec<ObjectSet> {
     let mut features = list_feature_charts(cluster);
     features.splice(..0, network);
     read_sets(cluster, &features)
 }
 
-/// The charts of the features that a cluster has, besides its pod network, unless the user's own charts and manifests install them.
+/// The charts of a cluster's features, except for the pod network and for features that the user's own charts and manifests
+/// install.
 pub fn list_feature_charts(cluster: &Tree) -> Vec<FeatureChart> {
     let own = read_sets(cluster, &[]);
     [
@@ -143,7 +144,8 @@ fn read_inline_content(tree: &Tree) -> ObjectSource {
     }
 }
 
-/// Sets in the configured order: each set in `order` depends on the one before. The others follow by name, without dependencies.
+/// Reads object sets in the configured order. Each set in `order` depends on the previous set. The other sets follow by name,
+/// without dependencies.
 fn read_in_order(
     cluster: &Tree,
     key: &str,

@@ -28,7 +28,7 @@ pub struct ClusterParts {
 }
 
 impl ClusterParts {
-    /// Collects the settings of the cluster and the document; `cluster` must have current keys.
+    /// Collects the settings of the cluster and the document. Deprecated keys in `cluster` must have been rewritten.
     pub fn of(document: &Tree, cluster: &Tree, distribution: Distribution, version: &str) -> Self {
         let own = distribution.to_string();
         let mut common = format!("{own} {version} ");
@@ -69,7 +69,7 @@ impl ClusterParts {
         let mut everywhere = String::new();
         append_values(&mut everywhere, document, &[&["users"]]);
         append_values(&mut everywhere, cluster, &[&["secrets", "sshPubKey"], &["proxy"]]);
-        // These open ports.
+        // These features open firewall ports.
         everywhere.extend(has_metallb.then_some("metallb;"));
         everywhere.extend(monitoring::is_on(cluster).then_some("monitoring;"));
         append_extension_keys(&mut everywhere, cluster);
@@ -79,7 +79,7 @@ impl ClusterParts {
     }
 }
 
-/// The digests of a machine with a role; `address` only if it is configured in the system.
+/// The digests of a machine with a role. `address` is given only if the address is configured in the NixOS system.
 pub fn digest_settings(
     settings: &Settings,
     cluster: &ClusterParts,
@@ -118,7 +118,7 @@ pub fn digest_settings(
         tree,
         &[&["extensions", "monitoring"], &["extensions", "storage"], &["extensions", "linstor"]],
     );
-    // The user that nix8s logs in with, and the port of sshd; written defaults change nothing.
+    // The SSH user and port affect the system, but writing their default values must not change the digest.
     for (key, usual) in [("port", "22"), ("user", "root")] {
         if get::text(tree, &["ssh", key]).is_some_and(|written| written != usual) {
             append_values(&mut rest, tree, &[&["ssh", key], &["ssh", "sudo"]]);
@@ -156,7 +156,7 @@ pub fn digest_settings(
             &[&["extensions", "gpu", "containerRuntime"], &["k3s"], &["kubeadm"], &["k0s"]],
             &[kubernetes],
         ),
-        // Without the names of disks: partitions are mounted by their own names.
+        // Disk paths are left out, because partitions are mounted by their own names.
         disks: section(
             &[
                 &["install", "profile"],
@@ -189,7 +189,7 @@ fn append_values(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
     }
 }
 
-/// NixOS options that are in no other part.
+/// Appends the NixOS options that belong to no other part.
 fn append_nixos_options(out: &mut String, tree: &Tree) {
     let elsewhere = ["boot", "hardware", "networking", "fileSystems"];
     let options = tree.get("nixos").map(Tree::entries).unwrap_or_default();
@@ -199,7 +199,7 @@ fn append_nixos_options(out: &mut String, tree: &Tree) {
     kept.iter().for_each(|key| append_values(out, tree, &[&["nixos", key]]));
 }
 
-/// Keys of third-party modules: all of them may affect the system.
+/// Appends the keys of third-party modules, all of which may affect the system.
 fn append_extension_keys(out: &mut String, tree: &Tree) {
     let keys = tree.entries().iter().map(|entry| &*entry.key);
     let mut own: Vec<&str> = keys.filter(|key| super::super::schema::matching::is_extension(key)).collect();

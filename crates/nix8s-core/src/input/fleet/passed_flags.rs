@@ -18,7 +18,7 @@ pub struct PassedFlag {
     pub name: String,
     /// Its value.
     pub value: Option<String>,
-    /// Its place in the document.
+    /// The flag's position in the document.
     pub span: Span,
     /// The key that holds the flag, relative to the cluster or the machine.
     pub key: String,
@@ -57,7 +57,7 @@ const K0S_COMPONENTS: [(&str, Program); 5] = [
     ("spec.storage.etcd.extraArgs", known_flags::ETCD),
 ];
 
-/// The value of a key with dots.
+/// The value at a dotted path, such as `k3s.config`.
 pub fn find_key<'t>(tree: &'t Tree, key: &str) -> Option<&'t Tree> {
     key.split('.').try_fold(tree, Tree::get)
 }
@@ -141,7 +141,7 @@ fn add_component_flags(mut passed: Vec<PassedFlag>) -> Vec<PassedFlag> {
             // A map has no text, which the checks report as a flag without a name.
             let passed =
                 split_flag(*program, flag.value.as_deref().unwrap_or_default(), flag.span, &flag.key);
-            // With `+=` and `-=`, k3s adds a value to its own value.
+            // With `+=` and `-=`, k3s adds the user's value to the value that k3s sets itself.
             inner.push(PassedFlag { name: passed.name.trim_end_matches(['+', '-']).to_owned(), ..passed });
         }
     }

@@ -15,7 +15,7 @@ use crate::provision::pxe::PXE;
 use crate::setting::form;
 use crate::syntax::tree::Tree;
 
-/// Asking all of them takes some seconds.
+/// The shortest heartbeat interval. Polling all discovered machines takes a few seconds.
 const SHORTEST: Duration = Duration::from_secs(1);
 
 /// Reads the settings of network boot.

@@ -1,4 +1,4 @@
-//! Reads what a machine's settings require of its hardware. `nix/nixos/network.nix` and `nix/disko/loader.nix` make the
+//! Derives a machine's hardware requirements from its settings. `nix/nixos/network.nix` and `nix/disko/loader.nix` build the
 //! system from the same settings.
 
 use super::super::get;
@@ -57,7 +57,7 @@ fn read_boot_needs(tree: &Tree) -> Needs {
         "GRUB".clone_into(&mut needs.loader);
         needs.firmware.extend((needs.architecture == "x86_64").then_some(Firmware::Bios));
     }
-    // Only Nix can tell what these options amount to.
+    // Only an evaluation can tell which firmware these options support.
     if tree.at(&["nixos", "boot", "loader"]).is_some() {
         needs.firmware.clear();
     }

@@ -34,7 +34,7 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
-/// The order of a user's phase without one: after all phases with an order.
+/// The order of a user's phase that sets no `order`. Such a phase runs after all phases that have an order.
 const ORDER_NONE: u32 = u32::MAX - 1;
 
 /// The events of `when`, without `phase`.
@@ -114,7 +114,7 @@ pub fn read_bootstrap(
     Bootstrap { phases, scripts: sort_scripts(scripts), reconcilers: read_reconcilers(document) }
 }
 
-/// The built-in phases with the user's changes, and the user's own, by order.
+/// The built-in phases with the user's changes, and the user's own phases, sorted by order.
 fn read_phases(document: &Tree) -> Vec<Phase> {
     let mut all = Bootstrap::default().phases;
     for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
@@ -135,7 +135,7 @@ fn read_phases(document: &Tree) -> Vec<Phase> {
 }
 
 impl Reader<'_, '_> {
-    /// The calls of an external provisioner are scripts, so that they are planned, recorded and retried like scripts.
+    /// Adds the calls of an external provisioner as scripts, so that the calls are planned, recorded and retried like any script.
     fn add_provisioner_calls(&mut self, document: &Tree, member: &Member<'_>, path: &Path<'_>) {
         let tables = [document.at(&["provisioning", "external"]), member.settings.tree.get("external")];
         let find_table = |key| tables.into_iter().flatten().rfind(|table| table.get(key).is_some());
@@ -177,7 +177,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Reads the scripts of a list, in which `name` is a key.
+    /// Reads the scripts of a `scripts` list, in which each script has a `name` key.
     fn read_list(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) {
         let path = path.key("scripts");
         for (index, tree) in tree.get("scripts").map(Tree::items).unwrap_or_default().iter().enumerate() {
@@ -265,7 +265,7 @@ impl Reader<'_, '_> {
         Some(Moment::Phase { name, order })
     }
 
-    /// The machines that the script names, in their order. `None` if it names none.
+    /// The machines in the script's `nodes`, in the written order. `None` if the script is not limited to certain machines.
     fn read_nodes(&self, tree: &Tree, owner: Owner<'_>) -> Option<Vec<MachineName>> {
         if let Owner::Member(name) = owner {
             return Some(vec![name.clone()]);
@@ -320,7 +320,7 @@ fn digest_of(body: &Body, deps: &BTreeSet<String>) -> String {
     digest::of(serde_json::to_string(&(body, deps)).expect("strings are JSON").as_bytes())
 }
 
-/// Sorts scripts by phase and dependencies, else in the order of the document. Cycles have been reported.
+/// Sorts scripts by phase and dependencies, and otherwise keeps the order of the document. Cycles have already been reported.
 fn sort_scripts(mut left: Vec<Script>) -> Vec<Script> {
     left.sort_by_key(|script| match script.when {
         Moment::Phase { order, .. } => order,

@@ -85,7 +85,8 @@ fn select_machines(machines: &[&Machine], name: &str) -> BTreeSet<MachineName> {
     named.map(|machine| machine.name.clone()).collect()
 }
 
-/// `nix/distributions/k3s/snapshots.nix` makes this file the environment of k3s.
+/// The secret file with the S3 keys for etcd snapshots. `nix/distributions/k3s/snapshots.nix` uses this file as the environment of
+/// k3s.
 fn derive_snapshot_keys(cluster: &Tree, machines: &[&Machine]) -> Option<SecretFile> {
     let read_key = |key| get::text(cluster, &["etcd", "snapshot", "s3", key]);
     let (access, secret) = (read_key("accessKey")?, read_key("secretKey").filter(|key| has_reference(key))?);
@@ -100,7 +101,8 @@ fn derive_snapshot_keys(cluster: &Tree, machines: &[&Machine]) -> Option<SecretF
     })
 }
 
-/// The modules in `nix/access` read these files when the container runtime or the Nix daemon starts.
+/// The secret files with the passwords of registries and the proxy. The modules in `nix/access` read these files when the
+/// container runtime or the Nix daemon starts.
 fn derive_password_files(
     cluster: &Tree,
     distribution: Distribution,

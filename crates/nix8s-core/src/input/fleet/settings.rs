@@ -33,29 +33,29 @@ use crate::syntax::tree::Value;
 /// The settings of a machine, parsed once per template and once per member that overrides something.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// All of them, resolved.
+    /// All settings, after templates are resolved.
     pub tree: Arc<Tree>,
-    /// Its role.
+    /// The machine's role.
     pub role: Option<Role>,
-    /// Its MAC address.
+    /// The machine's MAC address.
     pub mac: Option<MacAddr>,
-    /// How to reach it, as far as it is set.
+    /// The SSH settings that are written, without defaults.
     pub ssh: SshSettings,
     /// Labels, annotations and taints.
     pub node: Arc<NodeMeta>,
-    /// Its disks.
+    /// The machine's disks.
     pub disks: Arc<Disks>,
-    /// What the settings require of its hardware.
+    /// The hardware requirements that follow from the settings.
     pub requirements: Arc<Requirements>,
     /// Whether the installation partitions disks.
     pub install: bool,
-    /// The file on this computer with the key of its encrypted disks.
+    /// The file on this computer with the key of the machine's encrypted disks.
     pub disk_key: Option<String>,
-    /// How its disks are unlocked, if they are encrypted.
+    /// How the machine's disks are unlocked, if they are encrypted.
     pub encryption: Option<Arc<Encryption>>,
-    /// Its BMC, or Wake-on-LAN.
+    /// The machine's power control: a BMC, or Wake-on-LAN.
     pub power: Option<Arc<Power>>,
-    /// Whether its address is configured in its system.
+    /// Whether the machine's address is configured statically in its NixOS system.
     pub has_static_address: bool,
 }
 
@@ -153,7 +153,7 @@ fn read_disk_rule(tree: &Tree) -> Option<DiskRule> {
     })
 }
 
-/// Every disk in the settings, with its place.
+/// The document nodes of all disks that the settings name.
 pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
     let one = [
         ["install", "disks", "main"].as_slice(),
@@ -170,7 +170,7 @@ pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
     all
 }
 
-/// The settings that only an installation can change. Installed systems report the same (`nix/nixos/system.nix`).
+/// The settings that only an installation can change. Installed systems report the same settings (`nix/nixos/system.nix`).
 fn read_layout(tree: &Tree) -> BTreeMap<String, String> {
     if let Some(disko) = tree.get("disko") {
         let mut text = String::new();
@@ -201,7 +201,7 @@ fn read_layout(tree: &Tree) -> BTreeMap<String, String> {
     configured.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
-/// The devices of a disko configuration, with or without its level `devices`.
+/// The devices of a disko configuration, which may be written with or without the `devices` level.
 pub fn list_disko_devices(disko: &Tree) -> Vec<(String, crate::syntax::tree::Span)> {
     let disk = disko.at(&["devices", "disk"]).or_else(|| disko.get("disk"));
     let entries = disk.map(Tree::entries).unwrap_or_default();
@@ -226,7 +226,7 @@ pub struct SshSettings {
 }
 
 impl SshSettings {
-    /// Parses the map.
+    /// Parses the `ssh` map.
     pub fn read(ssh: Option<&Tree>) -> Self {
         let Some(ssh) = ssh else { return Self::default() };
         let sudo = [("none", Sudo::None), ("passwordless", Sudo::Passwordless), ("password", Sudo::Password)];
@@ -242,7 +242,8 @@ impl SshSettings {
         }
     }
 
-    /// The effective settings of a machine: its own, else those of its provisioner, else the defaults of nix8s.
+    /// The effective SSH settings of a machine: the machine's own values, or else its provisioner's `defaults`, or else the
+    /// defaults of nix8s.
     pub fn over(&self, defaults: &Self, ip: Option<std::net::IpAddr>) -> Ssh {
         let text = |own: &Option<String>, other: &Option<String>| own.clone().or_else(|| other.clone());
         Ssh {

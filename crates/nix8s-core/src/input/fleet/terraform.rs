@@ -1,4 +1,4 @@
-//! `provisioning.terraform` as the model has it.
+//! Reads `provisioning.terraform` and the settings of virtual machines into the model.
 
 use super::super::get;
 use crate::model::Provisioner;
@@ -28,12 +28,12 @@ pub fn read_vm_settings(document: &Tree, provisioner: Provisioner, machine: &Tre
     let (shared, own) = match provisioner {
         Provisioner::Terraform => (document.at(&["provisioning", "terraform", "defaults"]), "terraform"),
         Provisioner::Lima => (document.at(&["provisioning", "lima"]), "lima"),
-        // Machines whose addresses are learned are recorded like these.
+        // A machine whose address is learned at run time is recorded like a virtual machine without settings.
         other => return other.row().learns_address.then(VmSettings::new),
     };
     let entries = shared.into_iter().chain(machine.get(own)).flat_map(Tree::entries);
     let value = |tree| json::convert_without_nulls(tree);
-    // What every provisioner has is not about virtual machines.
+    // The keys that all provisioners share are not settings of the virtual machine.
     let configured =
         entries.filter(|entry| !matches!(&*entry.key, "ssh" | "hardwareConfig") || own == "terraform");
     let configured = configured.filter(|entry| entry.tree.value != crate::syntax::tree::Value::Null);

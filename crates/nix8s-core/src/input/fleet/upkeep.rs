@@ -1,4 +1,5 @@
-//! Reads the settings for disk unlocking, power control and maintenance windows. Invalid values have been reported, and count as missing.
+//! Reads the settings for disk unlocking, power control and maintenance windows. Invalid values have already been reported, and
+//! count as missing.
 
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
