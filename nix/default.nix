@@ -8,7 +8,7 @@ let
     outputs = import ./outputs { inherit nix8sLib; };
     # The program, apps, a development shell.
     tools = import ./outputs/tools.nix { inherit nix8sLib package; };
-    # The systems for which there are tools; a flake may set others.
+    # The platforms for which the tools are provided. A flake may override the list.
     systems =
       { lib, ... }:
       {
@@ -19,7 +19,7 @@ let
       };
   };
   parts = builtins.attrValues modules;
-  # Modules of nix8s 0.6 that the program has replaced; it reads the same configuration.
+  # Modules of nix8s 0.6 that the nix8s binary has replaced. The binary reads the same configuration.
   older = builtins.listToAttrs (
     map
       (name: {

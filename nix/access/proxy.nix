@@ -12,7 +12,7 @@ let
   environment = "/run/nix8s/proxy.env";
   password = "/var/lib/nix8s/secrets/proxy-password";
 
-  # The networks of the members, and not their addresses: running services must also reach a member that is added later.
+  # Lists the members' networks rather than their addresses, because running services must also reach members that are added later.
   direct = lib.unique (
     [
       "localhost"
@@ -59,7 +59,7 @@ let
     mv "$new" ${environment}
   '';
 
-  # Any answer other than a demand for a login shows that the proxy works. The name is reserved, so no server is asked.
+  # Any response other than a login challenge shows that the proxy works. The domain is reserved, so no real server is contacted.
   check = pkgs.writeShellScript "nix8s-check-proxy" ''
     url=${lib.escapeShellArg proxy.url}
     ${writeEnvironment} && set -a && . ${environment} || exit
@@ -87,7 +87,7 @@ lib.mkIf (proxy.url != null) {
       EnvironmentFile = lib.mkAfter [ "-${environment}" ];
     };
   });
-  # Without this variable, root's Nix commands bypass the daemon, and with it the proxy.
+  # Without this variable, root's Nix commands bypass the daemon, and therefore the proxy.
   environment.sessionVariables.NIX_REMOTE = needed "daemon";
   nix8s.healthChecks.proxy = check;
 }

@@ -41,7 +41,7 @@ let
       configs: (reduce .[] as $it ({}; .[$it.host] += ({ auth: $it | select(.username) | { username, password } } // {})
         + ({ tls: { ca_file: ($it.ca | values) } } // {}))) }
   '';
-  # k0s has containerd 2 from 1.36 on, and then accepts only its format.
+  # From 1.36 on, k0s has containerd 2 and accepts only version 3 of the configuration format.
   isVersion3 = distribution == "k0s" && lib.versionAtLeast cluster.minor "1.36";
   plugin = if isVersion3 then "io.containerd.cri.v1.images" else "io.containerd.grpc.v1.cri";
   forContainerd = ''
@@ -113,7 +113,7 @@ in
       (lib.mkIf (distribution != "k3s") {
         environment.etc = lib.listToAttrs (map writeHosts registries);
       })
-      # A pattern may match nothing, and NixOS checks containerd's configuration when the file does not exist.
+      # NixOS checks containerd's configuration before the imported file exists. Unlike a plain path, a glob may match nothing.
       (lib.mkIf (distribution == "kubeadm") {
         virtualisation.containerd.settings.imports = [ "${directory}/*.toml" ];
       })

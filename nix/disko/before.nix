@@ -1,5 +1,5 @@
-# Checks before anything is erased: what would stop the installation later stops it while all data is still
-# there. The hooks of the layouts repeat them.
+# Pre-flight checks: a problem that would stop the installation later stops it before any data is erased. The hooks of the layouts
+# repeat these checks.
 {
   lib,
   config,
@@ -53,7 +53,7 @@ let
     fi
   '';
 
-  # All scripts that erase begin with one of these, whatever names disko gives them.
+  # Every disko script that erases disks begins with `_destroy` or `_legacyDestroy`, whatever the script is called.
   first = lib.mkOption { apply = script: needsZfs + lib.optionalString isManaged looks + script; };
 in
 {

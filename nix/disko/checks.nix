@@ -1,4 +1,4 @@
-# Refuses configurations that no layout supports, with their path.
+# Rejects configurations that no layout supports. Each message names the configuration key.
 {
   lib,
   config,
@@ -39,8 +39,8 @@ let
   # The kernel numbers disks in the order in which they answer.
   isKernelName = device: builtins.match "/dev/(sd|nvme|vd|hd|xvd|mmcblk)[^/]*" device != null;
 
-  # The user has confirmed that the configured disks are erased, so modules may not add or change any: these
-  # are the configured devices.
+  # The devices in the configuration. The user has approved erasing exactly these disks, so NixOS modules may not add or change any
+  # disk.
   document =
     if node.disko != null then
       let
@@ -104,7 +104,7 @@ in
     ++ lib.optionals isLaidOut [
       (refuse (differs (made true) document.erased) "${document.key}: the configuration erases ${list document.erased}, but NixOS modules erase ${list (made true)}. You confirm which disks are erased from the configuration, so set them there, under install.disks or disko.")
       (refuse (differs (made false) document.kept) "${document.key}: the configuration keeps the data on ${list document.kept}, but NixOS modules keep ${list (made false)}. You confirm which disks are kept from the configuration, so set them there, under install.disks or disko.")
-      # With `raid`, the first data disk is erased together with the system's.
+      # With `raid`, the first data disk is erased together with the system disk.
       (refuse ((profile == "raid") != (node.install.profile or null == "raid"))
         "install.profile: the configuration has ${node.install.profile or "none"}, but NixOS modules have ${profile}. The profile raid erases other disks, so set it in the configuration."
       )
@@ -170,7 +170,7 @@ in
 
   warnings =
     let
-      # The only disk of a virtual machine has one name.
+      # If a virtual machine has only one disk, the kernel name of that disk is stable.
       isAlone =
         builtins.length managed == 1
         && builtins.elem node.provisioner [

@@ -7,7 +7,7 @@
   ...
 }:
 {
-  # The functions that all of them use.
+  # The building blocks that all layouts share.
   _module.args.parts = import ./parts.nix {
     inherit
       lib

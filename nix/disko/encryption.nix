@@ -1,6 +1,5 @@
-# Unlocking encrypted disks at boot. The key itself is on the machine only while disko formats, in memory. At
-# boot it is typed at a console (the other disks are tried with the same key), or comes from the method that
-# unlock.nix sets up.
+# Unlocks encrypted disks at boot. The key is on the machine only while disko formats the disks, and only in memory. At boot, the
+# key is typed at a console and then tried on the other disks too, or comes from the method that unlock.nix sets up.
 {
   lib,
   config,
@@ -21,7 +20,7 @@ in
     # The scripted initrd does not support TPMs.
     boot.initrd.systemd.enable = true;
 
-    # Only the order is set: a missing disk delays the boot until its timeout, but does not stop it.
+    # Only an ordering dependency: a missing disk delays the boot until its timeout, but does not stop the boot.
     boot.initrd.systemd.services.initrd-cleanup.after = map (
       name: "systemd-cryptsetup@${utils.escapeSystemdPath name}.service"
     ) (builtins.attrNames optional);

@@ -1,5 +1,5 @@
-# Services that need etcd's own disk: none of them starts with the empty directory under its mount point, and
-# an empty etcd.
+# Makes services wait for etcd's dedicated disk. Otherwise they could start with the empty directory under the mount point, and so
+# with an empty etcd.
 {
   lib,
   config,

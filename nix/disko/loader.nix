@@ -35,7 +35,7 @@ let
   generations = 10;
 
   inherit (config.boot.loader) efi grub;
-  # The boot server of nix8s does not answer installed machines, so network boot would only delay those.
+  # The nix8s boot server does not answer installed machines, so network boot would only delay their boots.
   keepsNetworkBoot = efi.canTouchEfiVariables && node.provisioner != "pxe";
   bootOrderPath = lib.makeBinPath [
     pkgs.efibootmgr
@@ -43,7 +43,7 @@ let
   ];
 in
 {
-  # Only the machine knows its boot loader, and an additional one would boot old systems.
+  # nix8s cannot guess the boot loader of an existing installation, and a second boot loader would boot old systems.
   assertions = [
     {
       assertion = !config.boot.loader.grub.enable || config.boot.loader.grub.mirroredBoots != [ ];
@@ -87,7 +87,7 @@ in
       grub = {
         enable = preferred true;
         efiSupport = preferred true;
-        # Every firmware finds it, even after the disk was moved to another machine.
+        # Every firmware finds the removable-media path, even after the disk was moved to another machine.
         efiInstallAsRemovable = preferred true;
         # disko adds the disks that have a BIOS boot partition.
         device = mkIf (isManaged || disko != null) (preferred "nodev");

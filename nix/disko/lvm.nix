@@ -1,5 +1,5 @@
-# Logical volumes: the root file system uses the whole system disk, or `rootSize` of it, with /var on the
-# rest. The data disks together are one volume in another group, which an installation keeps.
+# The LVM layout. The root file system uses the whole system disk, or `rootSize` of it, with /var on the rest. The data disks form
+# one logical volume in a second volume group, which an installation keeps.
 {
   lib,
   parts,

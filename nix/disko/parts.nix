@@ -1,6 +1,5 @@
-# The functions of layouts: partitions, file systems and disks. Partitions are named `nix8s-…`, by which nix8s
-# recognises its disks, and are mounted by these names, so that the order in which the kernel finds disks does
-# not matter.
+# The building blocks of layouts: partitions, file systems and disks. Partitions are labelled `nix8s-…`, which is how nix8s
+# recognises its disks. They are also mounted by label, so the order in which the kernel finds disks does not matter.
 {
   lib,
   config,
@@ -66,8 +65,8 @@ rec {
     content = gpt partitions;
   };
 
-  # Empties a disk. First the devices on its partitions are released, from the last to the first, because
-  # lsblk prints a device after the one that it is on.
+  # Wipes a disk. The devices on its partitions are released first, in reverse order, because lsblk prints each device after its
+  # parent.
   emptied = device: ''
     lsblk --noheadings --raw --output PATH,TYPE ${device} | tac | while read -r path type; do
       # lsblk lists a device twice if it is on two partitions.
@@ -87,7 +86,7 @@ rec {
     udevadm settle
   '';
 
-  # The second part of GRUB, for BIOS.
+  # The BIOS boot partition, which holds GRUB's second stage.
   bios =
     if isX86 then
       {
@@ -106,12 +105,12 @@ rec {
       type = "filesystem";
       format = "vfat";
       inherit mountpoint;
-      # It contains the random seed of systemd-boot.
+      # The partition contains the random seed of systemd-boot.
       mountOptions = [ "umask=0077" ] ++ mountOptions;
     };
   };
 
-  # Encrypted with a new key at each boot, so that old content is unreadable.
+  # Swap is encrypted with a new key at each boot, so that old content is unreadable.
   swap =
     if swapSize == null then
       null
@@ -138,8 +137,8 @@ rec {
         inherit content;
       };
 
-  # The same for partitions that contain more than the root file system: rootSize sets their size only if
-  # LINSTOR gets the rest.
+  # Like `body`, for a partition that contains more than the root file system: rootSize sets the partition's size only if LINSTOR
+  # gets the rest.
   pool = content: if share == true then body content else rest content;
   rest = content: {
     size = "100%";
@@ -147,7 +146,7 @@ rec {
     inherit content;
   };
 
-  # Without a file system: LINSTOR accepts nothing else.
+  # This partition has no file system, because LINSTOR accepts only empty devices.
   linstorPartition =
     if share == false then
       null
@@ -162,7 +161,7 @@ rec {
         priority = 350;
       };
 
-  # Encrypted if the configuration says so. A device that is not needed for booting must not prevent it.
+  # Wraps `content` in LUKS if encryption is enabled. A device that is not needed for booting must not block the boot.
   sealed =
     name: needed: content:
     if !encrypted then
@@ -196,7 +195,7 @@ rec {
 
   var = filesystem install.filesystem.type "/var" install.filesystem.options;
 
-  # Mounts in addition to the system, which may be missing without preventing a boot.
+  # An additional mount, which may be missing without blocking the boot.
   optionalMount =
     mountpoint:
     filesystem install.filesystem.type mountpoint (
@@ -207,11 +206,11 @@ rec {
       ]
     );
 
-  # Existing content is never formatted: disko considers unreadable content as empty, and unencrypted content
-  # as unformatted.
+  # Protects existing content from being formatted. disko treats unreadable content as empty, and unencrypted content as
+  # unformatted.
   keeping = content: content // { preCreateHook = stops.unlessSame content; };
 
-  # The system disk, with the `content` that the layout puts on it.
+  # The system disk, with the main partition that the layout supplies.
   mainDisk =
     name: partition:
     system main {
@@ -245,7 +244,7 @@ rec {
     };
   };
 
-  # Each data disk separately, at /var/lib/nix8s-data/0 and so on.
+  # Lays out each data disk separately. `mounted` mounts the disks at /var/lib/nix8s-data/0 and so on.
   dataDisks =
     disks: content:
     lib.listToAttrs (

@@ -1,5 +1,5 @@
-# Prevents switching to a system that looks for its root file system under another name than this machine's
-# disk has, because it would not boot: such a machine was partitioned by something else.
+# Prevents a switch to a system whose root device does not exist on this machine, because that system would not boot. This happens
+# if another tool has partitioned the machine.
 {
   lib,
   config,

@@ -50,8 +50,7 @@ lib.mkIf (parts.is "raid" && parts.data != [ ]) (
           in
           kept
           // {
-            # It has the same content as the first one, so it is erased, too; the kernel may have assembled
-            # the old mirror again.
+            # The second disk mirrors the first, so it is erased too. The kernel may have reassembled the old mirror.
             preCreateHook = kept.preCreateHook + parts.emptied second;
           };
       }
@@ -65,8 +64,8 @@ lib.mkIf (parts.is "raid" && parts.data != [ ]) (
     };
 
     boot = {
-      # Linux before 6.19 cannot read mirrors that 6.19 or later has created, and installers run later ones
-      # (`stops.unlessRead`). Machines that need out-of-tree modules keep the Linux of the release.
+      # Linux before 6.19 cannot read mirrors that 6.19 or later has created, and installers run such newer kernels
+      # (`stops.unlessRead`). Machines that need out-of-tree modules keep the default kernel of the NixOS release.
       kernelPackages = lib.mkIf (
         lib.versionOlder pkgs.linuxPackages.kernel.version "6.19"
         && lib.versionAtLeast pkgs.linuxPackages_latest.kernel.version "6.19"
@@ -85,7 +84,7 @@ lib.mkIf (parts.is "raid" && parts.data != [ ]) (
           (grub "/boot" parts.main)
           (grub "/boot-second" second)
         ];
-        # Copies the identity mark to both disks, so that the machine is recognised whichever is left.
+        # Copies the identity mark to both disks, so that the machine is still recognised if either disk fails.
         extraInstallCommands = ''
           if [ -d /boot/EFI/nix8s ] && [ -d /boot-second/EFI ]; then
             ${lib.getExe' pkgs.coreutils "cp"} -rT /boot/EFI/nix8s /boot-second/EFI/nix8s

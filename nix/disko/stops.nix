@@ -1,5 +1,5 @@
-# Conditions that stop an installation before it overwrites data: shell text for scripts that exit when a
-# command fails.
+# Checks that stop an installation before it overwrites data. Each check is a shell snippet for a script that exits when a command
+# fails.
 {
   lib,
   config,
@@ -27,8 +27,7 @@ rec {
   # nixos-anywhere writes a file with the disks that `nix8s apply --erase` may erase.
   isGivenUp = device: "grep -qxF ${escapeShellArg device} /run/nix8s-given-up 2>/dev/null";
 
-  # Stops if a partition or volume has other content. Content that several programs would recognise has no
-  # type at all.
+  # Stops if a partition or volume has content of another type. blkid reports no type at all for content with several signatures.
   unlessHolds = path: type: ''
     ${known path}
     if [ -n "$type" ] && [ "$type" != "${type}" ]; then
@@ -53,9 +52,9 @@ rec {
       fi
     '';
 
-  # Stops if the machine's own Linux could not read the arrays of the running one, which is that of an
-  # installer or of the previous system: since 6.19 arrays contain their block size, where earlier versions
-  # expect nothing. Uses only shell built-ins, because a check before a switch has no programs in its PATH.
+  # Stops if the new system's kernel could not read the RAID arrays that the running kernel writes. The running kernel belongs to
+  # an installer or to the previous system. Since 6.19, arrays record their block size in a field that earlier kernels expect to be
+  # empty. Uses only shell built-ins, because a pre-switch check has no programs in its PATH.
   unlessRead =
     let
       inherit (config.boot.kernelPackages.kernel) version;
@@ -68,7 +67,7 @@ rec {
       fi
     '';
 
-  # Stops if a disk is missing, or is listed under two names: one of them may be for a disk that is kept.
+  # Stops if a disk is missing, or is listed under two names. With two names, the disk could be both erased and kept.
   unlessThere =
     let
       all = map (disk: escapeShellArg disk.device) (builtins.attrValues devices.disk);
@@ -85,8 +84,7 @@ rec {
       fi
     '';
 
-  # Stops if a volume group is on a disk that is erased and on one that is kept: disko removes the whole
-  # group.
+  # Stops if a volume group spans a disk that is erased and a disk that is kept, because disko removes the whole group.
   unlessWhole =
     let
       paths =
@@ -120,9 +118,8 @@ rec {
     fi
   '';
 
-  # Stops if another disk has something with the names of this layout. File systems are mounted by the names
-  # of partitions, and volume groups, pools and arrays are found by theirs, so an older installation on an
-  # unlisted disk would be mistaken for this one.
+  # Stops if an unlisted disk uses one of this layout's names. Partitions, volume groups, pools and arrays are all found by name,
+  # so an older installation on that disk would be mistaken for the new installation.
   unlessAlone =
     let
       disks = builtins.attrValues devices.disk;
@@ -167,8 +164,8 @@ rec {
       ''}
     '';
 
-  # Stops if disks of a pool exist and the pool cannot be imported, because too many others are missing: disko
-  # would create a new pool on them. `paths` is where the shell reads them, and `import` how it tries.
+  # Stops if some disks of a pool exist but the pool cannot be imported because too many disks are missing: disko would create a
+  # new pool on the remaining disks. `paths` is the file that lists the devices, and `import` is the command that imports the pool.
   unlessPool = pool: paths: import: ''
     member=
     while read -r path; do
@@ -180,7 +177,7 @@ rec {
     fi
   '';
 
-  # The type of existing content in blkid; empty if there is none.
+  # Sets `$type` to blkid's type of the existing content, which is empty if there is no content.
   known = path: ''
     if [ ! -b "${path}" ]; then
       ${stop "${path} is not there: nothing is laid out before it is, or is taken out of the configuration"}
@@ -193,13 +190,13 @@ rec {
     fi
   '';
 
-  # The same for what disko is about to create; the variables belong to disko.
+  # Applies `unlessHolds` to the content that disko is about to create. disko sets `$device` and `$format`.
   unlessSame =
     content:
     unlessHolds "$device" (if content.type == "filesystem" then "$format" else types.${content.type});
 
-  # Stops if a disk has content other than the one that the layout keeps: all its partitions, with the numbers
-  # by which disko would name them again, no other ones of nix8s, and on each the expected content.
+  # Stops unless a data disk is empty or matches the layout. A matching disk has all of the layout's partitions, with the numbers
+  # that disko would give them, no other nix8s partitions, and the expected content on each partition.
   unlessData =
     name:
     let
@@ -233,8 +230,8 @@ rec {
       isManaged = ''[ "$ours" = ${escapeShellArg all} ]'';
     };
 
-  # The same for the second disk of a mirror, which is erased with the first: its only partitions of nix8s are
-  # those of such a disk. Swap may have been added or removed since.
+  # Like `unlessData`, for the second disk of a mirror, which is erased with the first. Its nix8s partitions must all be those of a
+  # second mirror disk. Swap may have been added or removed since the installation.
   unlessHalf =
     device:
     unlessManaged device {

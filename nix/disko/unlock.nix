@@ -1,7 +1,7 @@
 # Unlocks encrypted disks without a person: `install.encryption.unlock`.
 #
-# systemd-cryptsetup reads the TPM by itself. For Tang and SSH, a password agent answers its questions, so the prompt on the console
-# stays usable all the time.
+# systemd-cryptsetup reads the TPM by itself. For Tang and SSH, a password agent answers its password requests, so the console
+# prompt stays usable.
 {
   lib,
   config,

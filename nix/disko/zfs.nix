@@ -81,13 +81,13 @@ lib.mkIf (parts.is "zfs") {
       };
   };
 
-  # Virtual disks have no names with serial numbers, which ZFS would look for. Pools that the user imports may
-  # be on disks without partition names.
+  # By default, ZFS looks for device names with serial numbers, which virtual disks lack. The default stays if the user imports
+  # other pools, whose disks may have no partition labels.
   boot.zfs.devNodes = lib.mkIf (config.boot.zfs.extraPools == [ ]) (
     preferred (if parts.encrypted then "/dev/mapper" else "/dev/disk/by-partlabel")
   );
 
-  # Otherwise it gives up after a minute, and typing the passphrase may take longer.
+  # Otherwise the import gives up after a minute, and typing the passphrase may take longer.
   boot.initrd.systemd.services.zfs-import-nix8s.after = lib.mkIf parts.encrypted [
     "cryptsetup.target"
   ];

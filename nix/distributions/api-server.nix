@@ -62,7 +62,8 @@ let
     { inherit (audit) level; }
   ];
 
-  # The path of such a file depends only on its content. kubeadm gives the same path to every control plane.
+  # The path of a `toFile` file depends only on its content. This matters because kubeadm gives the same path to every control
+  # plane.
   policy = builtins.toFile "audit-policy.json" (
     builtins.toJSON {
       apiVersion = "audit.k8s.io/v1";

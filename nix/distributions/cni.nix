@@ -1,5 +1,5 @@
-# For pod networks that install themselves: their directories, with the reference plugins, one of which
-# (loopback) every runtime needs, and firewall rules for their pods.
+# Prepares a machine for a CNI that installs itself: the CNI directories, the reference plugins (every runtime needs `loopback`),
+# and firewall rules for pods.
 {
   lib,
   config,
@@ -25,9 +25,8 @@ in
     "/etc/cni/net.d".d.mode = "0755";
   };
 
-  # Copies, because links to the store are broken in pods that mount this directory. Files in the store have a
-  # timestamp in the first second of 1970, which distinguishes them from plugins that a DaemonSet has
-  # installed: these are kept.
+  # The plugins are copied, because symlinks to the store are broken in pods that mount this directory. Files from the store have a
+  # timestamp in the first second of 1970. Plugins with any other timestamp were installed by a DaemonSet, and are kept.
   systemd.services.nix8s-cni = {
     description = "Reference plugins for pod networks";
     wantedBy = [ "multi-user.target" ];

@@ -1,10 +1,9 @@
-# Revisions of nixpkgs that contain Kubernetes packages which the current one may not have, by minor release
-# and distribution. All are from its unstable channels, so that binary caches have them. nixpkgs contains one
-# release of Kubernetes, and for a while the last ones of k3s; for each, the revision with the highest known
-# patch release is listed.
+# Revisions of nixpkgs with Kubernetes packages that the current nixpkgs may lack, by minor release and distribution. All revisions
+# are from the unstable channels, so binary caches have the packages. nixpkgs contains one Kubernetes release, and keeps the last
+# few k3s releases for a while. Each entry is the revision with the highest known patch release.
 let
   nixpkgs = revision: hash: "github:NixOS/nixpkgs/${revision}?narHash=${hash}";
-  # Named after the version of `kubernetes` in it.
+  # Each revision is named after the version of its `kubernetes` package.
   v1_28_4 = nixpkgs "160b762eda6d139ac10ae081f8f78d640dd523eb" "sha256-AqgkGHRrI6h/8FWuVbnkfFmXr4Bqsr4fV23aISqj/xg%3D";
   v1_29_4 = nixpkgs "92d295f588631b0db2da509f381b4fb1e74173c5" "sha256-NQpYhgoy0M89g9whRixSwsHb8RFIbwlxeYiVSDwSXJg%3D";
   v1_30_2 = nixpkgs "0cb2fd7c59fed0cd82ef858cbcbdb552b9a33465" "sha256-iNYh7Kb0D%2BMQ8IHM4%2B8bT1bUS5RNW6gVSDe2yTO1aAk%3D";

@@ -25,17 +25,16 @@ in
     "net.ipv4.ip_forward" = needed 1;
     "net.bridge.bridge-nf-call-iptables" = needed 1;
     "net.bridge.bridge-nf-call-ip6tables" = needed 1;
-    # Each pod that watches files uses some of these. NixOS 25.11 and later set limits that are at least as high.
+    # Each pod that watches files uses inotify instances and watches. NixOS 25.11 and later set limits that are at least as high.
     "fs.inotify.max_user_instances" = preferred 8192;
     "fs.inotify.max_user_watches" = preferred 524288;
   }
-  # Forwarding also makes the machine ignore router advertisements, so it is enabled only if pods have such
-  # addresses.
+  # Forwarding also makes the machine ignore router advertisements, so it is enabled only if pods have IPv6 addresses.
   // lib.optionalAttrs (lib.hasInfix ":" cluster.network.podCidr) {
     "net.ipv6.conf.all.forwarding" = needed 1;
   };
 
-  # As long as kubelets may take to stop their pods; with a shorter time logind would not wait for them.
+  # Matches the kubelet's shutdown grace period. With a shorter delay, logind would not wait until the pods have stopped.
   services.logind = systemdSettings options.services.logind "Login" { InhibitDelayMaxSec = 30; };
 
   systemd.tmpfiles.settings.nix8s = {

@@ -19,7 +19,7 @@ in
 {
   inherit seconds;
 
-  # Null if there is no such expression.
+  # The cron expression for an interval, or null if cron cannot express the interval.
   cron =
     text:
     let

@@ -7,9 +7,9 @@
       179
       2380
       6443
-      # konnectivity: workers connect to it, for the API server.
+      # konnectivity: workers open the tunnels through which the API server reaches them.
       8132
-      # Control planes join through it.
+      # The join API for control planes.
       9443
       10250
     ];

@@ -1,7 +1,7 @@
 # k3s: one binary with its own containerd, whose version is that of the system.
 {
   module = ./k3s;
-  # The open ports, by role, for other machines and clients of the API. The pod network opens its own.
+  # The ports that are open to other machines and API clients, by role. The pod network opens its own ports.
   ports = {
     control-plane.tcp = [
       2379
@@ -24,7 +24,7 @@
   ];
   units = [ "k3s.service" ];
   swapAllowed = true;
-  # The interfaces of its own pod network.
+  # The interfaces of the built-in pod network.
   interfaces = [
     "cni0"
     "flannel.1"
@@ -32,8 +32,8 @@
     "flannel-wg"
     "flannel-wg-v6"
   ];
-  # The certificate of a machine's API, and the credentials for checking whether the API is ready. k3s refuses
-  # this check without a login, and its `/ping` answers even if the API does not work.
+  # The CA certificate of a machine's API server, and the credentials for the readiness check. k3s refuses this check without
+  # credentials, and its `/ping` answers even if the API does not work.
   api = {
     ca = "/var/lib/rancher/k3s/server/tls/server-ca.crt";
     login = "/var/lib/rancher/k3s/server/tls/client-admin";

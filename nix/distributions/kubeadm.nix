@@ -22,7 +22,7 @@
     "containerd.service"
   ];
   swapAllowed = false;
-  # It includes no pod network; these are the interfaces of the most common ones.
+  # kubeadm includes no pod network. These are the interfaces of the most common CNIs.
   interfaces = [
     "cni0"
     "flannel.1"
@@ -36,7 +36,7 @@
     "wireguard.cali"
     "ovn0"
   ];
-  # Kubernetes answers without a login whether its API is ready.
+  # The API server's readiness check needs no credentials.
   api = {
     ca = "/etc/kubernetes/pki/ca.crt";
     login = null;

@@ -1,8 +1,8 @@
-# The package for the cluster's Kubernetes version, from this nixpkgs or an earlier one, with assertions and
-# warnings about it.
+# Selects the package for the cluster's Kubernetes version, from this nixpkgs or an earlier revision, and returns it with
+# assertions and warnings.
 #
-# nixpkgs has one release of kubeadm at a time, and few of k3s. Clusters can be upgraded by only one minor
-# release at a time, and start with any version, so the versions in between are needed.
+# nixpkgs has one kubeadm release at a time, and only a few k3s releases. A cluster may start at any version, and upgrades by one
+# minor release at a time, so the intermediate versions are needed too.
 {
   lib,
   earlier ? import ./earlier.nix,

@@ -2,7 +2,7 @@
 # nix8s when the machine joins (`NodeMeta::list_registration_labels`). Later changes are made to the Node itself.
 { lib }:
 let
-  # The only labels in Kubernetes' own namespaces that a kubelet may set; with others it does not start.
+  # The only labels in the Kubernetes namespaces that a kubelet may set. With any other such label, the kubelet does not start.
   own = [
     "kubernetes.io/arch"
     "kubernetes.io/hostname"

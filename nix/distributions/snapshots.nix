@@ -11,7 +11,7 @@ let
   path = "clusters.${cluster.name}.etcd.snapshot";
   every = import ./interval.nix { inherit lib; };
   directory = if snapshot.dir == null then "/var/lib/nix8s/etcd-snapshots" else snapshot.dir;
-  # A file that exists once the machine is a member.
+  # A file that exists once the machine is an etcd member.
   key =
     {
       kubeadm = "/etc/kubernetes/pki/etcd/healthcheck-client.key";
@@ -30,7 +30,7 @@ in
     ];
     serviceConfig = {
       Type = "oneshot";
-      # It contains all Secrets.
+      # A snapshot contains all Secrets.
       UMask = "0077";
     };
     environment.ETCDCTL_API = "3";
@@ -52,7 +52,7 @@ in
     description = "Snapshots of etcd";
     wantedBy = [ "timers.target" ];
     timerConfig = {
-      # Machines that reboot more often than that get snapshots, too.
+      # Machines that reboot more often than the snapshot interval get snapshots, too.
       OnBootSec = "15min";
       OnUnitActiveSec = every.seconds snapshot.interval;
       RandomizedDelaySec = 60;

@@ -1,6 +1,6 @@
-# The UDP port through which machines exchange packets of pods. It has neither encryption nor authentication: a host
-# that can send packets to it can reach every pod. So it is open only to members, whose addresses the machine gets at
-# run time.
+# The UDP port of the tunnel that carries pod traffic between machines. The tunnel has neither encryption nor authentication, so
+# any host that can send packets to the port can reach every pod. The port is therefore open only to members, whose addresses the
+# machine gets at run time.
 {
   lib,
   config,
@@ -35,7 +35,8 @@ in
   config = lib.mkMerge [
     (lib.mkIf (port != null) { networking.firewall.allowedUDPPorts = [ port ]; })
 
-    # A table of its own, in addition to the system's firewall of any kind: packets that it drops stay dropped.
+    # A separate nftables table, which works with any kind of system firewall: no other rule can accept a packet that this table
+    # drops.
     (lib.mkIf (port != null && !isElsewhere && config.networking.firewall.enable) {
       nix8s.membership.files."vxlan.nft" = {
         # As long as an address is unknown, or there are no members yet, all hosts are accepted.
@@ -63,7 +64,7 @@ in
         description = "The network between pods is the members' alone";
         wantedBy = [ "multi-user.target" ];
         before = (import ./.).${cluster.distribution}.units;
-        # That unit may start by flushing the whole ruleset.
+        # nftables.service may flush the whole ruleset when it starts.
         partOf = [ "nftables.service" ];
         after = [
           "firewall.service"

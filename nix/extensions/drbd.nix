@@ -1,5 +1,5 @@
-# DRBD 9, which LINSTOR controls from inside Kubernetes: only the module. The kernel includes DRBD 8.4, and
-# `services.drbd` would start that with its own configuration files.
+# The DRBD 9 kernel module, which LINSTOR controls from inside Kubernetes. `services.drbd` is not used, because it would start the
+# kernel's built-in DRBD 8.4 with its own configuration files.
 {
   lib,
   config,
@@ -20,8 +20,7 @@ lib.mkIf config.nix8s.extensions.drbd.enable {
 
   environment.systemPackages = [ pkgs.drbd ];
 
-  # The pods of LINSTOR mount these directories, and look for a module to build there unless this one is
-  # loaded.
+  # The LINSTOR pods mount these directories, and try to build a module from them unless DRBD is already loaded.
   systemd.tmpfiles.settings.nix8s-drbd = lib.genAttrs [ "/usr/src" "/lib/modules" ] (_: {
     d.mode = "0755";
   });

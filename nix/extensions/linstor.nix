@@ -1,5 +1,5 @@
-# What LINSTOR needs of the machines, which runs in the cluster: DRBD, and tools and kernel modules for its
-# pools. Piraeus makes the pools, on disks that are not formatted here.
+# The host requirements of LINSTOR, which itself runs in the cluster: DRBD, and the tools and kernel modules for storage pools.
+# Piraeus creates the pools, on disks that nix8s leaves unformatted.
 {
   lib,
   config,
@@ -10,7 +10,7 @@
 let
   inherit (import ../lib/priority.nix { inherit lib; }) needed;
   inherit (cluster) linstor;
-  # It runs on nodes of Kubernetes.
+  # LINSTOR runs only on Kubernetes nodes.
   isNode = linstor.enable && node.role != "none";
   own = config.nix8s.extensions.linstor;
   hasDisks =
@@ -18,7 +18,7 @@ let
     && (own.disk or null != null || own.disks or [ ] != [ ] || own.partitionFromRoot or false != false);
 in
 lib.mkMerge [
-  # Above the default, and below all other definitions.
+  # This priority overrides the option's default, but no other definition.
   { nix8s.extensions.drbd.enable = lib.mkIf isNode (needed true); }
 
   (lib.mkIf ((isNode || hasDisks) && lib.hasPrefix "lvm" linstor.storage.type) {

@@ -1,5 +1,5 @@
-# A port at which a machine reports over HTTP whether its API is ready, for clients without a login: 200 or
-# 503, and nothing else.
+# An HTTP readiness endpoint for the machine's API server, for clients without credentials. The endpoint returns only the status
+# 200 or 503.
 port:
 {
   lib,

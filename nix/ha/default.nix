@@ -1,4 +1,4 @@
-# How the address of the API moves between control planes: one module for each mode, by name.
+# How the API endpoint fails over between control planes: one module for each mode, by name.
 {
   keepalived = ./keepalived.nix;
   kube-vip = ./kube-vip.nix;

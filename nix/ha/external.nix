@@ -1,4 +1,4 @@
-# Something outside nix8s holds the address: no service is needed.
+# The API endpoint is managed outside nix8s, so the machines need no service.
 {
   imports = [ ./vip.nix ];
 }

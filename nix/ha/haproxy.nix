@@ -1,4 +1,4 @@
-# HAProxy on the control planes, at a port of its own, in front of all API servers; keepalived holds the vip.
+# HAProxy runs on the control planes, on a separate port, and balances across all API servers. keepalived holds the VIP.
 {
   lib,
   config,
@@ -10,13 +10,13 @@ let
   row = (import ../distributions).${cluster.distribution};
   haproxy = lib.getExe config.services.haproxy.package;
   inherit (cluster.ha) port;
-  # HAProxy has no credentials: if the API requires a login, each control plane reports at this port whether
-  # its own API is ready.
+  # HAProxy has no credentials. If the API server's readiness check needs credentials, each control plane reports the readiness of
+  # its own API server on this port.
   says = if port == 6440 then 6441 else 6440;
   isAsked = row.api.login != null;
   servers = config.nix8s.membership.files."haproxy.cfg".path;
   taken = row.ports.control-plane.tcp ++ [
-    # Agents of k3s listen on this port, and every kubelet.
+    # The ports of the k3s agent, the kubelet, kube-proxy, the controller manager and the scheduler.
     6444
     10248
     10249
@@ -61,7 +61,7 @@ in
 
   systemd.services.haproxy = {
     after = [ "nix8s-membership.service" ];
-    # The default unit of the module has one file.
+    # The unit of the NixOS module reads only one configuration file.
     serviceConfig = {
       ExecStartPre = lib.mkForce [
         "${pkgs.coreutils}/bin/ln -sf ${haproxy} /run/haproxy/haproxy"

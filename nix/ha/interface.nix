@@ -1,5 +1,5 @@
-# A program that prints the interface for the vip: the configured one, else the one that has the machine's
-# address. It fails as long as there is none.
+# A script that prints the interface for the VIP: the configured interface, or else the interface that has the machine's address.
+# The script fails until there is such an interface.
 {
   lib,
   pkgs,
@@ -8,7 +8,7 @@
   config,
 }:
 let
-  # On a machine that uses other names for its interfaces there is no `eth0`.
+  # A machine with predictable interface names has no `eth0`.
   isThere =
     !config.networking.usePredictableInterfaceNames
     || builtins.match "eth[0-9]+" (toString cluster.ha.interface) == null;
@@ -20,7 +20,7 @@ let
       mac = lib.mapNullable lib.toLower node.network.mac;
     }
   );
-  # A bond has the MAC address of its first interface, and also the IP addresses: so the address is the best
+  # A bond shares the MAC address of its first interface, but only the bond has the IP addresses. So the IP address is the best
   # criterion.
   best = pkgs.writeText "interface.jq" ''
     map(select(.ifname != "lo") | . + { points: (

@@ -1,5 +1,5 @@
-# keepalived on the control planes: moves the vip to a machine whose API answers. Peers and priorities come
-# from the membership data, the password from a secret of the cluster; neither is part of the system.
+# keepalived on the control planes moves the VIP to a machine whose API server answers. Peers and priorities come from the
+# membership data, and the password from a cluster secret, so neither is part of the system.
 {
   lib,
   config,
@@ -114,7 +114,7 @@ in
     '';
   };
 
-  # It does not require the unit above, because that unit starts it.
+  # keepalived has no `Requires=` on nix8s-vip, because nix8s-vip starts keepalived.
   systemd.services.keepalived = {
     after = [
       "nix8s-vip.service"

@@ -1,6 +1,5 @@
-# kube-vip on the control planes: the machine that holds a lease in the API has the vip. With kubeadm it is a
-# static pod, because nodes reach the API through the vip from the beginning; with k3s it is a DaemonSet,
-# because k3s starts without the vip.
+# kube-vip on the control planes: the machine that holds a Lease has the VIP. With kubeadm, kube-vip is a static pod, because nodes
+# reach the API through the VIP from the beginning. With k3s, kube-vip is a DaemonSet, because k3s starts without the VIP.
 {
   lib,
   config,
@@ -33,8 +32,7 @@ let
     vip_subnet = if isV6 then "128" else "32";
     vip_leaderelection = "true";
     vip_leasename = "plndr-cp-lock";
-    # The components of Kubernetes wait as long before they give up a lease: a busy etcd does not move the
-    # vip.
+    # These are the lease timings of the Kubernetes components, so a busy etcd does not move the VIP.
     vip_leaseduration = "15";
     vip_renewdeadline = "10";
     vip_retryperiod = "2";
@@ -126,8 +124,8 @@ let
             nodeSelector."node-role.kubernetes.io/control-plane" = "true";
             priorityClassName = "system-node-critical";
             tolerations = [ { operator = "Exists"; } ];
-            # The manifest is the same on every machine, so it contains only settings of the whole cluster;
-            # without a name kube-vip uses the interface of the default route.
+            # The manifest is the same on every machine, so it contains only cluster-wide settings. Without an interface name,
+            # kube-vip uses the interface of the default route.
             containers = [
               (
                 container
@@ -230,7 +228,7 @@ in
           mv "$next" /etc/kubernetes/manifests/kube-vip.yaml
         '';
       };
-      # Pulled before kubeadm needs it, because kubeadm waits for the address that kube-vip provides.
+      # Pulls the image in advance, because kubeadm waits for the VIP that kube-vip provides.
       systemd.services.nix8s-kube-vip-image = {
         description = "The image of kube-vip";
         wantedBy = [ "multi-user.target" ];
@@ -242,7 +240,7 @@ in
         unitConfig.ConditionPathExists = "!${last}";
         path = [ pkgs.cri-tools ];
         serviceConfig = {
-          # No unit waits for it: kubelets pull missing images.
+          # No unit waits for the pull, because kubelets pull missing images themselves.
           Type = "exec";
           Restart = "on-failure";
           RestartSec = "30s";

@@ -1,5 +1,5 @@
-# A program that succeeds if the API at a port of this machine is ready: it has started, and etcd answers it.
-# With k3s only root can read the credentials for that.
+# A script that succeeds if the API server on a local port is ready: the server has started and can reach etcd. With k3s, only root
+# can read the credentials for this check.
 {
   lib,
   pkgs,
@@ -7,7 +7,7 @@
   api,
   port,
 }:
-# The local API server, not that at the vip: every API server's certificate is valid for the name kubernetes.
+# Connects to the local API server rather than the VIP. Every API server's certificate is valid for the name kubernetes.
 pkgs.writeShellScript "nix8s-api-is-ready-at-${port}" ''
   exec ${lib.getExe pkgs.curl} --noproxy '*' --silent --fail --max-time 2 --output /dev/null --cacert ${api.ca} \
     ${

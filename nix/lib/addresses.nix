@@ -1,4 +1,4 @@
-# Arithmetic for networks, as far as configurations need it: for IPv6 only networks that end in `::`.
+# The address arithmetic that configurations need. For IPv6, only networks that end in `::` are supported.
 { lib }:
 let
   toInt =
@@ -29,7 +29,7 @@ let
       };
 in
 {
-  # The nth address of a network; the network's own address if it is too small.
+  # The nth address of a network, or the network address if the network is too small.
   at =
     path: place: cidr:
     let

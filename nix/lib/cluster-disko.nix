@@ -1,7 +1,7 @@
 # Converts `cozystack.disko` of cozystack-bootstrap to `install`, or a custom layout to `disko`.
 { lib }:
 let
-  # Old and new paths of settings.
+  # Copies each setting in `moves` from its old path to its new path.
   moved =
     moves: from:
     builtins.foldl' (

@@ -19,7 +19,7 @@ let
   cluster = configured.name or "cluster";
   controlPlanes = configured.controlPlane or [ ];
   machines = controlPlanes ++ (configured.workers or [ ]);
-  # The hard-coded gateway, if machines are in its network.
+  # Whether all machines are in the network of the hard-coded gateway.
   isAtGateway =
     machines != [ ] && lib.all (machine: lib.hasPrefix "192.168.1." (machine.ip or "")) machines;
   member =

@@ -1,14 +1,13 @@
-# The outputs that nix8s reads, for one machine whose system is in the user's own flake, and is not made by nix8s.
-# The machine is outside Kubernetes; its system only gets what nix8s needs on it: who the machine is, and the way
-# back from a switch.
+# The outputs that nix8s reads, for one machine whose system is defined in the user's own flake. The machine is outside Kubernetes,
+# so nix8s adds only the machine's identity and automatic rollback to the system.
 {
   nixosConfigurations,
-  # Which of them it is.
+  # The name of the system in `nixosConfigurations`.
   name,
   cluster,
   machine,
   version,
-  # How nix8s installs it.
+  # The provisioner that installs the machine.
   provisioner,
 }:
 let
@@ -16,13 +15,13 @@ let
     nixosConfigurations.${name}
       or (throw "the flake has no nixosConfigurations.${name}; it has: ${toString (builtins.attrNames nixosConfigurations)}");
 
-  # What an installation erases, if the system lays out disks with disko.
+  # The disks that an installation erases, if the system lays out disks with disko.
   disks = builtins.mapAttrs (_: disk: { inherit (disk) device; }) (
     found.config.disko.devices.disk or { }
   );
   disko = if disks == { } then null else { devices.disk = disks; };
 
-  # Systems of `nix8s.lib` have all of it.
+  # Systems from `nix8s.lib` already have the nix8s modules.
   system =
     if found.config ? nix8s.system then
       found

@@ -2,7 +2,7 @@
 {
   nixpkgs,
   disko,
-  # The program, by system; null if it cannot be built on this computer.
+  # The nix8s package for each platform; null if it cannot be built on this computer.
   package ? null,
 }:
 let
@@ -68,7 +68,7 @@ let
     else
       null;
 
-  # The same with another nixpkgs.
+  # This library, built on another nixpkgs.
   on =
     nixpkgs:
     import ./. {

@@ -1,5 +1,4 @@
-# What holds where a document says nothing, from the schema that nix8s makes of its tables of keys
-# (crates/nix8s-core/src/input/schema).
+# The default values of the configuration, from the JSON Schema that nix8s generates (crates/nix8s-core/src/input/schema).
 { lib }:
 let
   of =
@@ -18,7 +17,7 @@ let
     else
       null;
 
-  # What can be switched on is off, unless it has a default.
+  # An `enable` key is false unless the schema gives it a default.
   table =
     schema:
     lib.mapAttrs (name: below: if name == "enable" then below.default or false else of below) (

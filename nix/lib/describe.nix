@@ -1,4 +1,4 @@
-# What nix8s reads of an evaluated system.
+# The description that nix8s reads from an evaluated system.
 { lib }:
 { config, pkgs, ... }@configuration:
 let

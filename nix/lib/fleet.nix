@@ -1,6 +1,6 @@
-# What a document means: every cluster and machine, with every default, under today's keys. Modules are handed this and
-# never compute it again. Defaults that depend on other settings are computed here and in Rust (crates/nix8s-core/src/input/fleet), and a
-# test compares them.
+# Resolves a configuration into all clusters and machines, with defaults applied and deprecated keys replaced. Modules receive the
+# result and never compute it again. Defaults that depend on other settings are computed both here and in Rust
+# (crates/nix8s-core/src/input/fleet), and a test compares the results.
 { lib }:
 let
   resolve = import ./resolve.nix { inherit lib; };
@@ -52,7 +52,7 @@ let
       else
         {
           minor = "${part 0}.${part 1}";
-          # Null matches any.
+          # Null matches any patch release.
           patch = part 3;
           text =
             if part 3 == null then
@@ -90,7 +90,7 @@ let
     "disk"
   ];
 
-  # The disk of virtual machines, which are alike.
+  # The default system disk, which is the same on all virtual machines of a provisioner.
   usualDisks = {
     lima = "/dev/vda";
     terraform = "/dev/sda";
@@ -246,7 +246,7 @@ let
       };
     };
 
-  # Whether a machine's packets may come from other addresses than those in the membership data.
+  # Whether a machine may send packets from addresses that are not in the membership data.
   hasUnlistedAddresses =
     { network, ... }:
     # In this case every interface requests an address.
@@ -309,8 +309,8 @@ let
           else
             "keepalived"
         );
-      # Settings that are fixed for the life of a cluster, as the distribution gets them: its own settings
-      # override those of nix8s.
+      # The effective value of a setting that is fixed for the life of a cluster. The distribution's own setting overrides the
+      # nix8s key.
       kept =
         flag: networking: otherwise:
         let
@@ -342,7 +342,7 @@ let
         given.network.serviceCidr or defaults.cluster.network.serviceCidr
       );
       hasCozystack = given ? cozystack && given.cozystack != { } && given.cozystack.enable or true;
-      # What connects pods, in a word, as Rust says it (crates/nix8s-core/src/input/fleet/network.rs).
+      # The name of the pod network, spelled as in Rust (crates/nix8s-core/src/input/fleet/network.rs).
       connects =
         let
           cni = given.network.cni or null;

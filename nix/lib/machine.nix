@@ -58,8 +58,8 @@ let
           dir = if builtins.isString given then given else "hardware";
           file = project + "/${dir}/${node.name}.nix";
           isLaidOut = node.disko != null || (node.install != null && node.install.disks.main != null);
-          # Found by searching the text: option values are known only after all modules were evaluated, and
-          # these definitions would conflict before.
+          # Searches the file's text, because option values are known only after all modules are evaluated, and the conflicting
+          # definitions would fail that evaluation first.
           hasFileSystems = lib.any (line: builtins.match " *fileSystems.*" line != null) (
             lib.splitString "\n" (builtins.readFile file)
           );
@@ -126,9 +126,9 @@ rec {
       fleet,
       cluster,
       node,
-      # Modules of an image that installs this machine, instead of those of its own system.
+      # The modules of an installer image for this machine, which replace the modules of the machine's own system.
       instead ? null,
-      # Modules in addition to those of its own system; the user's modules come after them.
+      # Additional modules for the machine's system. The user's modules come after these.
       also ? [ ],
       # The inputs of the user's flake.
       inputs ? null,

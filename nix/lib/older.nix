@@ -2,7 +2,7 @@
 # crates/nix8s-core/src/input/deprecated_keys.rs.
 { lib }:
 let
-  # Old and new paths; if both are set, the new one counts.
+  # The old and new paths of each key. If both are set, the new path wins.
   inCluster = [
     {
       from = [

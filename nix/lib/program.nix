@@ -1,4 +1,5 @@
-# nix8s-node for images, from files that `nix8s pxe images` puts next to a flake that it has written; null where there is none.
+# Packages nix8s-node for images, from the binary that `nix8s pxe images` puts next to its generated flake. Returns null if there
+# is no binary for the platform.
 { nixpkgs, folder }:
 system:
 let

@@ -54,7 +54,7 @@ let
       key: value: if above ? ${key} then lay (adds key) above.${key} value else withoutNulls value
     ) kept;
 
-  # Merges settings of a machine over the inherited ones; `path` is their path.
+  # Merges a machine's settings over the inherited settings. `path` is the configuration path for error messages.
   merge =
     path: above: below:
     let
@@ -87,7 +87,7 @@ let
     else
       inline nodes (from ++ [ name ]) "nodes.${name}" own;
 
-  # The same for an inline template.
+  # Resolves an inline template with everything that it extends.
   inline =
     nodes: from: path: own:
     let
@@ -98,7 +98,7 @@ in
 {
   inherit isMap;
 
-  # The settings of a member; `path` is its path.
+  # Resolves the settings of a member. `path` is the member's configuration path.
   member =
     nodes: path: member:
     let

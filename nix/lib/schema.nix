@@ -154,7 +154,8 @@ let
 
   type = schema: types.nullOr (bare schema);
 
-  # For `Written as a size such as 512M or 16G.` it is 512M; null if there is no example.
+  # Extracts an example from a description, as a list with at most one element: `Written as a size such as 512M or 16G.` yields
+  # 512M.
   exampleIn =
     text:
     let
@@ -173,7 +174,7 @@ let
       lib.removeSuffix "." (lib.replaceStrings [ "\"" ] [ "" ] first)
     );
 
-  # A list with one example, or an empty one: options that only contain others need none.
+  # A list with at most one example for a schema. Options that only contain other options need no example.
   exampleOf =
     schema:
     let

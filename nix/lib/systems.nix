@@ -3,7 +3,7 @@
   nixpkgs,
   disko,
   lib,
-  # The program, by system; null to leave it out of images.
+  # The nix8s package for each platform; null leaves nix8s out of images.
   package ? _: null,
 }:
 let
@@ -65,8 +65,7 @@ let
     )
   ) wanted.clusters;
 
-  # The keys for an image: those that can log in to the machine as root, as far as they are in the
-  # configuration.
+  # The SSH keys for an image: the keys in the configuration that can log in to the machine as root.
   keys =
     cluster: node:
     node.ssh.authorizedKeys
@@ -104,8 +103,8 @@ let
   # The machine files of a hive enable k3s themselves, which would start a cluster on each machine.
   withoutK3s.services.k3s.enable = lib.mkForce false;
 
-  # The system that `setup` installs from an image. Not `cleaned`: it stays in the boot menu, and that one would remove
-  # the cluster's data.
+  # The system that `setup` installs from an image. This system stays in the boot menu, so it must not be `cleaned`, which would
+  # remove the cluster's data when booted.
   onStick =
     cluster: node:
     if wanted.document.provisioning.iso.system or null == "minimal" then
@@ -120,7 +119,7 @@ let
     else
       configured.${node.name};
 
-  # Without Kubernetes, but with the user's other settings: how to connect to it, and its disks.
+  # A machine's system without Kubernetes, but with the user's other settings, such as access and disks.
   cleaned =
     cluster: node: modulesFor:
     machine {
@@ -135,7 +134,7 @@ let
       ];
     };
 
-  # All machines use the same system, so it cannot know which of them have static addresses.
+  # All machines share the minimal system, so the system cannot know which machines have static addresses.
   keepsAddress.systemd.network.networks."40-nix8s".networkConfig.KeepConfiguration =
     lib.mkForce "yes";
 
@@ -157,8 +156,8 @@ let
       }
     ) { minimal = modulesFor.${node.name} or [ ] ++ [ keepsAddress ]; };
 
-  # One for each CPU architecture in the cluster; the first one, x86_64 if there is any, has the name without
-  # a suffix.
+  # One discovery image for each CPU architecture in the cluster. The first image, x86_64 if the cluster has that architecture, has
+  # no suffix in its name.
   discovery =
     cluster:
     let
@@ -166,7 +165,7 @@ let
       found = lib.reverseList (lib.naturalSort (lib.unique (map (node: node.system) machines)));
       all = if found == [ ] then [ "x86_64-linux" ] else found;
       short = lib.removeSuffix "-linux";
-      # Those that boot over the network need one for their processor.
+      # Machines that boot over the network need an image for their architecture.
       others = lib.remove (builtins.head all) (
         lib.unique (map (node: node.system) (builtins.filter (node: node.provisioner == "pxe") machines))
       );
@@ -196,7 +195,7 @@ let
       map (system: lib.nameValuePair "${name}-${short system}" (image system [ ])) (builtins.tail all)
     );
 
-  # An image that installs any machine of a cluster: those with the CPU architecture of the first one.
+  # An image that installs any machine of a cluster that has the same CPU architecture as the first machine.
   everyone =
     cluster:
     let
@@ -207,7 +206,7 @@ let
       "${cluster.name}-iso" = machine {
         fleet = wanted;
         inherit cluster;
-        # It has no address of its own.
+        # The shared image has no static address.
         node = first // {
           ip = null;
           network = first.network // {
@@ -229,8 +228,7 @@ let
       };
     };
 
-  # For colmena, with which users deploy machines by hand: it connects in the same way as nix8s, and uses the
-  # same systems.
+  # A hive for colmena, with which users deploy machines by hand. The hive has the same SSH settings and systems as nix8s.
   hive =
     let
       nodes = lib.concatMapAttrs (
@@ -257,7 +255,7 @@ let
         targetUser = node.ssh.user;
       };
       imports = node.arguments.modules;
-      # What `nixosSystem` of the flake adds, which colmena does not call. Without it, the systems would differ.
+      # colmena does not call `nixosSystem`, which adds these settings. Without them, the systems would differ.
       nixpkgs.flake.source = preferred (nixpkgs.outPath or null);
       system.nixos = {
         versionSuffix = preferred nixpkgs.lib.trivial.versionSuffix;

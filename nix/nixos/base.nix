@@ -38,7 +38,7 @@ in
         "flakes"
       ];
     };
-    # Systems that nix8s may still need are protected by a root of their own (/nix/var/nix/gcroots/nix8s).
+    # Systems that nix8s may still need are protected by their own GC root (/nix/var/nix/gcroots/nix8s).
     gc = {
       automatic = preferred true;
       dates = preferred "weekly";
@@ -71,6 +71,6 @@ in
       "kernel.panic_on_oops" = preferred 1;
     };
   };
-  # Machines have no user at the console: everything that can start does, so that the machine can be reached.
+  # Machines have no user at the console, so a boot continues after a failure and the machine stays reachable.
   systemd.enableEmergencyMode = preferred false;
 }

@@ -32,7 +32,7 @@ in
     )
     {
       boot = {
-        # Boot messages and the emergency shell use the last one.
+        # Boot messages and the emergency shell use the last console.
         kernelParams = [
           "console=tty0"
           "console=${serial}"
@@ -48,8 +48,8 @@ in
       hardware = {
         enableRedistributableFirmware = preferred true;
         cpu = lib.genAttrs [ "intel" "amd" ] (vendor: {
-          # For both vendors if none is configured: the processor loads only its own. The file from
-          # nixos-generate-config has a default as well.
+          # If no vendor is configured, both vendors' microcode is included, and the processor loads only its own. The file from
+          # nixos-generate-config sets a default as well.
           updateMicrocode = mkIf (
             isX86
             && builtins.elem cpu.vendor [

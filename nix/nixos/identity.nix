@@ -1,6 +1,5 @@
-# The machine's identity: the first boot is recorded in the identity mark from the installation, and the mark
-# is copied to where an installer looks for it. An installer that finds none would treat the machine as a new
-# one.
+# The machine's identity. The first boot is recorded in the identity mark that the installation wrote, and the mark is copied to
+# where an installer looks for it. An installer that finds no mark would treat the machine as new.
 {
   lib,
   config,
@@ -49,7 +48,7 @@ in
       ESPS = lib.concatStringsSep " " esps;
     };
     serviceConfig.Type = "oneshot";
-    # Some of its commands may fail; the script checks the important ones itself.
+    # Some commands in the script may fail. The script checks the important commands itself.
     script = "set +e\n" + builtins.readFile ./identity/note.sh;
   };
 }

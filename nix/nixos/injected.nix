@@ -82,7 +82,7 @@ in
         wants = [ "network-online.target" ];
         after = [
           "network-online.target"
-          # This unit must notice the new file.
+          # The path unit must be active in order to notice the new role file.
           "nix8s-turn.path"
         ];
         path = [ pkgs.diffutils ];
@@ -119,7 +119,7 @@ in
       };
     })
     (lib.mkIf (token != null && isFirst && controlPlanes != [ ]) {
-      # Nor may it do so after it has lost the data of etcd (k3s-io/k3s#13623).
+      # The first server must not initialise a new cluster after it has lost its etcd data (k3s-io/k3s#13623).
       systemd.services.k3s.preStart = ''
         ${role}
         if [ -e /var/lib/rancher/k3s/server/db/etcd/member ] || [ "$(cat $file)" != "cluster-init: true" ]; then exit; fi

@@ -1,6 +1,5 @@
-# Virtual machines of Lima. Whenever Lima starts one, it logs in as its own user, at the address that the machine got by
-# DHCP, and waits until a file says that the machine has booted. The cluster uses the configured address, which never
-# changes.
+# Lima virtual machines. Whenever Lima starts a machine, Lima logs in as its own user at the machine's DHCP address, and waits
+# until a file says that the machine has booted. The cluster uses the configured address, which never changes.
 {
   lib,
   pkgs,
@@ -12,7 +11,7 @@ let
   configured = fleet.document.provisioning.lima or { };
   own = node.lima or null;
   network = (if own == null then { } else own).network or configured.network or "192.168.104.0/24";
-  # In other networks, a second card carries the cluster's traffic. nix8s gives it this address
+  # In other networks, a second card carries the cluster's traffic. nix8s derives that card's MAC address from this digest
   # (crates/nix8s-core/src/tool/lima.rs).
   digest = builtins.hashString "sha256" node.name;
   pair = at: builtins.substring at 2 digest;
@@ -24,7 +23,7 @@ let
 in
 {
   config = lib.mkIf (node.provisioner == "lima") {
-    # Its keys are among those that nix8s delivers.
+    # nix8s delivers the SSH keys of this user together with the other keys.
     users.users.lima.isNormalUser = true;
     security.sudo.extraRules = [
       {

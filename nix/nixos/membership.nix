@@ -86,7 +86,7 @@ in
       '';
       append = config.networking.hostFiles;
     };
-    # Until it is generated, the machine's own names are resolved without it (nss-myhostname).
+    # Until /etc/hosts is generated, nss-myhostname resolves the machine's own names.
     environment.etc.hosts.source = lib.mkForce cfg.files.hosts.path;
 
     systemd.services.nix8s-membership = {
@@ -123,7 +123,8 @@ in
     systemd.paths.nix8s-membership = {
       description = "Changes of who the members of the cluster are";
       wantedBy = [ "multi-user.target" ];
-      # A path unit starts before its service, which in this case is before the services of other path units.
+      # A path unit starts before its service. This service runs earlier in the boot than ordinary path units, so the default
+      # dependencies are off.
       before = [ "shutdown.target" ];
       conflicts = [ "shutdown.target" ];
       unitConfig.DefaultDependencies = false;

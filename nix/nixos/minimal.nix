@@ -1,5 +1,5 @@
-# The system of a machine that has left its cluster: it accepts logins, and has nothing of any distribution.
-# Data disks are unchanged.
+# The system of a machine that has left its cluster: it accepts logins, and removes the remains of every distribution. Data disks
+# are unchanged.
 { lib, pkgs, ... }:
 let
   rows = builtins.attrValues (import ../distributions);
@@ -39,7 +39,7 @@ in
       ];
     };
     serviceConfig.Type = "oneshot";
-    # Some of its commands may fail; the script checks the important ones itself.
+    # Some commands in the script may fail. The script checks the important commands itself.
     script = "set +e\n" + builtins.readFile ./minimal/clean.sh;
   };
 }

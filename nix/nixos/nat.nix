@@ -1,5 +1,5 @@
-# Lets members reach each other through NAT. Kubernetes, etcd and the pod network use only the members' own addresses;
-# each machine exchanges the address of a member in another network for that member's public address, and back.
+# Lets members reach each other through NAT. Kubernetes, etcd and the pod network use only the members' own addresses. For a member
+# in another network, each machine rewrites that address to the member's public address, and back.
 #
 # The rules are stateless, because kube-proxy has already used conntrack's only translation for packets to a Service.
 {
@@ -43,7 +43,7 @@ lib.mkIf cluster.network.hasPublicAddresses {
     description = "Reach members in other networks at their public addresses";
     wantedBy = [ "multi-user.target" ];
     before = (import ../distributions).${cluster.distribution}.units;
-    # That unit may start by flushing the whole ruleset.
+    # nftables.service may flush the whole ruleset when it starts.
     partOf = [ "nftables.service" ];
     after = [
       "nftables.service"

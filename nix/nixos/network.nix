@@ -28,9 +28,8 @@ let
     interface: lib.findFirst (bridge: builtins.elem interface (portsOf bridge)) null bridgeNames;
   ports = lib.concatMap portsOf bridgeNames;
 
-  # The link with the machine's address: the configured interface (or its bond, if it is part of one), else
-  # the only bond, else the one with the MAC address, else any that gets an answer by DHCP. `name` is null if
-  # only the machine can find out.
+  # The link with the machine's address. In order of preference, this is the configured interface (or its bond), the only bond, the
+  # card with the configured MAC address, or any card that gets a DHCP lease. `name` is null if the name is known only at run time.
   named = network.interface;
   # The VPN configures its own interface. That interface has a kind, so the main link then matches nothing.
   isOnVpn = import ../lib/is-vpn.nix named;
@@ -49,7 +48,7 @@ let
     else
       { name = named; };
 
-  # Only hardware: bonds, VLANs and the interfaces of CNIs have a kind, and may have the same MAC address.
+  # Matches only physical cards. Bonds, VLANs and CNI interfaces have a kind, and may share a card's MAC address.
   match =
     main.match or (if main.name == null then { Type = "ether"; } else { Name = main.name; })
     // optionalAttrs (!(isVirtual main.name)) { Kind = "!*"; };
@@ -68,8 +67,8 @@ let
     else
       given;
   unsaid = builtins.filter (vlan: written vlan == null) (builtins.attrNames vlans);
-  # The default parent of other links: the link with the machine's address, or its parent if it is a VLAN
-  # itself. An interface that is identified only by its MAC address is matched by that.
+  # The default parent of VLANs: the link with the machine's address, or that link's parent if the link is a VLAN itself. A card
+  # without a configured name is identified by its MAC address.
   base =
     if !(vlans ? ${toString main.name}) then
       main.name
@@ -81,7 +80,7 @@ let
       network.mac
     else
       null;
-  # Null is the link with the machine's address.
+  # The parent of a VLAN. Null means the link with the machine's address.
   parent =
     vlan:
     let
@@ -100,8 +99,7 @@ let
     else
       null;
 
-  # When networkd restarts it removes addresses that it does not know, but the cluster's address is managed by
-  # another program.
+  # When networkd restarts, it removes addresses that it does not know, but another program manages the cluster's VIP.
   keepsVip =
     node.role == "control-plane"
     && builtins.elem cluster.ha.mode [
@@ -110,7 +108,7 @@ let
       "haproxy"
     ];
 
-  # If SSH uses another address than the cluster, its answers must leave through the card with that address.
+  # If SSH uses a different address than the cluster, SSH replies must leave through the card with that address.
   isReachedAside = node.ssh.host != null && node.ssh.host != node.ip;
 
   mainNetwork = {
@@ -129,8 +127,8 @@ let
       )
       ++ own main.name;
     dhcpV4Config = optionalAttrs network.dhcp {
-      # The same as in installers: with another identifier (that of networkd is derived from the machine id,
-      # which changes with each installation) a server would assign another address.
+      # Installers use the same identifier. With a different identifier, the DHCP server would assign a different address. The
+      # default of networkd is derived from the machine id, which changes with each installation.
       ClientIdentifier = "mac";
       # Configured name servers have priority over those from DHCP.
       UseDNS = network.nameservers == [ ];
@@ -173,8 +171,8 @@ let
     builtins.attrNames (interfaces // vlans // bridges)
   );
 
-  # A second card with a gateway: it answers the packets for its own addresses, independently of the default
-  # route. Each one has its own routing table for that.
+  # An additional card with a gateway has its own routing table, so replies from the card's addresses leave through that card
+  # regardless of the default route.
   aside =
     name:
     let
@@ -260,8 +258,8 @@ let
       ) names
     );
   otherNames = like "en[a-zA-Z]+[0-9].*" sought;
-  # The kernel uses names like `eth0` only if no others are assigned. So if interfaces are matched by other
-  # names, k3s and keepalived find theirs by address.
+  # Kernel names like `eth0` exist only without predictable names. So if other interfaces are matched by predictable names, k3s and
+  # keepalived find their interface by address.
   kernelNames = like "eth[0-9]+" (
     sought ++ lib.optionals (otherNames == [ ]) ([ named ] ++ optional keepsVip cluster.ha.interface)
   );
@@ -345,7 +343,7 @@ in
     useNetworkd = true;
     useDHCP = needed false;
     usePredictableInterfaceNames = lib.mkIf (kernelNames != [ ]) (needed false);
-    # ZFS uses it to identify the owner of a pool.
+    # ZFS uses the host id to identify the owner of a pool.
     hostId = preferred (
       if config.nix8s.extensions.zfs.hostId or null != null then
         config.nix8s.extensions.zfs.hostId

@@ -1,5 +1,5 @@
-# The package set of a machine: either the common one, which is evaluated once, or one of its own if the user
-# configures it. Both are decided here, because each depends on the other.
+# The package set of a machine: either the shared set, which is evaluated once, or a separate set if `nixpkgs.config` is set. Both
+# options are decided here, because each depends on the other.
 { nixpkgs }:
 {
   lib,
@@ -16,7 +16,8 @@ let
 in
 {
   nixpkgs = {
-    # The default of `config` counts as a definition. Its value is not evaluated if it may be the one below.
+    # The default of `nixpkgs.config` counts as a definition. `isUnfree` is tested first, so that the definition below is not
+    # evaluated here.
     pkgs = mkIf (
       !isUnfree && lib.all (configured: configured == { }) options.nixpkgs.config.definitions
     ) (needed nixpkgs.legacyPackages.${node.system});

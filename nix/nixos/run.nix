@@ -1,4 +1,4 @@
-# `nix8s run` on the computer that manages clusters: a service for each.
+# Runs `nix8s run` on the computer that manages clusters, with one service for each cluster.
 { package }:
 {
   config,
@@ -52,7 +52,7 @@ let
 
   environment = name: { NIX8S_STATE_DIR = "/var/lib/nix8s-run/${name}"; };
 
-  # What `nix8s pxe serve --unit` says.
+  # Matches the unit that `nix8s pxe serve --unit` prints.
   boot =
     name: cluster:
     lib.nameValuePair "nix8s-${name}-boot" {
@@ -74,7 +74,7 @@ let
           (lib.getExe cfg.package)
           "pxe"
           "serve"
-          # The state of the others is not in this directory.
+          # The state directory has the state of this cluster only.
           "--cluster"
           name
           "--config"
@@ -140,7 +140,7 @@ let
         pkgs.sops
       ];
       environment = environment name;
-      # What `nix8s run --unit` says.
+      # Matches the unit that `nix8s run --unit` prints.
       serviceConfig = {
         Type = "notify";
         ExecStart = utils.escapeSystemdExecArgs (

@@ -48,9 +48,9 @@ in
         {
           inherit (cluster) distribution clusterDomain;
           inherit (cluster.network) podCidr serviceCidr;
-          # What connects pods.
+          # The pod network.
           cni = cluster.network.connects;
-          # These include the distribution's own settings.
+          # Marks that the values above include the distribution's own settings.
           asTold = true;
           inherit (config.nix8s.settings) fixed;
           fromControlPlanes = digest fromControlPlanes;
@@ -131,7 +131,7 @@ in
   # If a machine rebooted during a switch, this unit decides whether it rolls back.
   systemd.services.nix8s-switch = {
     description = "Roll back a switch that was not confirmed before this boot";
-    # It runs before any unit that may hang: a system that never finishes booting is rolled back, too.
+    # This unit runs before any unit that may hang, so a system that never finishes booting is rolled back, too.
     wantedBy = [ "sysinit.target" ];
     after = [ "local-fs.target" ];
     conflicts = [ "shutdown.target" ];

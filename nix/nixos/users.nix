@@ -1,4 +1,4 @@
-# Users and their logins: the user that nix8s logs in with, and the configured ones, with keys only.
+# Users and their logins: the user that nix8s logs in as, and the configured users. SSH accepts only keys.
 {
   lib,
   config,

@@ -13,7 +13,7 @@ let
   template = document.properties.nodes.additionalProperties.properties;
   # Only current keys: deprecated ones were replaced before.
   known = keys: schema: schema // { properties = removeAttrs schema.properties keys; };
-  # Each value separately, so that one of them can be overridden without the others.
+  # Applies `mkDefault` to each value separately, so that any single value can be overridden.
   defaults =
     value:
     if builtins.isAttrs value && value != { } then

@@ -1,4 +1,4 @@
-# The options `nix8s.*` that describe a system to nix8s: from two such descriptions it tells what a change interrupts.
+# The options `nix8s.*` that describe a system to nix8s. nix8s compares two such descriptions to find out what a change interrupts.
 { lib, ... }:
 let
   inherit (lib) mkOption types;

@@ -1,4 +1,4 @@
-# Apps with the names of earlier tools: each runs the program. They work on the flake in the current directory.
+# Apps with the names of earlier tools. Each app runs nix8s on the flake in the current directory.
 {
   lib,
   pkgs,

@@ -3,7 +3,8 @@
 let
   systems = flake.nixosConfigurations;
   path = "clusters.${cluster.name}";
-  # The name of a system may be no valid member name. A system that fails to evaluate is only an error if it is needed.
+  # Systems by node name, because a system's own name may not be a valid member name. A system that fails to evaluate is an error
+  # only if the system is needed.
   byNodeName = builtins.listToAttrs (
     builtins.concatMap (
       value:

@@ -29,7 +29,7 @@ let
   environment = "/run/nix8s-k3s.env";
 in
 {
-  # nix8s-node opens the turn, instead of running kubeadm or k0s itself.
+  # With this file, nix8s-node only admits the machine by writing the turn file, and does not run kubeadm or k0s itself.
   environment.etc."nix8s/own-kubernetes".text = distribution;
   environment.systemPackages = [
     pkgs.curl

@@ -36,7 +36,7 @@ let
       "servicelb"
       "traefik"
     ];
-    # Its monitoring reads their metrics from other machines.
+    # Cozystack's monitoring scrapes the controller manager and the scheduler from other machines.
     kube-controller-manager-arg = lib.mkDefault [ "${everywhere}=0.0.0.0" ];
     kube-scheduler-arg = lib.mkDefault [ "${everywhere}=0.0.0.0" ];
     kubelet-arg = lib.mkDefault [ "max-pods=${toString cozystack.maxPods}" ];
@@ -68,7 +68,7 @@ let
   };
 in
 {
-  # Its pod networks install themselves.
+  # Cozystack's pod networks install themselves.
   imports = lib.optional cozystack.enable ../distributions/cni.nix;
 
   config = lib.mkIf cozystack.enable (
@@ -76,7 +76,7 @@ in
       (lib.optionalAttrs (cluster.distribution == "k3s") k3s)
       (lib.optionalAttrs (cluster.distribution == "kubeadm") kubeadm)
       {
-        # LINSTOR, which is part of it, replicates with DRBD.
+        # Cozystack includes LINSTOR, which replicates with DRBD.
         nix8s.extensions.drbd.enable = needed true;
 
         services = {
@@ -119,8 +119,8 @@ in
           pkgs.nfs-utils
         ];
 
-        # Volume groups on the disks of tenants belong to them. Those of this machine may be on disks that it
-        # decrypts.
+        # The host's LVM must ignore volume groups on tenants' disks. The machine's own volume groups may be on LUKS devices, which
+        # stay visible.
         environment.etc."lvm/lvm.conf".text =
           let
             own = map (name: ''"a|^/dev/mapper/${name}$|"'') (

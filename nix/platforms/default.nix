@@ -1,5 +1,5 @@
-# Requirements of platforms on top of Kubernetes on the machines. nix8s installs the platforms through the
-# API, not with these modules.
+# The host requirements of platforms that run on Kubernetes. nix8s installs the platforms themselves through the API, not with
+# these modules.
 {
   imports = [
     ./cozystack.nix

@@ -14,7 +14,7 @@ let
 in
 lib.mkIf metallb.enable {
   networking.firewall = {
-    # Speakers notice through this port that another one has failed.
+    # Speakers use port 7946 to detect that another speaker has failed.
     allowedTCPPorts = [ 7946 ] ++ lib.optional hasFrr 19443;
     allowedUDPPorts = [ 7946 ];
   };

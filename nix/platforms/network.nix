@@ -1,4 +1,5 @@
-# A pod network that comes by way of the API (`network.cni`): the distribution's own is off, and what the other needs of machines is there.
+# Prepares machines for a pod network that is installed through the API (`network.cni`): disables the distribution's built-in
+# network, and provides the ports and kernel modules that the CNI needs.
 {
   lib,
   cluster,
@@ -8,7 +9,7 @@ let
   inherit (import ../lib/priority.nix { inherit lib; }) needed;
   inherit (cluster) distribution;
   inherit (cluster.network) cni;
-  # k3s brings that one itself.
+  # Whether the distribution's default applies. k3s has flannel built in.
   isBrought = cni == null || (distribution == "k3s" && cni == "flannel");
 
   needs = {
@@ -17,7 +18,7 @@ let
       tcp = [ ];
       modules = [ ];
     };
-    # Health, and what Hubble sees.
+    # The TCP ports are for health checks and Hubble.
     cilium = {
       tunnel = 8472;
       tcp = [
@@ -26,7 +27,7 @@ let
       ];
       modules = [ ];
     };
-    # Typha, which tells nodes what they need to know.
+    # The TCP port is for Typha, which relays datastore updates to the nodes.
     calico = {
       tunnel = 4789;
       tcp = [ 5473 ];

@@ -1,5 +1,5 @@
-# Systems for installing others, by name. `installer` and `iso` replace the system of one machine (in addition
-# to nix/nixos); `discovery` and `generic` are for unknown machines, and are independent.
+# Installer images, by name. `installer` and `iso` replace the system of one machine, and are evaluated together with nix/nixos.
+# `discovery` and `generic` are for unknown machines, and are self-contained.
 #
 # Their `_module.args`, each null by default:
 #   nix8sPackage   nix8s itself, which reports the machine's hardware

@@ -58,7 +58,8 @@ in
   # An image contains no passwords.
   security.sudo.wheelNeedsPassword = false;
 
-  # Included in the image with all dependencies. Without a layout there is no script for it.
+  # The image includes the target system and its disko script, with all dependencies. A system without a layout has no disko
+  # script.
   system.extraDependencies = lib.optionals (nix8sTarget != null) (
     [ nix8sTarget.config.system.build.toplevel ]
     ++ lib.optional (

@@ -1,5 +1,5 @@
-# The installer of one machine, or of those in `nix8sTargets`, as an ISO image (`system.build.isoImage`), bootable with BIOS
-# and UEFI. nix8s installs machines from it over SSH, and so does a person at its console, with `setup`.
+# The installer for one machine, or for the machines in `nix8sTargets`, as an ISO image (`system.build.isoImage`) that boots with
+# BIOS and UEFI. nix8s installs the booted machine over SSH, or a person runs `setup` at the console.
 {
   lib,
   pkgs,
@@ -30,7 +30,7 @@ let
       "/dev/null"
     else
       "${nix8sRoot + "/${path}"}";
-  # Files next to the configuration, whose place has to be known.
+  # The relative paths, which can only be resolved if the project directory is known.
   besides = builtins.filter (path: !lib.hasPrefix "/" path) (
     (configured.scripts.before or [ ])
     ++ (configured.scripts.after or [ ])
@@ -43,10 +43,11 @@ let
       nix8sTargets
     else
       lib.optionalAttrs (nix8sTarget != null) { ${node.name} = nix8sTarget; };
-  # The pool of a machine belongs to its host id, which is also that of its installer.
+  # A ZFS pool is tied to the machine's host id, and the installer must have the same id. So a machine with ZFS needs its own
+  # image.
   hasPool = target: target.config.boot.zfs.enabled;
   isApart = _: target: nix8sTargets != null && hasPool target;
-  # What `setup` has to know of a machine.
+  # The facts about a machine that `setup` reads, as shell variables.
   about =
     name: target:
     let
@@ -63,7 +64,7 @@ let
       lib.toShellVars {
         NAME = name;
         MAC = toString machine.network.mac;
-        # The image need not number the cards as the system will. Patterns of the user's modules are left out.
+        # Kernel names are left out, because the image may number the cards differently. So are patterns from the user's modules.
         INTERFACES = toString (
           lib.optionals (!needs.usesKernelNames) (
             builtins.filter (name: builtins.match "[[:alnum:]._-]+" name != null) needs.interfaces
@@ -175,7 +176,7 @@ in
             };
           })
         // lib.optionalAttrs (nix8sPackage != null) {
-          # Its report would hide the questions of `setup`.
+          # The discovery report would hide the prompts of `setup`.
           nix8s-discover.serviceConfig.StandardOutput = lib.mkForce "journal";
         }
       );

@@ -12,8 +12,8 @@
 }:
 let
   inherit (import ../lib/priority.nix { inherit lib; }) preferred;
-  # iPXE for firmware of this processor, with the names that the boot server looks for. `snponly.efi` uses the firmware's driver:
-  # those of `ipxe.efi` hang on some cards (siderolabs/sidero#447).
+  # iPXE for this architecture, with the file names that the boot server looks for. `snponly.efi` uses the firmware's network
+  # driver, because the drivers in `ipxe.efi` hang on some cards (siderolabs/sidero#447).
   ipxe = target: pkgs.ipxe.override { additionalTargets."${target}/snponly.efi" = null; };
   loaders =
     if pkgs.stdenv.hostPlatform.isx86 then
@@ -32,7 +32,7 @@ in
   ];
 
   systemd.services = {
-    # The boot server passes further keys in the kernel arguments: the one that nix8s logs in with.
+    # The boot server passes the SSH key that nix8s logs in with as a kernel argument.
     nix8s-keys = {
       description = "SSH keys of the boot server";
       wantedBy = [ "multi-user.target" ];
@@ -60,8 +60,8 @@ in
 
   system.build.nix8sLoaders =
     lib.concatMapAttrs (_: image: image.config.system.build.nix8sLoaders) nix8sOthers // loaders;
-  # In the format for `nix8s pxe serve`; `nix8s pxe images` builds it. `nix8sOthers` are the same image for other
-  # processors.
+  # The boot files in the layout that `nix8s pxe serve` expects, which `nix8s pxe images` builds. `nix8sOthers` has the same image
+  # for other architectures.
   system.build.nix8sBoot = pkgs.linkFarm "nix8s-boot" (
     lib.mapAttrs (_: image: image.config.system.build.nix8sBoot) nix8sOthers
     // {

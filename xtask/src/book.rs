@@ -58,8 +58,8 @@ fn write(repository: &Repository, target: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A page whose links stay in the book or lead to the repository. SUMMARY.md is the exception, because it
-/// must name files.
+/// Rewrites a page's links so that they stay in the book or lead to the repository. SUMMARY.md is left unchanged, because it must
+/// name files.
 fn page(path: &str, text: &str) -> String {
     let mut out = text.to_owned();
     if path.ends_with("SUMMARY.md") {

@@ -1,4 +1,4 @@
-//! Explores seeds of the simulation until it is stopped, and reduces what it finds.
+//! Runs seeds of the simulation until it is stopped, and minimises the failures that it finds.
 //!
 //! The target `explore` of `nix8s-sim` runs the seeds. Cargo builds it optimised and without the release's
 //! `panic = "abort"`: a panic is a finding like any other.
@@ -6,7 +6,7 @@
 use std::process::Command;
 use std::process::ExitCode;
 
-/// Runs it with these arguments; it has its own help text.
+/// Runs the `explore` target with these arguments. The target has its own help text.
 pub fn run(arguments: &[&str]) -> ExitCode {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let build =

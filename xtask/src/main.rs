@@ -34,7 +34,7 @@ fn main() -> ExitCode {
         ["fuzz", arguments @ ..] => fuzz::run(arguments),
         ["bench", groups @ ..] => bench::run(groups),
         ["skips", log] => skips::run(log),
-        // Internal: `bench` measures each run with it.
+        // Internal: `bench` uses this subcommand to measure each run.
         ["measure", command @ ..] => match bench::measure::run_and_print_cost(command) {
             Ok(()) => ExitCode::SUCCESS,
             Err(why) => {

@@ -7,7 +7,7 @@
 use std::process::Command;
 use std::process::ExitCode;
 
-/// The crates in which simulated lives spend their time. Optimising them takes a minute, and saves several.
+/// The crates in which simulations spend their time. Optimising these crates takes a minute, and saves several minutes.
 const OPTIMISED: [&str; 3] = ["nix8s-core", "nix8s-engine", "nix8s-sim"];
 
 /// Runs the mutations; prints for each rule after how many seeds its absence was noticed.
@@ -18,8 +18,8 @@ pub fn run() -> ExitCode {
         ["test", "--locked", "--workspace", "--features", "nix8s-sim/mutation", "--test", "teeth"];
     let faster = OPTIMISED.map(|package| format!("--config=profile.dev.package.{package}.opt-level=1"));
     let mut command = Command::new(cargo);
-    // These describe this program. The build script of ring watches them, so it would be compiled again, with all that
-    // uses it, here and for the next tests.
+    // These variables describe xtask itself. The build script of ring watches them, so ring and its dependents would be
+    // recompiled, both here and for the next test run.
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for name in names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
         command.env_remove(name);

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// A file of the repository.
 #[derive(Debug)]
 pub struct File {
-    /// Relative to the root, with `/`.
+    /// The path relative to the repository's root, with `/` as the separator.
     pub path: String,
     /// The text of the file.
     pub text: String,
@@ -16,7 +16,7 @@ pub struct File {
 /// All files that are, or could be, under version control.
 #[derive(Debug)]
 pub struct Repository {
-    /// The path of its root.
+    /// The repository's root directory.
     pub root: PathBuf,
     /// All text files, by path.
     pub files: Vec<File>,

@@ -20,7 +20,7 @@ use crate::programs;
 #[derive(Debug)]
 pub struct ApiServer<'lab> {
     lab: &'lab Lab,
-    /// Stops with the lab at the latest.
+    /// The server's process, which stops with the lab at the latest.
     running: Child,
     address: String,
 }
@@ -29,7 +29,7 @@ impl Lab {
     /// Starts an API server and waits until it answers.
     ///
     /// # Errors
-    /// [`LabError::Missing`] if it is not built and cannot be built.
+    /// [`LabError::Missing`] if the API server is not built yet and cannot be built.
     pub fn api_server(&self) -> Result<ApiServer<'_>, LabError> {
         let programs = programs::api()?;
         let address = self.plug("without-nodes", WITHOUT_NODES)?;
@@ -63,17 +63,17 @@ impl Lab {
         Err(LabError::Failed { what: "start the API server".to_owned(), output })
     }
 
-    /// Like [`Lab::api_server`], for a test: if there can be no API server, it reports that.
+    /// Like [`Lab::api_server`], but reports the test as skipped if this computer cannot run an API server.
     ///
     /// # Panics
-    /// If one could have been started and did not start.
+    /// If the API server fails to start for any other reason.
     pub fn api_server_or_skip(&self) -> Option<ApiServer<'_>> {
         Self::or_skip(self.api_server())
     }
 }
 
 impl ApiServer<'_> {
-    /// Its address; the port is 6443.
+    /// The server's address. The port is 6443.
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -86,7 +86,7 @@ impl ApiServer<'_> {
     /// Sends a request with administrator rights, and returns the answer or the error.
     ///
     /// # Errors
-    /// The message of curl, and the answer.
+    /// curl's error message, followed by the response body.
     pub fn ask(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
         const CURL: &str = r#"cd /var/lib/kubernetes; exec curl --silent --show-error --fail-with-body --max-time 20 \
             --cacert ca.crt --cert admin.crt --key admin.key --header "Content-Type: $4" \
@@ -107,7 +107,7 @@ impl ApiServer<'_> {
     /// Waits until the answer to a request matches a jq filter.
     ///
     /// # Panics
-    /// If it does not within three minutes.
+    /// If the answer does not match within three minutes.
     #[track_caller]
     pub fn wait_until(&self, path: &str, filter: &str) {
         self.wait_within("180", path, filter);
@@ -116,7 +116,7 @@ impl ApiServer<'_> {
     /// Waits like [`ApiServer::wait_until`], for this many seconds at most.
     ///
     /// # Panics
-    /// If it takes longer.
+    /// If the answer does not match in time.
     #[track_caller]
     pub fn wait_within(&self, seconds: &str, path: &str, filter: &str) {
         const WAIT: &str = r#"cd /var/lib/kubernetes
@@ -135,7 +135,7 @@ impl ApiServer<'_> {
         }
     }
 
-    /// The last lines of each part's log.
+    /// The last lines of each component's log.
     fn logs(&self) -> String {
         let mut command = Command::new("sh");
         command.args(["-c", "tail --lines=8 /var/lib/kubernetes/*.log"]);
@@ -144,7 +144,7 @@ impl ApiServer<'_> {
             .map_or_else(|why| why.to_string(), |output| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Disconnects it from the network.
+    /// Disconnects the API server from the network.
     ///
     /// # Panics
     /// If that fails.

@@ -14,10 +14,10 @@ use crate::error::LabError;
 use crate::error::file;
 use crate::missing;
 
-/// The script that creates it.
+/// The script that creates the base root file system.
 const SCRIPT: &str = include_str!("script/base.sh");
 
-/// The script that creates other roots from it.
+/// The script that derives other root file systems from the base.
 const EXTEND: &str = include_str!("script/extend.sh");
 
 /// The Debian mirror, unless `$NIX8S_LAB_MIRROR` is set.
@@ -31,8 +31,7 @@ pub fn cache() -> PathBuf {
     set("NIX8S_LAB_CACHE").unwrap_or_else(|| set("XDG_CACHE_HOME").unwrap_or_else(home).join("nix8s-lab"))
 }
 
-/// The root file system. It is created if it does not exist yet; another program that needs it meanwhile
-/// waits.
+/// Returns the base root file system, and creates it if it is not cached. Other processes that need it wait meanwhile.
 pub fn root() -> Result<PathBuf, LabError> {
     kept("base", &[SCRIPT], |target| {
         if !missing::is_there("debootstrap") {
@@ -45,7 +44,7 @@ pub fn root() -> Result<PathBuf, LabError> {
     })
 }
 
-/// That root with additional packages, modified by a script.
+/// Returns a copy of the base root file system that has additional packages and is modified by a script.
 pub fn debian(name: &str, packages: &str, script: &str) -> Result<PathBuf, LabError> {
     let base = root()?;
     kept(name, &[SCRIPT, EXTEND, packages, script], |target| {
@@ -59,7 +58,7 @@ pub fn debian(name: &str, packages: &str, script: &str) -> Result<PathBuf, LabEr
     })
 }
 
-/// An entry of the cache, by name and by a digest of what it is built from.
+/// Returns a cache entry, and builds it if it is missing. The entry is identified by its name and a digest of its inputs.
 pub fn kept(
     name: &str,
     made_of: &[&str],
@@ -85,8 +84,8 @@ pub fn kept(
     Ok(target)
 }
 
-/// The exit status of scripts for failures that they do not cause, such as a missing network. The last line
-/// has the reason.
+/// The exit status with which a script reports a problem of its environment, such as a missing network. The last line of the
+/// output has the reason.
 const NOT_HERE: i32 = 75;
 
 /// Runs a command that creates a cache entry; its output is shown only if it fails.

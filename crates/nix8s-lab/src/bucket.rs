@@ -55,7 +55,7 @@ impl Bucket {
     fn start(directory: TempDir, placed: impl FnOnce(Command) -> Command) -> Option<Self> {
         std::fs::create_dir(directory.path().join(Self::NAME)).expect("it can be written to");
         let mut rclone = Command::new("rclone");
-        // Without a cache of directories, it sees files that a test writes.
+        // Without a directory cache, rclone sees the files that a test writes.
         rclone.args(["serve", "s3", "--config=", "--addr=127.0.0.1:0", "--dir-cache-time=0"]);
         rclone.arg(format!("--auth-key={},{}", Self::KEY, Self::SECRET)).arg(directory.path());
         let Ok(server) = placed(rclone).stdin(Stdio::null()).stderr(Stdio::piped()).spawn() else {
@@ -70,7 +70,7 @@ impl Bucket {
             Some(rest.chars().take_while(char::is_ascii_digit).collect::<String>())
         });
         bucket.endpoint = format!("http://127.0.0.1:{}", port.expect("rclone 1.65 or later serves S3"));
-        // A full or closed pipe would stop it.
+        // A full or closed pipe would stop the server.
         std::thread::spawn(move || lines.count());
         Some(bucket)
     }
@@ -83,7 +83,7 @@ impl Bucket {
 
 impl Drop for Bucket {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The server may have ended already.
         let _ = self.server.kill();
         let _ = self.server.wait();
     }

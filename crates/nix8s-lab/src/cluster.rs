@@ -49,7 +49,7 @@ impl Cluster<'_> {
     /// answer or the error.
     ///
     /// # Errors
-    /// The message of curl, and the answer.
+    /// curl's error message, followed by the response body.
     pub fn ask(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
         let kind = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
         let mut last = "no host is a control plane".to_owned();
@@ -68,7 +68,7 @@ impl Cluster<'_> {
     /// Waits until the answer to a request matches a jq filter.
     ///
     /// # Panics
-    /// If it does not within five minutes.
+    /// If the answer does not match within five minutes.
     #[track_caller]
     pub fn wait_until(&self, path: &str, filter: &str) {
         let begun = Instant::now();

@@ -47,7 +47,7 @@ pub enum LabError {
 }
 
 impl LabError {
-    /// The error with its causes, for people.
+    /// Formats the error with its chain of causes.
     pub fn chain(&self) -> String {
         let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);
@@ -60,7 +60,7 @@ impl LabError {
     }
 }
 
-/// Adds to an I/O error what was being done.
+/// Adds a description of the failed operation to an I/O error.
 pub(crate) fn file<T>(what: impl FnOnce() -> String, result: io::Result<T>) -> Result<T, LabError> {
     result.map_err(|cause| LabError::File { what: what(), cause })
 }

@@ -20,10 +20,10 @@ use crate::space::Space;
 /// tests.
 const BOOT: Duration = Duration::from_secs(180);
 
-/// Selects the system to boot, in any root.
+/// The script that selects the system to boot, in any root file system.
 pub const LOADER: &str = include_str!("script/loader.sh");
 
-/// The message that ends the wait for a host's boots.
+/// The message that stops the thread which listens for a host's boots.
 const END: &[u8] = b"END";
 
 /// A host of a lab.
@@ -36,34 +36,34 @@ pub struct Host<'lab> {
 /// The result of a command on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ran {
-    /// Its exit status.
+    /// The command's exit status.
     pub code: i32,
-    /// Its standard output.
+    /// The command's standard output.
     pub stdout: String,
-    /// Its standard error.
+    /// The command's standard error.
     pub stderr: String,
 }
 
 impl Host<'_> {
-    /// Its name.
+    /// The host's name.
     pub fn name(&self) -> &str {
         &self.machine.name
     }
 
-    /// Its address.
+    /// The host's IP address.
     pub fn address(&self) -> &str {
         &self.machine.address
     }
 
-    /// Its public host key, as `ssh-ed25519 AAAA…`.
+    /// The public SSH host key, as `ssh-ed25519 AAAA…`.
     pub fn public_key(&self) -> &str {
         &self.machine.public_key
     }
 
-    /// Runs a command on it without using the network: this works even if the host is disconnected or frozen.
+    /// Runs a command on the host without using the network, so this works even if the host is disconnected or frozen.
     ///
     /// # Panics
-    /// If the host is not running.
+    /// If nsenter cannot be started.
     pub fn run(&self, argv: &[&str]) -> Ran {
         must(self.try_run(argv))
     }
@@ -71,7 +71,7 @@ impl Host<'_> {
     /// Runs a command on a host that may be powered off.
     ///
     /// # Errors
-    /// If it is.
+    /// If nsenter cannot be started. A host that is powered off yields a non-zero exit status instead.
     pub fn try_run(&self, argv: &[&str]) -> Result<Ran, LabError> {
         const ENTER: &str = r#"read -r leader < "$1/payload/init.scope/cgroup.procs"; shift
             exec nsenter --target "$leader" --mount --uts --ipc --net --pid -- \
@@ -86,7 +86,7 @@ impl Host<'_> {
         })
     }
 
-    /// Runs a command on it that must succeed, and returns its output without the last newline.
+    /// Runs a shell script on the host, and returns its output without trailing whitespace.
     ///
     /// # Panics
     /// If the command fails.
@@ -97,13 +97,13 @@ impl Host<'_> {
         ran.stdout.trim_end().to_owned()
     }
 
-    /// The content of a file on it, if the file exists.
+    /// The content of a file on the host, if the file exists.
     pub fn read(&self, path: &str) -> Option<String> {
         let ran = self.run(&["cat", path]);
         (ran.code == 0).then_some(ran.stdout)
     }
 
-    /// Copies a file from this computer to it, executable for every user.
+    /// Copies a file from this computer to the host, and makes the file executable for every user.
     ///
     /// # Panics
     /// If that fails.
@@ -113,7 +113,7 @@ impl Host<'_> {
         must(self.space.script(&format!("put {to} on {}", self.name()), script, &arguments));
     }
 
-    /// Disconnects its network cable.
+    /// Disconnects the host's network cable.
     pub fn cut(&self) {
         self.outside("cut the network of", "ip link set \"$2\" down");
     }
@@ -123,7 +123,7 @@ impl Host<'_> {
         self.outside("reconnect the network of", "ip link set \"$2\" up");
     }
 
-    /// Freezes all processes on it. Its kernel still accepts connections, as on a host that hangs.
+    /// Freezes all processes on the host. The kernel still accepts connections, as on a host that hangs.
     pub fn freeze(&self) {
         self.outside("freeze", "echo 1 > \"$1/payload/cgroup.freeze\"");
     }
@@ -133,19 +133,19 @@ impl Host<'_> {
         self.outside("thaw", "echo 0 > \"$1/payload/cgroup.freeze\"");
     }
 
-    /// Reboots it in the regular way, and waits until it is up.
+    /// Reboots the host cleanly, and waits until it is up.
     pub fn reboot(&self) {
         self.sh("systemctl reboot");
         self.wait_for_boot();
     }
 
-    /// Cuts its power, restores it, and waits until it is up.
+    /// Cuts the power, restores it, and waits until the host is up.
     pub fn crash(&self) {
         self.power_off();
         self.power_on();
     }
 
-    /// Cuts its power.
+    /// Cuts the host's power.
     pub fn power_off(&self) {
         // Killing its first process kills all others. `cgroup.kill` would do so as well, but some kernels
         // then also kill what a later boot starts in the same group.
@@ -155,12 +155,12 @@ impl Host<'_> {
         self.machine.ended();
     }
 
-    /// Waits until it turns off by itself, because it could not boot the selected system.
+    /// Waits until the host turns itself off because it could not boot the selected system.
     pub fn wait_for_end(&self) {
         self.machine.ended();
     }
 
-    /// Powers it on, and waits until it is up.
+    /// Powers the host on, and waits until it is up.
     pub fn power_on(&self) {
         must(self.machine.run(self.space));
         self.wait_for_boot();
@@ -171,28 +171,28 @@ impl Host<'_> {
         must(self.machine.wait_for_boot());
     }
 
-    /// Makes it use another host key, like an impostor at its address.
+    /// Replaces the SSH host key, so that the host looks like an impostor at its address.
     pub fn lie(&self) {
         self.sh("cd /etc/ssh; mkdir -p honest; mv ssh_host_* honest/
             ssh-keygen -q -t ed25519 -N '' -C '' -f ssh_host_ed25519_key; systemctl try-restart ssh sshd");
     }
 
-    /// Makes it use its own host key again.
+    /// Restores the original SSH host key.
     pub fn be_honest(&self) {
         self.sh("cd /etc/ssh; mv honest/* .; rmdir honest; systemctl try-restart ssh sshd");
     }
 
-    /// Fills its disk.
+    /// Fills the host's disk.
     pub fn fill_disk(&self) {
         self.sh("! dd if=/dev/zero of=/var/full bs=64k 2> /run/full; grep -q 'No space left' /run/full");
     }
 
-    /// Frees the space again.
+    /// Frees the space that [`Host::fill_disk`] has used.
     pub fn free_disk(&self) {
         self.sh("rm /var/full");
     }
 
-    /// The output on its console.
+    /// The output on the host's console.
     pub fn console(&self) -> String {
         self.machine.console_text()
     }
@@ -215,7 +215,7 @@ pub struct Machine {
     directory: PathBuf,
     running: Mutex<Option<Child>>,
     boots: Mutex<mpsc::Receiver<()>>,
-    /// The thread that receives its boot messages; [`END`], sent to `ears`, stops it.
+    /// The thread that receives the host's boot messages. Sending [`END`] to `ears` stops the thread.
     listener: Option<JoinHandle<()>>,
     ears: UnixDatagram,
 }
@@ -276,7 +276,7 @@ impl Machine {
         }
     }
 
-    /// Waits until it has booted.
+    /// Waits until the host has booted.
     pub fn wait_for_boot(&self) -> Result<(), LabError> {
         let boots = self.boots.lock().unwrap_or_else(PoisonError::into_inner);
         boots.recv_timeout(BOOT).map_err(|_| LabError::NotUp {

@@ -1,4 +1,4 @@
-//! Images that nix8s builds, in virtual machines: the modules of nixpkgs make them, with the kernel and the programs of Debian.
+//! Boots the images that nix8s builds in virtual machines. The nixpkgs modules build the images from Debian's kernel and programs.
 
 use std::fs;
 use std::io::Read;
@@ -17,7 +17,8 @@ use crate::lab::Lab;
 use crate::nixos;
 use crate::nixos::Sources;
 
-/// What makes an image, installs a machine from it and boots it, besides what every NixOS of the lab needs.
+/// The Debian packages for building an image, installing a machine from it and booting the machine, in addition to the packages
+/// that every NixOS system in the lab needs.
 const PACKAGES: &str = "dosfstools faketime fdisk gdisk grub-common grub-efi-amd64-bin initramfs-tools isolinux linux-image-amd64 mtools \
     ovmf parted python3 qemu-system-x86 qrencode squashfs-tools syslinux-common systemd-boot uuid xorriso zstd \
     efibootmgr grub-pc-bin grub2-common kexec-tools libfile-copy-recursive-perl liblist-compare-perl libxml-libxml-perl";
@@ -40,7 +41,7 @@ fn make_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
     base::debian(name, &format!("{} {packages}", nixos::PACKAGES), &script)
 }
 
-/// Writes the operator's project, whose machines let this SSH key in.
+/// Writes the operator's project, whose machines accept the operator's SSH key.
 pub fn project(lab: &Lab, sources: &Sources) -> Result<(), LabError> {
     let key = lab.home().join(".ssh/id_ed25519.pub");
     let key = file(|| format!("read {}", key.display()), fs::read_to_string(&key))?;
@@ -68,8 +69,8 @@ pub struct Console {
 }
 
 impl Lab {
-    /// Switches the virtual machine with this number on, with a USB stick that has this image on it. Its disk stays from one
-    /// time to the next.
+    /// Powers on the virtual machine with this number, optionally with an image on a USB stick. The machine's disk persists across
+    /// boots.
     ///
     /// # Panics
     /// If QEMU does not start.
@@ -86,7 +87,7 @@ impl Lab {
     /// Starts a virtual machine with this command of the operator.
     ///
     /// # Panics
-    /// If it does not start.
+    /// If the command does not start.
     pub fn console(&self, machine: &Command) -> Console {
         let mut machine = self.operator(machine);
         let started = machine.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn();
@@ -101,7 +102,7 @@ impl Console {
     /// Waits until the machine shows these words, and returns what it showed since the last call.
     ///
     /// # Panics
-    /// If it ends before.
+    /// If the machine stops before it shows the words.
     #[track_caller]
     pub fn until(&mut self, words: &str) -> String {
         let mut bytes = [0; 4096];
@@ -112,7 +113,7 @@ impl Console {
             let read = self.shown.read(&mut bytes).expect("a pipe can be read");
             assert_ne!(read, 0, "the machine ended before it showed {words:?}: {}", self.unread_output);
             let shown = String::from_utf8_lossy(&bytes[..read]).replace(['\r', '\0'], "");
-            // A test that fails shows it.
+            // The test runner shows this output if the test fails.
             print!("{shown}");
             self.unread_output.push_str(&shown);
         }
@@ -128,7 +129,7 @@ impl Console {
 }
 
 impl Drop for Console {
-    /// Cuts the power: QEMU ends at these keys, and its disk is free for the next machine.
+    /// Cuts the power: Ctrl-A X quits QEMU, which releases the disk for the next machine.
     fn drop(&mut self) {
         let _ = self.typed.write_all(b"\x01x");
         let _ = self.machine.wait();

@@ -27,7 +27,7 @@ use crate::toy;
 use crate::toy::Distribution;
 use crate::virtual_machine;
 
-/// The prefix of every address. The lab's network is isolated, so that every lab can use the same one.
+/// The prefix of every address. The lab's network is isolated, so every lab can use the same prefix.
 const NETWORK: &str = "10.80.0.";
 
 /// The last byte of the operator's address.
@@ -45,8 +45,7 @@ const HOSTS: usize = 11;
 /// Hosts on a network of their own. Everything stops when this value is dropped, or when its program ends.
 #[derive(Debug)]
 pub struct Lab {
-    // The first field, so that it is dropped first: the hosts can be waited for once none of their processes
-    // is running.
+    // This field comes first so that it is dropped first: waiting for the hosts only ends once all their processes have stopped.
     space: Space,
     machines: Vec<Machine>,
     home: PathBuf,
@@ -189,8 +188,7 @@ impl Lab {
         started.map_err(|cause| LabError::Program { program: "nsenter".to_owned(), cause })
     }
 
-    /// Like [`Lab::start`], for a test: if this computer cannot run a lab, it reports that and returns
-    /// `None`.
+    /// Like [`Lab::start`], but reports the test as skipped and returns `None` if this computer cannot run a lab.
     ///
     /// # Panics
     /// If the lab could have been started and did not start.
@@ -206,8 +204,8 @@ impl Lab {
         Self::or_skip(Self::with_nixos(names))
     }
 
-    /// A lab without hosts whose operator builds images from a project with two machines, and boots virtual machines from
-    /// them, for a test.
+    /// Starts a lab without hosts, for a test. The operator builds images from a project with two machines, and boots virtual
+    /// machines from the images.
     ///
     /// # Panics
     /// If the lab could have been started and did not start.
@@ -227,8 +225,7 @@ impl Lab {
         Self::or_skip(Self::with_kubernetes(versions, names))
     }
 
-    /// A lab without hosts whose operator has Lima, and an image for its machines with this version of Kubernetes, for a
-    /// test.
+    /// Starts a lab without hosts, for a test. The operator has Lima. Also returns a disk image with this version of Kubernetes.
     ///
     /// # Panics
     /// If the lab could have been started and did not start.
@@ -237,7 +234,7 @@ impl Lab {
         Self::or_skip(lab.and_then(|lab| lab.virtual_machines().map(|image| (lab, image))))
     }
 
-    /// A lab without hosts whose operator switches empty virtual machines on with `power-on`, for a test. Their installer is in
+    /// Starts a lab without hosts, for a test. The operator starts empty virtual machines with `power-on`. Their installer is in
     /// /srv/installer.
     ///
     /// # Panics
@@ -246,10 +243,11 @@ impl Lab {
         Self::or_skip(Self::over(netboot::root, &[], None).and_then(|lab| lab.bare_machines().map(|()| lab)))
     }
 
-    /// Gives the operator a program of this computer, for a test. Returns whether this computer has it.
+    /// Copies a program from this computer to the operator. Reports the test as skipped and returns `false` if the program is
+    /// missing.
     ///
     /// # Panics
-    /// If it could not be copied.
+    /// If the program could not be copied.
     pub fn has_program_or_skip(&self, name: &str) -> bool {
         let missing = || LabError::Missing(format!("{name} is not on the PATH"));
         let shown = missing::program(name).ok_or_else(missing).and_then(|program| {
@@ -259,7 +257,7 @@ impl Lab {
         Self::or_skip(shown).is_some()
     }
 
-    /// Returns what a test needs; `None` if this computer cannot provide it.
+    /// Unwraps a result. Reports the test as skipped and returns `None` if this computer lacks a prerequisite.
     pub(crate) fn or_skip<T>(started: Result<T, LabError>) -> Option<T> {
         match started {
             Ok(lab) => Some(lab),
@@ -274,7 +272,7 @@ impl Lab {
     /// The host with this name.
     ///
     /// # Panics
-    /// If there is none.
+    /// If there is no such host.
     pub fn host(&self, name: &str) -> Host<'_> {
         let machine = self.machines.iter().find(|machine| machine.name == name);
         Host { space: &self.space, machine: machine.unwrap_or_else(|| panic!("there is no host {name}")) }
@@ -345,7 +343,7 @@ impl Lab {
         directory
     }
 
-    /// The process id, outside the namespaces, of their first process.
+    /// The process id of the lab's init process, as seen from outside the namespaces.
     pub fn init(&self) -> u32 {
         self.space.init()
     }

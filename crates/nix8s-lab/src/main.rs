@@ -90,7 +90,7 @@ fn distribution(option: &str) -> Distribution {
     if option == "--k3s" { Distribution::K3s } else { Distribution::Kubeadm }
 }
 
-/// Starts hosts that can run Kubernetes at one release, and at the one that is built first.
+/// Starts hosts that can run the given Kubernetes release and [`FIRST`].
 fn cluster(distribution: Distribution, release: &str, names: &[&str]) -> Result<(), LabError> {
     let releases: Vec<&str> = VERSIONS.into_iter().filter(|known| [release, FIRST].contains(known)).collect();
     let lab = Lab::with_kubernetes(&releases, names)?;

@@ -37,8 +37,8 @@ pub fn what() -> Option<String> {
         let packages: Vec<&str> = packages.into_iter().collect();
         return Some(format!("there is no {} (Debian: {})", programs.join(", no "), packages.join(" ")));
     }
-    // What a lab does: an overlay in memory, a bridge with an interface in another network namespace, control
-    // groups.
+    // Tries the kernel features that a lab needs: an overlay in memory, a bridge with an interface in another network namespace,
+    // and control groups.
     const TRY: &str = "mount -t tmpfs tmpfs /run && mkdir /run/a /run/b /run/c /run/netns && \
         mount -t overlay overlay -o lowerdir=/run/a,upperdir=/run/b,workdir=/run/c /run/a && \
         ip netns add x && ip link add lab type bridge && ip link add y type veth peer name eth0 netns x && \
@@ -60,8 +60,8 @@ pub fn what() -> Option<String> {
     }
 }
 
-/// Reports why a test does not run: each reason once, and directly, because the test runner hides the output of tests that
-/// pass.
+/// Reports why a test is skipped. Each reason is printed once, directly to stderr, because the test runner hides the output of
+/// passing tests.
 pub fn skipped(why: &str) {
     match why {
         SWITCHED_OFF => append_to_skip_log("deferred", None),
@@ -73,7 +73,7 @@ pub fn skipped(why: &str) {
     }
 }
 
-/// Records what became of the current test in `$NIX8S_SKIP_LOG`, which `cargo xtask skips` checks at the end of a CI run.
+/// Records the outcome of the current test in `$NIX8S_SKIP_LOG`, which `cargo xtask skips` checks at the end of a CI run.
 fn append_to_skip_log(outcome: &str, reason: Option<&str>) {
     let Some(log) = std::env::var_os("NIX8S_SKIP_LOG") else { return };
     // The test runner names each thread after its test.

@@ -9,12 +9,12 @@ use crate::error::LabError;
 use crate::host::LOADER;
 use crate::lab::Lab;
 
-/// Firmware and loaders, what installs a machine, and clients and servers of DHCP and TFTP.
+/// Debian packages: firmware and boot loaders, installation tools, and DHCP and TFTP clients and servers.
 const PACKAGES: &str = "ipxe ipxe-qemu ovmf qemu-efi-aarch64 qemu-system-arm qemu-system-x86 sbsigntool shim-unsigned u-boot-qemu \
     dosfstools e2fsprogs fdisk grub-efi-amd64-bin grub-pc-bin grub2-common udev xz-utils \
     atftp dhcpcd-base dnsmasq-base isc-dhcp-client isc-dhcp-relay isc-dhcp-server kea-dhcp4-server tftp-hpa udhcpc";
 
-/// Scripts that the operator and the machines have, by their path in /usr.
+/// The scripts that are installed for the operator and the machines, by their path in /usr.
 const SCRIPTS: &[(&str, &str)] = &[
     ("local/bin/lab-loader", LOADER),
     ("local/bin/lab-system", include_str!("netboot/system.sh")),
@@ -34,7 +34,7 @@ pub fn root() -> Result<PathBuf, LabError> {
 }
 
 impl Lab {
-    /// Makes the root of the machines, and shows it to the operator in /machine.
+    /// Creates the root file system of the machines, and mounts it at /machine for the operator.
     pub(crate) fn bare_machines(&self) -> Result<(), LabError> {
         const SHOW: &str = "mkdir /run/lab/operator/root/machine; mount --bind /run/lab/machine/root /run/lab/operator/root/machine";
         const PUT: &str = r#"for root in operator machine; do
@@ -47,7 +47,7 @@ impl Lab {
         space.script("show the root of machines", SHOW, &[]).map(drop)
     }
 
-    /// A program of this computer, such as a browser, on the operator's network.
+    /// Returns a command that runs a program of this computer, such as a browser, in the operator's network.
     pub fn next_to_operator(&self, program: &str) -> Command {
         let mut command = self.space().command("nsenter");
         command.args(["--net=/run/netns/operator", program]);

@@ -53,12 +53,12 @@ pub fn find_checkout(variable: &str, has: &str) -> Result<PathBuf, LabError> {
 /// Makes the programs of Debian look like packages of nixpkgs.
 pub const PROGRAMS: &str = include_str!("nixos/programs.sh");
 
-/// The root file system of such hosts.
+/// The root file system of hosts that run NixOS.
 pub fn root() -> Result<PathBuf, LabError> {
     base::debian("nixos", PACKAGES, PROGRAMS)
 }
 
-/// Writes a project with these files into the operator's home, whose lock file refers to these sources instead of
+/// Writes a project with these files into the operator's home. The project's lock file refers to these sources instead of
 /// github.com.
 pub fn project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(), LabError> {
     let (nixpkgs, project) = (lab.home().join("nixpkgs"), lab.home().join("project"));
@@ -83,7 +83,7 @@ pub fn project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(
     base::made("lock nixpkgs and disko", lab.operator(&lock))
 }
 
-/// What containers need that have no disk to boot from.
+/// The name and content of the NixOS module for containers, which have no disk to boot from.
 pub const HOST: (&str, &str) = ("host.nix", include_str!("nixos/host.nix"));
 
 /// The configuration of the hosts.

@@ -12,8 +12,7 @@ use crate::space::Space;
 /// The operator's PATH.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Creates the operator's root. It contains the directory in which the running program was built, and the
-/// neighbouring ones.
+/// Creates the operator's root file system, and mounts the build directory of the running program in it.
 pub fn make(space: &Space, home: &Path, hosts: &Path) -> Result<(), LabError> {
     space.script("make the operator's disk", include_str!("script/disk.sh"), &["operator", "2g"])?;
     let built = built();
@@ -33,7 +32,7 @@ fn built() -> Option<PathBuf> {
     if is_test { directory.parent().map(Path::to_owned) } else { Some(directory.to_owned()) }
 }
 
-/// A command in the operator's root, in one of the lab's networks. Killing the returned command ends it.
+/// Wraps a command so that it runs in the operator's root and in one of the lab's networks. Killing the wrapper kills the command.
 pub fn enter(space: &Space, network: &str, home: &Path, command: &Command) -> Command {
     let mut inside = space.command("setpriv");
     inside.args(["--pdeathsig", "KILL", "nsenter", &format!("--net=/run/netns/{network}")]);
@@ -47,7 +46,7 @@ pub fn enter(space: &Space, network: &str, home: &Path, command: &Command) -> Co
         text.push(value);
         inside.arg(text);
     };
-    // Programs that were built here are found by name, too, after the installed ones.
+    // The build directory comes last in the PATH, so installed programs take precedence.
     let built = built().map(|directory| format!(":{}", directory.display())).unwrap_or_default();
     setting("PATH".as_ref(), format!("{PATH}{built}").as_ref());
     setting("HOME".as_ref(), home.as_ref());

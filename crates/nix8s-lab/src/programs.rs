@@ -38,7 +38,7 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// Makes them available to hosts.
+    /// Mounts the programs and images for the hosts.
     pub fn show(&self, space: &Space) -> Result<(), LabError> {
         let images = self.images.to_string_lossy();
         let mut arguments = vec![
@@ -59,12 +59,12 @@ impl Programs {
     }
 }
 
-/// An API server with its etcd.
+/// Builds an API server and etcd.
 pub fn api() -> Result<Programs, LabError> {
     Ok(Programs { directories: vec![kubernetes(FIRST)?, build_go_part("etcd")?], images: PathBuf::new() })
 }
 
-/// Everything that hosts need to run these versions of Kubernetes.
+/// Builds everything that hosts need to run these versions of Kubernetes.
 pub fn cluster(versions: &[&str]) -> Result<Programs, LabError> {
     let mut directories =
         versions.iter().map(|version| kubernetes(version)).collect::<Result<Vec<_>, _>>()?;
@@ -84,7 +84,7 @@ pub const CHARTS: &str = "/opt/kubernetes/programs/addons/charts";
 /// A program that applies objects with the library of Flux: `flux apply|delete FILE`.
 ///
 /// # Errors
-/// If it cannot be built.
+/// If the program cannot be built.
 pub fn flux() -> Result<PathBuf, LabError> {
     Ok(build("addons", &["flux"])?.join("flux"))
 }
@@ -92,7 +92,7 @@ pub fn flux() -> Result<PathBuf, LabError> {
 /// The directory with Flux's source, kustomize and Helm controllers, and their `crds.yaml`.
 ///
 /// # Errors
-/// If they cannot be built.
+/// If the controllers cannot be built.
 pub fn build_flux_controllers() -> Result<PathBuf, LabError> {
     build("flux", &[])
 }

@@ -42,7 +42,7 @@ pub enum LiveSystem<'a> {
 pub struct Server {
     qemu: Child,
     directory: PathBuf,
-    /// The length of the console's output that earlier waits have passed.
+    /// How many bytes of console output earlier waits have consumed.
     seen: usize,
 }
 
@@ -124,7 +124,7 @@ impl Lab {
 }
 
 impl Server {
-    /// The name of its disk.
+    /// The device path of the server's disk.
     pub const DISK: &str = "/dev/disk/by-id/wwn-0x5000000000000001";
 
     /// The archive with an installer, for `nixos-anywhere --kexec`.
@@ -132,7 +132,8 @@ impl Server {
         self.directory.join("kexec.tar")
     }
 
-    /// Waits until the console shows these words after those of the previous call, and returns the rest of their line.
+    /// Waits until these words appear in the console output that is new since the previous call, and returns the rest of their
+    /// line.
     ///
     /// # Panics
     /// If the words do not appear.

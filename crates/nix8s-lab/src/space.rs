@@ -1,4 +1,4 @@
-//! The namespaces of a lab: processes, mounts and networks, which end with it.
+//! The PID, mount and network namespaces of a lab, which end with the lab.
 
 use std::io::BufRead;
 use std::io::BufReader;
@@ -19,7 +19,7 @@ use rustix::process::kill_process;
 
 use crate::error::LabError;
 
-/// How long a command may be stopped.
+/// How often a running command is sent SIGCONT, in case it was stopped.
 const GOES_ON: Duration = Duration::from_millis(200);
 
 /// Namespaces, and the process outside that cleans up after them.
@@ -30,12 +30,12 @@ const GOES_ON: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct Space {
     guard: Child,
-    /// The process id, outside the namespaces, of their first process.
+    /// The process id of the lab's init process, as seen from outside the namespaces.
     init: u32,
 }
 
 impl Space {
-    /// Creates them, on a root that is not written to.
+    /// Creates the namespaces. The base root file system is never written to.
     pub fn new(directory: &Path, base: &Path) -> Result<Self, LabError> {
         let mut command = Command::new("unshare");
         command
@@ -60,12 +60,12 @@ impl Space {
         Err(LabError::Failed { what: "make the lab's namespaces".to_owned(), output })
     }
 
-    /// The process id, outside the namespaces, of their first process.
+    /// The process id of the lab's init process, as seen from outside the namespaces.
     pub fn init(&self) -> u32 {
         self.init
     }
 
-    /// A command inside. The processes that it starts end with the lab.
+    /// Returns a command that runs inside the namespaces. The processes that it starts end with the lab.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new("nsenter");
         command.args(["--target", &self.init.to_string(), "--mount", "--net", "--pid", "--ipc", "--uts"]);
@@ -73,7 +73,7 @@ impl Space {
         command
     }
 
-    /// Runs a script inside.
+    /// Runs a shell script inside the namespaces, and returns its output.
     pub fn script(&self, what: &str, script: &str, arguments: &[&str]) -> Result<String, LabError> {
         let output = self.output(self.command("sh").args(["-c", script, "sh"]).args(arguments))?;
         if output.status.success() {
@@ -87,8 +87,8 @@ impl Space {
     pub fn output(&self, command: &mut Command) -> Result<Output, LabError> {
         let failed = |cause| LabError::Program { program: "nsenter".to_owned(), cause };
         let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?;
-        // A host that shuts down stops its processes before it ends them, and nsenter stops with its child. Until it goes on,
-        // it holds the host's mounts, and the host does not start again.
+        // A host that shuts down suspends its processes before it kills them, and nsenter is suspended with its child. Until
+        // nsenter resumes, it holds the host's mounts, so the host cannot start again.
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let (over, is_over) = mpsc::channel::<()>();
         std::thread::scope(|scope| {

@@ -65,7 +65,7 @@ impl Distribution {
         }
     }
 
-    /// The version that its Nodes report.
+    /// The version that the distribution's Nodes report.
     pub fn on_nodes(self, release: &str) -> String {
         match self {
             // The same for every build of a release.

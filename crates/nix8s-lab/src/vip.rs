@@ -1,4 +1,4 @@
-//! Hosts that hold a virtual address with Debian's keepalived and HAProxy, by the units and files that NixOS has for them.
+//! Hosts that hold a virtual IP (VIP) with Debian's keepalived and HAProxy, using the units and files that NixOS generates.
 
 use std::path::PathBuf;
 
@@ -9,9 +9,9 @@ use crate::lab::Lab;
 /// A value of `ha.mode` that runs keepalived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VipMode {
-    /// The holder's own API server answers at the address.
+    /// The API server of the machine that holds the VIP answers directly.
     Keepalived,
-    /// The holder's HAProxy passes connections on to all API servers.
+    /// HAProxy on the machine that holds the VIP balances connections across all API servers.
     Haproxy,
 }
 

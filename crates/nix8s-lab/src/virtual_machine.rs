@@ -1,5 +1,5 @@
-//! Virtual machines of Lima, next to the lab's hosts or instead of them: what the operator needs to create them, and an image with
-//! Kubernetes from which they boot.
+//! Lima virtual machines, next to the lab's hosts or instead of them: the operator's tools for creating the machines, and a boot
+//! image with Kubernetes.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::host::LOADER;
 use crate::lab::Lab;
 use crate::missing;
 
-/// The kernel and cloud-init of a machine, QEMU and the firmware for the operator, and what makes an image.
+/// Debian packages: the kernel and cloud-init for the machines, QEMU and firmware for the operator, and tools to build an image.
 const PACKAGES: &str = "cloud-guest-utils cloud-init dosfstools e2fsprogs fdisk initramfs-tools linux-image-cloud-amd64 mtools netplan.io \
     ovmf qemu-system-x86 qemu-utils systemd-boot-efi systemd-ukify udev zstd";
 
@@ -30,7 +30,8 @@ fn limactl() -> Result<PathBuf, LabError> {
 }
 
 impl Lab {
-    /// Makes an image with Kubernetes from which a virtual machine boots, and an operator who is not root: Lima refuses root.
+    /// Builds a boot image with Kubernetes and returns its path. Also creates an unprivileged user, because Lima refuses to run as
+    /// root.
     pub(crate) fn virtual_machines(&self) -> Result<PathBuf, LabError> {
         let image = self.home().join("machine.qcow2");
         let space = self.space();
@@ -51,7 +52,7 @@ impl Lab {
         Ok(image)
     }
 
-    /// A command of a user who is not root. Virtual machines that it starts are emulated: they run on any computer.
+    /// Wraps a command so that it runs as the unprivileged user. Its virtual machines are emulated, so they run on any computer.
     pub fn user(&self, command: &Command) -> Command {
         // Tests write files into the operator's home.
         const ENTER: &str =

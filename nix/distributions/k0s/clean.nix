@@ -1,5 +1,5 @@
-# The script that removes k0s from a machine. nix8s runs it when the machine leaves its cluster; machines with the
-# minimal system run the same when they boot.
+# The script that removes k0s from a machine. nix8s runs the script when the machine leaves its cluster, and machines with the
+# minimal system run it at boot.
 { lib }:
 let
   row = import ../k0s.nix;

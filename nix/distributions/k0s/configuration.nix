@@ -22,7 +22,7 @@ let
     builtins.head services
   );
 
-  # Each value separately, so that the user can override any of them.
+  # Applies `mkDefault` to each value separately, so that the user can override any single value.
   defaults =
     value:
     if builtins.isAttrs value && value != { } then
@@ -37,8 +37,8 @@ let
       podCIDR = builtins.head pods;
       serviceCIDR = builtins.head services;
       inherit (cluster) clusterDomain;
-      # Each worker balances its requests over the control planes itself, so that it depends neither on one of
-      # them nor on the vip.
+      # Each worker balances its requests over the control planes itself, so it depends neither on a single control plane nor on
+      # the VIP.
       nodeLocalLoadBalancing.enabled = !isExternal;
     }
     // lib.optionalAttrs isBoth {
@@ -71,7 +71,7 @@ let
         ++ cluster.apiServerAddresses
       )
     );
-    # k0s checks each profile alone, so there is one for each name.
+    # k0s validates each profile on its own, so all profiles named `default` are merged into one.
     workerProfiles = [
       {
         name = "default";
@@ -119,7 +119,7 @@ in
       (removeAttrs configured [ "workerProfiles" ])
     ];
 
-    # The commands of k0s read it here. JSON is YAML.
+    # The k0s commands read the configuration from this path. JSON is valid YAML.
     environment.etc = lib.mkIf isController {
       "k0s/k0s.yaml".text = builtins.toJSON {
         apiVersion = "k0s.k0sproject.io/v1beta1";

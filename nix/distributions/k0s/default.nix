@@ -19,7 +19,7 @@ let
   listed = lib.concatStringsSep ",";
   disabled = lib.unique (
     cluster.disable
-    # They install new releases on the machine, which is the task of the system here.
+    # These components install new k0s releases on the machine, but here the NixOS system provides the release.
     ++ [ "autopilot" ]
     ++ lib.optional (lib.versionAtLeast cluster.minor "1.34") "update-prober"
   );
@@ -29,7 +29,7 @@ let
   ++ lib.optional (config.nix8s.node.ip != null) "--node-ip=${config.nix8s.node.ip}";
   arguments = [
     (if isController then "controller" else "worker")
-    # Storage drivers expect it there.
+    # Storage drivers expect the kubelet's directory at this path.
     "--kubelet-root-dir=/var/lib/kubelet"
     "--kubelet-extra-args=${lib.concatStringsSep " " kubelet}"
   ]
@@ -96,11 +96,11 @@ in
         ++ map argument arguments
       );
       ExecStartPost = pkgs.writeShellScript "nix8s-k0s-has-joined" (builtins.readFile ./joined.sh);
-      # Joining includes copying the datastore; this is less than nix8s allows for a switch (15 minutes).
+      # Joining includes copying the datastore. The timeout is shorter than the 15 minutes that nix8s allows for a switch.
       TimeoutStartSec = "10min";
       Restart = "always";
       RestartSec = 10;
-      # Pods keep running while it restarts.
+      # Pods keep running while k0s restarts.
       KillMode = "process";
       Delegate = "yes";
       LimitCORE = "infinity";
@@ -125,7 +125,7 @@ in
     ];
   };
 
-  # The users for the parts of the control plane. k0s runs a part as root if its user does not exist.
+  # The users for the control plane components. k0s runs a component as root if its user does not exist.
   users = lib.mkIf isController {
     users =
       lib.genAttrs
@@ -142,8 +142,8 @@ in
     groups.k0s = { };
   };
 
-  # Between machines in different networks kube-router wraps the packets of pods (IP in IP, protocol 4). It
-  # has a tunnel for each member, and accepts packets from no other machine.
+  # Between machines in different networks, kube-router encapsulates pod traffic (IP in IP, protocol 4). kube-router has a tunnel
+  # for each member, and accepts packets from no other machine.
   networking.firewall = {
     extraCommands = lib.mkIf (
       !config.networking.nftables.enable

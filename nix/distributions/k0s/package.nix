@@ -1,5 +1,5 @@
-# The k0s package. nixpkgs has none: the user sets it, or it comes from an overlay such as that of
-# github:nix-community/k0s-nix, which has one for each minor release.
+# The k0s package. nixpkgs has none, so the package is set by the user or comes from an overlay such as
+# github:nix-community/k0s-nix, which has a package for each minor release.
 {
   lib,
   pkgs,
@@ -24,7 +24,7 @@ in
     package = lib.mkOption {
       internal = true;
       type = lib.types.package;
-      # Nothing is built for a refused system.
+      # A placeholder: without a package, an assertion fails and nothing is built.
       default = if chosen == null then pkgs.emptyDirectory else chosen;
       description = "Where k0s comes from.";
     };

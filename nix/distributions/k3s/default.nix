@@ -15,8 +15,8 @@ let
   roleFile = "/var/lib/nix8s/k3s.yaml";
   secrets = "/var/lib/nix8s/secrets";
 
-  # One for each minor release. They are looked up by name, because the package set has tens of thousands of
-  # names, and every machine would search all of them. Removed ones are still in it, as names that throw.
+  # The k3s packages, one for each minor release. They are looked up by name, because otherwise every machine would search the tens
+  # of thousands of names in the package set. Removed packages remain in the set as attributes that throw.
   packages =
     let
       named = map (minor: "k3s_1_${toString minor}") (lib.range 20 99);
@@ -44,7 +44,7 @@ in
     ./snapshots.nix
     ./vxlan.nix
   ]
-  # Without flannel its containerd uses the default directories, into which pod networks install themselves.
+  # Without flannel, the containerd of k3s uses the default CNI directories, into which pod networks install themselves.
   ++ lib.optional (flags.valueOf cluster cluster.config "flannel-backend" == "none") ../cni.nix;
 
   services.k3s = {
@@ -66,7 +66,7 @@ in
     restartTriggers = lib.optional (!isServer && fromControlPlanes != { }) (
       builtins.toJSON fromControlPlanes
     );
-    # Joining includes copying the datastore; this is less than nix8s allows for a switch (15 minutes). Later
+    # Joining includes copying the datastore. The timeout is shorter than the 15 minutes that nix8s allows for a switch. Later
     # releases of NixOS set no limit.
     serviceConfig.TimeoutStartSec = lib.mkOverride 90 "10min";
     # k3s writes a changed agent token into this file but not into its datastore, and refuses the next start
@@ -76,9 +76,9 @@ in
     '';
   };
 
-  # Starts k3s when the file is created or changed, and does not affect a running one. `PathExists` would
-  # start it again immediately after it was stopped. The path starts a unit that always runs, because a path
-  # unit may miss further changes after its unit was skipped.
+  # Starts k3s when the role file is created or changed, and does not affect a running k3s. `PathExists` would start k3s again
+  # immediately after it was stopped. The path unit triggers a service without conditions, because a path unit may miss further
+  # changes after its service was skipped.
   systemd.paths.nix8s-turn = {
     description = "This machine's turn to be in the cluster";
     wantedBy = [ "multi-user.target" ];

@@ -1,8 +1,7 @@
-# Settings of k3s, by their names in its configuration file, as flags; and the settings that users may not
-# change.
+# Converts k3s settings, named as in the k3s configuration file, to flags. Also lists the settings that users may not change.
 { lib }:
 let
-  # The settings of an agent; a server accepts all.
+  # The settings that an agent accepts. A server accepts all settings.
   agent = [
     "airgap-extra-registry"
     "alsologtostderr"
@@ -69,8 +68,8 @@ rec {
       lib.mapAttrsToList flag (lib.filterAttrs (name: _: isServer || builtins.elem name agent) settings)
     );
 
-  # The name of an argument's setting in the configuration file; null if the argument is a value. k3s accepts
-  # one or two dashes before any flag.
+  # The name of an argument's setting in the configuration file; empty if the argument is a value. k3s accepts one or two dashes
+  # before any flag.
   nameOf =
     argument:
     let
@@ -100,15 +99,15 @@ rec {
     else
       lib.head next;
 
-  # Settings that are fixed for the life of a cluster: the configuration's own keys contain them, wherever the
-  # user wrote them.
+  # Settings that are fixed for the life of a cluster. Wherever the user wrote them, their values are also in the dedicated keys of
+  # the nix8s configuration.
   kept = [
     "cluster-cidr"
     "cluster-domain"
     "service-cidr"
   ];
 
-  # Arguments without these settings, and without their values.
+  # Removes the `kept` flags and their values from a list of arguments.
   withoutKept =
     arguments:
     (builtins.foldl'
@@ -139,8 +138,8 @@ rec {
     "vpn-auth-file"
   ];
 
-  # Flags that can be repeated, and that nix8s sets itself: a certificate without the vip would not work. For
-  # other flags the last value counts.
+  # Repeatable flags that nix8s sets itself. The user's values are added instead of replacing those of nix8s: a certificate without
+  # the VIP, for example, would not work. For other flags the last value wins.
   added = [
     "disable"
     "kube-apiserver-arg"
@@ -150,7 +149,7 @@ rec {
     "tls-san"
   ];
 
-  # Rust reads the same lists: refused flags, each with the key to use instead, and the flags of servers that an agent
-  # fetches when it starts (pkg/agent/config/config.go).
+  # The Rust code reads the same lists. `refused` has the forbidden flags, each with the key to use instead. `fromServers` has the
+  # server flags that an agent fetches when it starts (pkg/agent/config/config.go).
   inherit (known) refused fromServers;
 }

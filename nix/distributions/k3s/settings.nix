@@ -1,9 +1,8 @@
-# The configuration for k3s, as its own settings.
+# Translates the nix8s configuration into k3s settings.
 #
-# They do not depend on the other members, because a changed flag restarts k3s. So the certificate is
-# requested for the address of the API and for configured names, and not for each control plane: k3s adds the
-# names and addresses of server Nodes by itself (tls-san-security, which is enabled by default, refuses all
-# others).
+# The settings do not depend on the other members, because a changed flag restarts k3s. So `tls-san` lists the API endpoint and the
+# configured names, but not each control plane. k3s adds the names and addresses of server Nodes by itself (tls-san-security, which
+# is enabled by default, refuses all other names).
 {
   lib,
   config,
@@ -48,15 +47,15 @@ let
   inherit (config.nix8s.node) ip;
   nodeIp = config.nix8s.k3s.settings.node-ip or null;
   wireguard = cluster.network.mesh == "wireguard";
-  # The interface with the machine's address. By default flannel uses that of the default route, which may be
-  # another one.
+  # The interface with the machine's address. By default flannel uses the interface with the default route, which may be a
+  # different interface.
   inherit (config.nix8s.node) interface;
   inherit (node.network) bonds;
   link = lib.findFirst (bond: builtins.elem interface (bonds.${bond}.interfaces or [ ])) interface (
     builtins.attrNames bonds
   );
-  # The kernel numbers interfaces in the order in which it finds them: the one with the MAC address, which has
-  # the default route, may be eth2. With several cards, another one may have that route.
+  # The kernel numbers interfaces in the order in which it finds them, so the card with the configured MAC address may be eth2.
+  # That card has the default route, unless several cards are configured.
   isByMac =
     node.network.mac != null
     && node.network.interfaces == { }
@@ -80,7 +79,7 @@ in
         node-ip = if isBoth cluster.network.podCidr && !isBoth (toString ip) then null else ip;
         flannel-iface = if isByMac then null else link;
 
-        # These must be the same on every server, or the second one is refused.
+        # These settings must be the same on every server, or the second server cannot join.
         agent-token-file = "/var/lib/nix8s/secrets/agent-token";
         cluster-cidr = cluster.network.podCidr;
         service-cidr = cluster.network.serviceCidr;
@@ -120,8 +119,7 @@ in
       fromControlPlanes = lib.filterAttrs (_: set: set != null) (lib.genAttrs flags.fromServers readFlag);
     };
 
-    # The pod network of k3s, with backends that authenticate members by keys; for the one without, see
-    # vxlan.nix.
+    # The ports of flannel's WireGuard backend, which authenticates members by key. For the unauthenticated backend, see vxlan.nix.
     networking.firewall.allowedUDPPorts = lib.mkIf (readFlag "flannel-backend" == "wireguard-native") [
       51820
       51821

@@ -33,7 +33,7 @@ lib.mkIf isServer {
       etcd-s3-region = s3.region or null;
       etcd-s3-folder = s3.folder or null;
       etcd-s3-insecure = if s3.insecure or false == true then true else null;
-      # Releases from August 2025 on count the bucket's snapshots by themselves, and keep 5 (k3s-io/k3s#13769).
+      # Releases from August 2025 on have a separate retention for the bucket, which defaults to 5 (k3s-io/k3s#13769).
       etcd-s3-retention =
         if lib.versionAtLeast config.services.k3s.package.version "1.33.4" then
           snapshot.retention

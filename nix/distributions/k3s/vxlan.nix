@@ -1,4 +1,4 @@
-# The network between pods that k3s makes by itself (VXLAN).
+# The built-in pod network of k3s (flannel with VXLAN).
 {
   lib,
   config,
@@ -11,9 +11,8 @@ let
     null
     "vxlan"
   ];
-  # k3s uses the first address of the interface that its settings name, or else of the interface with the
-  # default route. Settings of single machines count for all, because each machine filters the packets of all
-  # others.
+  # k3s uses the first address of the interface that its settings name, or else of the interface with the default route. A setting
+  # of a single machine affects all machines, because each machine filters the packets of all the others.
   chosen = map flags.nameOf (
     map (key: "--${key}") (builtins.attrNames cluster.config)
     ++ cluster.extraArgs.control-plane

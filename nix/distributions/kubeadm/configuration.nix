@@ -1,5 +1,5 @@
-# The files that `kubeadm init` and `kubeadm join` read. They are regular files, because kubeadm writes others
-# to the same directory.
+# The files that `kubeadm init` and `kubeadm join` read. They are regular files, because kubeadm writes its own files to the same
+# directory.
 {
   lib,
   config,
@@ -11,7 +11,7 @@
 let
   path = "clusters.${cluster.name}";
   inherit (config.nix8s.kubeadm) documents package;
-  # The exact version in the configuration, if there is one; otherwise that of the package.
+  # The configured version if it has a patch release, and otherwise the package's version.
   version = if cluster.version == cluster.minor then "v${package.version}" else cluster.version;
   own = import ./documents.nix { inherit lib; } {
     inherit cluster node version;
@@ -24,7 +24,7 @@ let
     KubeletConfiguration = "kubelet.config.k8s.io/v1beta1";
     KubeProxyConfiguration = "kubeproxy.config.k8s.io/v1alpha1";
   };
-  # Each value separately, so that the user or another module can override any of them.
+  # Applies `mkDefault` to each value separately, so that the user or another module can override any single value.
   defaults =
     value:
     if builtins.isAttrs value && value != { } then
@@ -32,7 +32,7 @@ let
     else
       lib.mkDefault value;
 
-  # Keys under `config` that do not belong to a kind are those of the cluster.
+  # The keys of ClusterConfiguration, which may appear directly under `config`, without the kind.
   keys = [
     "apiServer"
     "caCertificateValidityPeriod"
@@ -59,7 +59,7 @@ let
   ];
   others = lib.subtractLists components cluster.disable;
   serviceCidr = builtins.head (lib.splitString "," cluster.network.serviceCidr);
-  # For IPv6 networks kubeadm computes it itself.
+  # The DNS address, which is the tenth address of the service network. For IPv6 networks, kubeadm computes the address itself.
   tenth =
     if lib.hasInfix ":" serviceCidr then
       cluster.network.clusterDns
@@ -143,7 +143,7 @@ in
       description = "What kubeadm reads when it begins a cluster or joins one";
       wantedBy = [ "multi-user.target" ];
       before = [ "kubelet.service" ];
-      # The disk of etcd may be missing at boot, so nothing else waits for it.
+      # The etcd disk may be missing at boot, so the boot itself does not wait for that mount.
       unitConfig = lib.optionalAttrs isControlPlane { RequiresMountsFor = "/var/lib/etcd"; };
       serviceConfig.Type = "oneshot";
       script = ''

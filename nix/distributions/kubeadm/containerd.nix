@@ -8,7 +8,7 @@
 let
   inherit (import ../../lib/priority.nix { inherit lib; }) needed preferred;
   socket = "unix:///run/containerd/containerd.sock";
-  # The version that this release of kubeadm expects; otherwise another one would be pulled as well.
+  # The version of the pause image that this kubeadm release expects. With any other version, both images would be pulled.
   pause =
     if lib.versionAtLeast cluster.minor "1.36" then
       "3.10.2"
@@ -30,7 +30,7 @@ in
       sandbox_image = preferred "${repository}/pause:${pause}";
       containerd.runtimes.runc = {
         runtime_type = "io.containerd.runc.v2";
-        # The same as for the kubelet: if two programs manage cgroups, a machine can run out of memory.
+        # The kubelet uses the same cgroup driver. With two cgroup managers, a machine can run out of memory.
         options.SystemdCgroup = true;
       };
       # The default of the module is a directory in the store, to which no plugin can be written.

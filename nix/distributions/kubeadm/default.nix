@@ -1,5 +1,5 @@
-# A machine with kubeadm: container runtime, kubelet, the programs of kubeadm, and settings that do not work
-# with it.
+# A machine with kubeadm: the container runtime, the kubelet, the programs that kubeadm needs, and assertions against unsupported
+# settings.
 {
   lib,
   pkgs,

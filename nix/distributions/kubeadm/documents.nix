@@ -9,7 +9,7 @@
   version,
 }:
 let
-  # Available from 1.31 on; the older format will be removed.
+  # v1beta4 is available from 1.31 on, and v1beta3 will be removed.
   isV4 = lib.versionAtLeast cluster.minor "1.31";
   apiVersion = "kubeadm.k8s.io/${if isV4 then "v1beta4" else "v1beta3"}";
   present = lib.filterAttrs (_: value: value != null && value != { } && value != [ ]);
@@ -93,8 +93,8 @@ in
       serviceSubnet = cluster.network.serviceCidr;
       dnsDomain = cluster.clusterDomain;
     };
-    # kubeadm adds the name and address of each control plane itself; these values are the same on all, so
-    # that they do not change with the members.
+    # kubeadm adds the name and address of each control plane itself. This list is the same on all control planes, so it does not
+    # change with the members.
     apiServer.certSANs = lib.unique (
       builtins.filter (name: name != null) (
         [
@@ -109,7 +109,7 @@ in
     controllerManager = {
       # The default is below /usr, which does not exist on NixOS.
       extraArgs = arguments { flex-volume-plugin-dir = volumePlugins; };
-      # kubeadm before 1.36 mounted it by default, with the same name.
+      # kubeadm before 1.36 mounted this directory by default, with the same volume name.
       extraVolumes = [
         {
           name = "flexvolume-dir";

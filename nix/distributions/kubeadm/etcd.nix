@@ -1,4 +1,4 @@
-# The version of etcd that kubeadm starts, and whether it may be upgraded to the next one.
+# The etcd version that kubeadm starts, and whether etcd may be upgraded to the next minor release.
 #
 # Kubernetes 1.34 includes etcd 3.6, which reads its members from another place than 3.5: some removed members
 # reappear, and voters become learners again, unless every member has run 3.5.26 or later before
@@ -18,7 +18,7 @@ let
   isOwn =
     cluster ? imageRepository || etcd ? imageRepository || etcd ? imageTag || cluster.etcd ? external;
   isBefore = lib.versionOlder package.version "1.34";
-  # It is in the registry since https://github.com/kubernetes/k8s.io/pull/9119.
+  # This image has been in the registry since https://github.com/kubernetes/k8s.io/pull/9119.
   image = "registry.k8s.io/etcd:3.5.27-0";
 
   # kubeadm applies these patches to the static pods that it writes.
@@ -41,11 +41,12 @@ let
   ];
   begins =
     if isBefore then
-      # Pulled while the old one is running. If it is not available, the upgrade to 1.34 reports what to do.
+      # The image is pulled while the old etcd is still running. If the image is not available, the upgrade to 1.34 reports what to
+      # do.
       "if crictl inspecti --quiet ${image} >/dev/null 2>&1 || crictl pull ${image} >&2; then more=--patches=${patches}; fi"
     else
       "IMAGE=${image} ${pkgs.runtimeShell} ${./etcd/goes-on.sh} || exit";
-  # nix8s runs the kubeadm of the next system, and so do users.
+  # A wrapper around kubeadm. Both nix8s and users upgrade with the kubeadm of the next system.
   kubeadm = pkgs.writeShellScriptBin "kubeadm" ''
     more=
     case "''${1-} ''${2-}" in

@@ -1,8 +1,8 @@
 # The kubelet, as kubeadm expects it. It runs once kubeadm has written its configuration.
 #
-# A switch does not restart it: a kubelet must never be newer than the API server, which may be the case on a
-# control plane until `kubeadm upgrade` has run. So `nix8s-kubelet` restarts it, if the system contains a new
-# one and that one may run.
+# A switch does not restart the kubelet. A kubelet must never be newer than the API server, which could happen on a control plane
+# until `kubeadm upgrade` has run. Instead, `nix8s-kubelet` restarts the kubelet if the system contains a new kubelet that is
+# allowed to run.
 {
   lib,
   config,
@@ -19,9 +19,9 @@ let
   started = "/run/nix8s/kubelet";
   minor = builtins.elemAt (lib.splitVersion package.version) 1;
 
-  # kubeadm reads its settings when the machine joins, and never again. To apply later changes, the kubelet
-  # reads these in addition, after those that kubeadm wrote. It does not follow a link to the directory, and
-  # older versions do not support one.
+  # kubeadm reads its settings only when the machine joins. To apply later changes, the kubelet reads this drop-in directory after
+  # the file that kubeadm wrote. The kubelet does not follow a symlink to the directory, and older kubelets do not support
+  # drop-ins.
   settings = pkgs.writeTextDir "nix8s.conf" config.nix8s.kubeadm.files."kubelet.json";
   readsSettings = lib.versionAtLeast package.version "1.30";
 
@@ -68,7 +68,7 @@ let
       cluster.extraArgs.${node.role} ++ node.kubeadm.extraArgs
     )
   );
-  # Distinguishes this kubelet from the running one.
+  # A hash of the command line, which shows whether the running kubelet differs from the kubelet of this system.
   mark = builtins.substring 0 16 (
     builtins.hashString "sha256" (builtins.unsafeDiscardStringContext command)
   );

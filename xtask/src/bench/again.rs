@@ -1,4 +1,4 @@
-//! Measures applying a configuration to a cluster that has it already: real k3s on hosts of the lab.
+//! Measures `apply` on a cluster that is already up to date, with real k3s on hosts of the lab.
 
 use std::process::Command;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! Measures the boot server next to Kea, dnsmasq, tftpd-hpa and nginx.
+//! Compares the performance of the boot server with Kea, dnsmasq, tftpd-hpa and nginx.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Generates configurations to measure with: with any number of machines, and like those of real users.
+//! Generates realistic configurations with any number of machines, for benchmarks.
 
 use std::fmt::Write;
 use std::net::Ipv4Addr;

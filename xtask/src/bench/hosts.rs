@@ -39,7 +39,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("unshare", "util-linux"),
 ];
 
-/// The namespaces of the script: everything in it ends with them.
+/// The `unshare` options for the script's namespaces. All processes of the script end with the namespaces.
 pub const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 /// The cost of each run, by program and by whether connections were open already.
@@ -68,7 +68,7 @@ pub fn measure_hosts(scratch: &Scratch, report: &mut Report) {
     }
 }
 
-/// Whether this computer has these programs, and can make networks. Otherwise says that the group is skipped.
+/// Whether this computer has these programs and can create network namespaces. If not, prints that the group is skipped.
 pub fn is_possible(group: &str, programs: &[(&str, &str)]) -> bool {
     let missing: Vec<&str> =
         programs.iter().filter(|(program, _)| !is_there(program)).map(|(_, package)| *package).collect();

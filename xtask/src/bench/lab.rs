@@ -38,13 +38,13 @@ pub fn count_sent_bytes(_scratch: &Scratch, report: &mut Report) {
     report.row(WHAT, read_ratio(text, " times as many"), Some(Figure::Ratio(2.0)));
 }
 
-/// The number before these last words of a line.
+/// Parses the ratio from the first line that ends with a number and this suffix.
 fn read_ratio(text: Result<String, Failure>, suffix: &str) -> Result<Figure, Failure> {
     let read = |line: &str| line.strip_suffix(suffix)?.rsplit(' ').next()?.parse().ok();
     text.and_then(|text| text.lines().find_map(read).map(Figure::Ratio).ok_or(text))
 }
 
-/// Measures what 20 unchanged charts cost the published binary.
+/// Measures the overhead of 20 unchanged charts, with the published binary.
 pub fn measure_charts(scratch: &Scratch, report: &mut Report) {
     let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
     let Some(text) = run_lab_test("clusters", "chart_speed::", &[&binary]) else { return };

@@ -1,9 +1,9 @@
-//! Describes the computer on which figures were measured: they mean nothing without it.
+//! Describes the computer that runs the benchmarks, without which the figures cannot be compared.
 
 use std::fs;
 use std::process::Command;
 
-/// One fact per line.
+/// Describes the hardware, kernel, compiler and load, one per line.
 pub fn describe() -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let processor = fact("/proc/cpuinfo", "model name").unwrap_or_else(|| std::env::consts::ARCH.to_owned());

@@ -17,7 +17,7 @@ use serde_json::json;
 pub struct Cost {
     /// The wall time from the start of the program to its end.
     pub time: Duration,
-    /// The processor time: about the wall time if nothing else ran.
+    /// The processor time, which is close to the wall time on an idle computer.
     pub processor: Duration,
     /// The peak memory, in bytes.
     pub memory: u64,
@@ -82,8 +82,7 @@ fn shown(command: &[&str]) -> String {
     words.join(" ")
 }
 
-/// The measuring process: runs the command and prints its cost as JSON. Discards its output, and keeps its
-/// error messages.
+/// Runs the command and prints its cost as JSON. Discards the command's standard output, and passes its standard error through.
 pub fn run_and_print_cost(command: &[&str]) -> io::Result<()> {
     let (program, arguments) = command.split_first().ok_or_else(|| io::Error::other("nothing to measure"))?;
     let start = Instant::now();

@@ -28,18 +28,18 @@ const MANY: Fleet = Fleet { clusters: 100, machines_per_cluster: 100, extra: 0 }
 /// A fleet ten times as large, to see how the cost grows.
 const TEN_TIMES: Fleet = Fleet { clusters: 1000, machines_per_cluster: 100, extra: 0 };
 
-/// Ten times the machines may cost this factor: linear growth, and a fifth more because caches work less
+/// The factor by which the cost may grow for ten times as many machines: linear growth, plus a fifth because caches work less
 /// well.
 const GROWTH_MAX: f64 = 12.0;
 
-/// Exit statuses of a successful plan: nothing to do, or something.
+/// The exit statuses of a successful plan, without and with changes.
 const PLANNED: &[i32] = &[0, 2];
 
-/// A limit in simulated time, which costs nothing: with five installations at once, a thousand machines take
-/// half a day.
+/// The timeout of `apply`, in simulated time, which costs nothing. With five installations at once, a thousand machines take half
+/// a day.
 const LONG: &str = "1000h";
 
-/// Planning again in a new process has to read everything again: it may take as long as the first plan.
+/// The time limit for planning again in a new process, which has to read everything again, as the first plan does.
 const REPLAN_COLD: Duration = Duration::from_secs(1);
 
 /// A group of measurements.
@@ -185,7 +185,7 @@ fn cold(scratch: &Scratch, report: &mut Report) {
     }
 }
 
-/// Measures what the loop does for ten thousand machines if nothing has changed, in one process.
+/// Measures one pass of the reconciliation loop over ten thousand unchanged machines, within one process.
 fn replan(_scratch: &Scratch, report: &mut Report) {
     let took = scratch::run_example("replan");
     let figure = |name: &str| {
@@ -197,7 +197,7 @@ fn replan(_scratch: &Scratch, report: &mut Report) {
     report.row("the same with reading the past and looking at simulated machines", figure("runNanos"), None);
 }
 
-/// Measures ten thousand machines that are as configured: probing them, planning again, and adding one.
+/// Measures ten thousand converged machines: probing them, planning again, and adding a machine.
 fn converged(scratch: &Scratch, report: &mut Report) {
     let config = scratch.config("many", MANY);
     for cluster in 0..MANY.clusters {

@@ -54,12 +54,12 @@ impl Scratch {
         path.to_string_lossy().into_owned()
     }
 
-    /// A command with a configuration.
+    /// The command line that runs the binary with a configuration.
     pub fn command<'a>(&'a self, config: &'a str, words: &[&'a str]) -> Vec<&'a str> {
         [&[self.binary.as_str(), "--config", config], words].concat()
     }
 
-    /// A command in a simulation without faults, whose state is stored under a name.
+    /// The command line that runs the binary in a simulation without faults, using the state directory with this name.
     pub fn simulated(&self, config: &str, state: &str, words: &[&str]) -> Vec<String> {
         let state = self.state(state).to_string_lossy().into_owned();
         let mut command = self.command(config, &["--state-dir", &state, "--simulate", "--seed", "1"]);
@@ -67,7 +67,7 @@ impl Scratch {
         command.into_iter().map(str::to_owned).collect()
     }
 
-    /// Deletes a state.
+    /// Deletes the state directory with this name.
     pub fn forget(&self, state: &str) {
         let state = self.state(state);
         if state.exists() {
@@ -75,7 +75,7 @@ impl Scratch {
         }
     }
 
-    /// The directory of a state.
+    /// The path of the state directory with this name.
     pub fn state(&self, name: &str) -> PathBuf {
         self.directory.join(format!("state-{name}"))
     }
@@ -148,7 +148,7 @@ pub fn run_cargo(arguments: &[&str]) -> Result<Output, Failure> {
         .map_err(|e| format!("could not run cargo {}: {e}", arguments.join(" ")))
 }
 
-/// The directory of what was built with a profile.
+/// The target directory of a Cargo profile.
 fn built(profile: &str) -> Result<PathBuf, Failure> {
     // xtask itself is in `<target>/debug`.
     let me = std::env::current_exe().map_err(|e| format!("where is this program? {e}"))?;

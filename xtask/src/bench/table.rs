@@ -68,7 +68,7 @@ impl fmt::Display for Figure {
 }
 
 impl Row {
-    /// Whether it has a result within its limit.
+    /// Whether the row has a result that is within the limit.
     pub fn is_ok(&self) -> bool {
         match (&self.figure, &self.limit) {
             (Err(_), _) => false,

@@ -1,4 +1,4 @@
-//! Defines which crate may use what. Each crate exists to forbid a dependency, and this file records which.
+//! Defines the allowed dependencies of each crate. The workspace is split into crates in order to forbid dependencies.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::repository::Repository;
 
-/// The exact dependencies of a crate, so that names that are no longer needed are removed, too.
+/// The exact dependencies of a crate. The list is exact so that entries which are no longer needed get removed.
 struct Allowed {
     package: &'static str,
     managed: &'static [&'static str],
@@ -73,7 +73,7 @@ const ALLOWED: &[Allowed] = &[
         others: &["async-trait", "ipnet", "jiff", "rustix", "schemars", "serde", "serde_json", "tokio"],
         tests: &[],
     },
-    // What every machine gets: no runtime, no Kubernetes client, no simulator.
+    // Every machine gets this crate, so it has no async runtime, Kubernetes client or simulator.
     Allowed {
         package: "nix8s-node",
         managed: &["nix8s-core"],
@@ -252,8 +252,8 @@ fn direct(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
     complaints
 }
 
-/// All packages that a package depends on through these dependencies, according to the lock file, which names
-/// the version if there are two: ` "digest 0.11.3",`.
+/// The transitive dependencies of a package through these direct dependencies, according to the lock file. The lock file adds the
+/// version to a name that has several versions: ` "digest 0.11.3",`.
 fn closure<'a>(lock: &'a str, package: &str, roots: &[&str]) -> BTreeSet<&'a str> {
     let mut graph: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for entry in lock.split("[[package]]").skip(1) {

@@ -4,7 +4,7 @@ use crate::repository::Repository;
 
 /// The directories of the binary crate that print output. Other directories use `json!` for Kubernetes objects and files.
 const PRINTING: [&str; 5] = ["cli/", "commands/", "explain/", "json/", "report/"];
-/// Data for tests.
+/// Files that may use `json!`, because they contain test data.
 const EXEMPT: &[&str] = &["report/sample.rs"];
 
 /// Complains about `json!` in code that prints output.

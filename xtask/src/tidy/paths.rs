@@ -7,7 +7,7 @@ use crate::repository::Repository;
 
 /// Documents about the code. Other documents name files of users and machines.
 const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/development/decisions.md"];
-/// Build results, which are not in the repository.
+/// The directory of build results, which is not in the repository.
 const MADE: &str = "target/";
 
 /// Complains about paths in backticks that do not exist. They may be relative to any directory:
@@ -31,7 +31,7 @@ fn is_path(word: &str) -> bool {
     is_named && !word.starts_with('/') && !word.starts_with(MADE) && word.chars().all(is_plain)
 }
 
-/// Every file and directory, by each way to name it from a directory above it.
+/// The paths of all files and directories, relative to each of their ancestors.
 fn known(repository: &Repository) -> BTreeSet<&str> {
     let mut known = BTreeSet::new();
     for file in &repository.files {

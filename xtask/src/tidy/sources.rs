@@ -9,8 +9,8 @@ const LINES_MAX: usize = 500;
 /// Suffixes of files that users or external programs wrote, and that must not be changed.
 const VERBATIM: &[&str] = &[".snap", "LICENSE", ".lock"];
 
-/// The sources of automatic rollback, and words for clocks that can be set while a switch waits: systemd
-/// measures the time independently of the date.
+/// The source file of automatic rollback, and the names of wall clocks that it must not use. A wall clock can be set while a
+/// switch waits, whereas systemd measures the time independently of the date.
 const NO_CLOCK: (&str, [&str; 4]) =
     ("crates/nix8s-node/src/switch.rs", ["SystemTime", "Timestamp", "Zoned", "on-calendar"]);
 

@@ -1,4 +1,4 @@
-//! The field's own terms, in docs, in what nix8s prints and in comments: their replacements do not come back.
+//! Docs, messages and comments use the established technical terms, and not everyday substitutes.
 
 use crate::repository::File;
 use crate::repository::Repository;
@@ -72,7 +72,7 @@ const COMMENT_TERMS: &[(&str, &str)] = &[
 /// Where comments are checked.
 const COMMENTED: &[&str] = &["crates/", "examples/", "nix/", "scripts/", "templates/", "xtask/"];
 
-/// Where they are not. The lab names its cached builds by a digest of these scripts and sources: changing a
+/// Where comments are not checked. The lab identifies its cached builds by a digest of these scripts and sources, so changing a
 /// comment would build Kubernetes again.
 const NOT_COMMENTED: &[&str] = &[
     "crates/nix8s-lab/go/",
@@ -98,7 +98,7 @@ fn in_prose(file: &File) -> Vec<String> {
         return Vec::new();
     }
     let shipped = file.text.split("#[cfg(test)]").next().unwrap_or_default();
-    // A string that continues on the next line ends its own with a backslash.
+    // A line ends with a backslash if its string literal continues on the next line.
     let mut continues = false;
     let read = |line: &str| {
         let begins = if std::mem::replace(&mut continues, line.ends_with('\\')) { "\"" } else { "" };

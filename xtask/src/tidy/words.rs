@@ -4,10 +4,10 @@
 use crate::repository::File;
 use crate::repository::Repository;
 
-/// How a doc comment does not begin: editors show it without the one that it refers to.
+/// A forbidden beginning of a doc comment: editors show a doc comment without the preceding comment that it refers to.
 const REFERS: &str = "/// The same";
 
-/// Complains about such text.
+/// Complains about local paths, notes about future work, and doc comments that refer to the preceding comment.
 pub fn check(repository: &Repository) -> Vec<String> {
     let here = repository.root.to_string_lossy().into_owned();
     // Split, so that this file does not match itself.

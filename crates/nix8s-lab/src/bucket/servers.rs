@@ -87,7 +87,7 @@ fn configure_garage(config: &Path, api: &str, rpc: &str) -> Command {
 }
 
 fn configure_minio(directory: &Path, api: &str) -> Command {
-    // MinIO takes each directory for a bucket.
+    // MinIO treats each directory as a bucket.
     std::fs::create_dir_all(directory.join("data").join(Bucket::NAME)).expect("the directory is writable");
     let mut minio = Command::new("minio");
     minio.args(["server", "--address", api]).arg(directory.join("data")).env("HOME", directory);

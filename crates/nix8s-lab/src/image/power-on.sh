@@ -1,6 +1,7 @@
 #!/bin/sh
-# Runs a virtual machine until it is switched off, and for at most 20 minutes: power-on.sh NUMBER FIRMWARE [IMAGE]
-# It is emulated: there may be no KVM. A port of this computer leads to its SSH server, which has the same one.
+# Runs a virtual machine until it is switched off, and for at most 20 minutes: `power-on.sh NUMBER FIRMWARE [IMAGE]`. The machine
+# is emulated, because there may be no KVM. A local port is forwarded to the machine's SSH server, which listens on the same port
+# number.
 set -eu
 number=$1 firmware=$2 image=${3-} disk=disk$1
 [ -e "$disk" ] || truncate -s 8G "$disk"

@@ -1,7 +1,6 @@
 #!/bin/bash
-# Runs a program of Kubernetes as on a machine with its own disk and kernel: /opt/kubernetes/VERSION/PROGRAM
-# ARGUMENT... All of them share a mount namespace that has what a container of systemd-nspawn is missing
-# (machine.sh).
+# Runs a Kubernetes program as if on a machine with its own disk and kernel: `/opt/kubernetes/VERSION/PROGRAM ARGUMENT...`. All
+# these programs share a mount namespace, in which machine.sh adds what a systemd-nspawn container lacks.
 set -eu
 all=/opt/kubernetes
 program=${0##*/}
@@ -31,8 +30,8 @@ if [ ! -e "$space/ready" ]; then
   mount --bind "$space" "$space"
   mount --make-private "$space"
   touch "$space/mounts"
-  # A file keeps a namespace only if the namespace is newer than the host's. Linux 6.18 compares numbers for that
-  # which each processor gives out on its own: the one that gave the host's has a higher one, others may not.
+  # A mount namespace can be bound to a file only if it is newer than the host's namespace. Linux 6.18 decides that by comparing
+  # ids that each CPU allocates on its own. The CPU that allocated the host's id yields a higher id, but other CPUs may not.
   for processor in $(seq 0 $(($(nproc --all) - 1))); do
     # Mounts for pods are visible outside the namespace, too, as on any machine.
     if taskset --cpu-list "$processor" unshare --mount="$space/mounts" --propagation unchanged true; then break; fi

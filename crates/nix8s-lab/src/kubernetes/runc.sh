@@ -1,6 +1,6 @@
 #!/bin/bash
-# runc(8), with additional mounts for the lab's containers: the programs to which the links in images lead. They
-# get the settings of Go that enter.sh has.
+# runc(8), with additional mounts for the lab's containers: the programs that the symlinks in the images point to. Containers also
+# get the same Go runtime settings as in enter.sh.
 set -eu
 previous=
 arguments=()

@@ -5,10 +5,10 @@ set -eu
 program=$1
 shift
 images=/opt/kubernetes/images
-# Such a host pulls its images from a registry.
+# A host with this marker file pulls its images from a registry.
 if [ -e /etc/lab/no-images ]; then images=$(mktemp -d); fi
-# Layers of containers cannot be on the overlay that is this host's root. They exist as long as their
-# directory.
+# Container layers cannot be stored on the overlay that is this host's root, so the directory becomes a symlink. If the symlink was
+# deleted, the layers are deleted too.
 layers() {
   if [ ! -L "$1" ]; then
     rm -rf "/opt/disk/$program"
@@ -29,7 +29,7 @@ case $program in
       ln -sf /opt/kubernetes/programs/runtime/containerd* "$own/"
       PATH=$own:$PATH
     fi
-    # With this variable k3s would ask systemd for control groups, which has no controllers here.
+    # With this variable, k3s would ask systemd for control groups, but systemd has no controllers here.
     if [ -e /sys/fs/cgroup/memory ]; then unset INVOCATION_ID; fi
     ;;
   k0s)
@@ -37,7 +37,7 @@ case $program in
       layers /var/lib/k0s/containerd
       # k0s imports images from this directory, because there is no registry.
       mkdir -p /var/lib/k0s/images /run/kubernetes/shim
-      # Its older name, which k0s looks for and does not use.
+      # k0s looks for the shim's older name, but does not use it.
       ln -sf /opt/kubernetes/programs/runtime/containerd-shim-runc-v2 /run/kubernetes/shim/containerd-shim
       PATH=$PATH:/run/kubernetes/shim
       ln -sf "$images"/*.tar /var/lib/k0s/images/

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What systemd and the units of nix/provisioners/netboot.nix would do, which takes minutes in an emulator.
+# Replaces systemd and the units of nix/provisioners/netboot.nix, which would take minutes to start in an emulator.
 set -eu
 export PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/nix8s
 mount -t proc proc /proc

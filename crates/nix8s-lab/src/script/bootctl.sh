@@ -1,10 +1,10 @@
 #!/bin/sh
-# A replacement for systemd-boot and its bootctl(1): has an entry for each generation, one of which
-# script/run.sh boots, once or always.
+# A replacement for systemd-boot and bootctl(1), with one entry for each generation. script/run.sh boots the default entry or the
+# one-shot entry.
 set -eu
 entries=/boot/loader/entries
 case ${1-} in
-  # install SYSTEM: makes it the default.
+  # install SYSTEM: makes SYSTEM the default.
   install)
     mkdir -p "$entries"
     rm -f "$entries"/*

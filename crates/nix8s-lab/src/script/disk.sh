@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates a host's own root, in memory, on top of the common one: disk.sh NAME SIZE
+# Creates a host's own root as an in-memory overlay on the shared base: disk.sh NAME SIZE
 set -eu
 at=/run/lab/$1
 mkdir -p "$at/disk" "$at/root"

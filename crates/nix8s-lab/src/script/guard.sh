@@ -19,9 +19,9 @@ done
 mkdir "$cgroups/$name"
 status=0
 unshare --pid --fork --kill-child --mount --net --ipc --uts sh -c "$INIT" init "$@" || status=$?
-# The first process of the namespace has ended, and with it every other one.
+# The namespace's init process has ended, which has killed all other processes in the namespace.
 find "$cgroups/$name" -depth -type d -exec rmdir {} +
-# Control groups of version 1 belong to this lab, or to one whose guard was killed as well.
+# Removes the version 1 control groups of this lab, and of labs whose guard was killed.
 sed -n 's/^[0-9]*:\([a-z_=]*[a-z]\):.*/\1/p' /proc/self/cgroup | while read -r controller; do
   mount -t cgroup -o "$controller" cgroup "$cgroups" || continue
   find "$cgroups" -depth -type d -path '*/nix8s-lab-*.*' | while read -r group; do

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The task of a boot loader: makes the selected system the one that systemd will find in a root: loader.sh ROOT
-# Prints the program to start instead of systemd, if the system has one.
+# Acts as a boot loader, and prepares a root so that systemd finds the selected system: `loader.sh ROOT`. Prints the program to
+# start instead of systemd, if the system has one.
 set -eu
 root=$1
 
@@ -10,7 +10,7 @@ new_root() {
   cd "$root"
   if [ ! -e mnt/copy-host-keys ]; then rm -f etc/ssh/ssh_host_*; fi
   if [ -e ".$1/activate" ] && [ -e ".$1/init-interface-version" ]; then
-    # NixOS creates its own /etc. The programs of Debian need some of their files, and the lab its own.
+    # NixOS creates its own /etc. Keep only the files that Debian's programs and the lab need.
     find etc -mindepth 1 -maxdepth 1 ! -name alternatives ! -name 'ld.so.*' ! -name lab ! -name ssh -exec rm -rf {} +
     find etc/ssh -type f ! -name 'ssh_host_*' -delete
   fi

@@ -7,7 +7,8 @@ cgroup=/sys/fs/cgroup/$1/$name
 root=/run/lab/$name/root
 mkdir -p "$cgroup"
 echo 0 > "$cgroup/cgroup.procs"
-# If the computer has hierarchies of version 1, this host gets a group in each of them. Kubelets that share one remove each other's pods from it.
+# If the computer has cgroup v1 hierarchies, this host gets its own group in each hierarchy. Kubelets that share a group remove
+# each other's pods from it.
 groups=
 for controller in cpu cpuacct cpuset memory devices freezer blkio pids name=systemd; do
   hierarchy=/run/lab/cgroup/$controller
@@ -27,12 +28,12 @@ units=/etc/systemd/system.control:/run/systemd/system.control:/run/systemd/trans
 units=$units:/etc/systemd/system:/run/systemd/system:/run/systemd/generator:/run/systemd/generator.late
 
 while :; do
-  # No pod's control group survives a restart of a machine. A kubelet would look for the container of each for three seconds before it does
-  # anything else.
+  # On a real machine, a reboot removes the control groups of pods. The kubelet would spend three seconds on each leftover group,
+  # looking for its container, before doing anything else.
   for group in $groups; do find "$group" -mindepth 1 -depth -type d -exec rmdir {} + || true; done
   set -- --boot
   program=$(sh -c "$loader" loader "$root")
-  # NixOS starts systemd itself, which finds its units in the usual place, but not those of Debian.
+  # NixOS starts systemd itself. This path lets systemd find the units of NixOS, but not Debian's units.
   if [ -n "$program" ]; then set -- --setenv="SYSTEMD_UNIT_PATH=$units" "$program"; fi
   if [ -L "$root/usr/bin/cilium-agent" ]; then set -- --system-call-filter='bpf perf_event_open' --capability=CAP_IPC_LOCK "$@"; fi
   status=0

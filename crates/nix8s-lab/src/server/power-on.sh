@@ -34,7 +34,7 @@ else
     -append "console=ttyS0 quiet panic=1 no_timer_check mitigations=off init_on_alloc=0 norandmaps init=/usr/local/bin/lab-live lab_system=debian lab_address=$address/24"
 fi
 
-# A real controller brings a driver for UEFI, which QEMU's does not. So the firmware reads the disk through a second controller,
+# A real controller has a UEFI driver, but QEMU's controller does not. So the firmware reads the disk through a second controller,
 # which machine.nix hides from Linux.
 set --
 if [ "$firmware" = uefi ]; then

@@ -8,7 +8,7 @@ ln -sfn "$out/etc/os-release" /etc/os-release
 rm -f /etc/is-nixos-installer
 cp "$out/etc/hostname" /etc/hostname
 mkdir -p /etc/systemd/system/multi-user.target.wants /var/lib/toy
-# Files of the previous system that this one does not have.
+# Removes the units of the previous system that the new system does not have.
 for link in /etc/systemd/system/*; do
   case $(readlink "$link" || true) in
     /nix/store/*)
@@ -21,7 +21,7 @@ for unit in "$out"/etc/units/*; do
   [ -e "$unit" ] || continue
   name=${unit##*/}
   ln -sfn "$(readlink -f "$unit")" "/etc/systemd/system/$name"
-  # Other units start it if it is needed.
+  # A unit without WantedBy is started by the units that need it.
   if grep -q '^WantedBy=' "$unit"; then ln -sfn "../$name" "/etc/systemd/system/multi-user.target.wants/$name"; fi
 done
 # Files that Kubernetes and its host need.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Started by the boot loader: makes this system the one that systemd will find.
+# Started by the boot loader: activates this system before systemd starts.
 out=@out@
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 if [ ! -e /etc/ssh/ssh_host_ed25519_key ]; then

@@ -8,7 +8,7 @@ case " $* " in
   *" NAME,PARTTYPE "*)
     jq -r '.blockdevices[] | (., .children[]?) | "\(.path) \(.parttype // "")"' "$disks"
     ;;
-  # None of them is mounted.
+  # No disk is mounted.
   *" MOUNTPOINT "*) ;;
   *)
     echo "lsblk: the stand-in does not know: $*" >&2

@@ -1,7 +1,6 @@
 #!/bin/bash
-# A replacement for nixos-anywhere 1.13: the same command line, the same defaults, the same steps, for hosts
-# of the lab and systems of the toy flake. Like the real one, it verifies host keys only if the `ssh` in its
-# PATH does.
+# A replacement for nixos-anywhere 1.13 with the same command line, defaults and steps, for hosts of the lab and systems of the toy
+# flake. Like the real nixos-anywhere, this script verifies host keys only if the `ssh` in its PATH does.
 set -euo pipefail
 
 flake='' target='' system='' extra='' copy_host_keys=n phases=kexec,disko,install,reboot
@@ -47,14 +46,13 @@ target=${target#ssh://}
 [ -n "$flake$system" ] || abort "--flake or --store-paths is needed"
 has() { [[ ,$phases, == *,$1,* ]]; }
 
-# ssh uses the first value of each option. As in the real one, no --ssh-option can enable the verification of
-# host keys again.
+# ssh uses the first value of each option. As in the real nixos-anywhere, no --ssh-option can turn host key verification back on.
 options=(-o UserKnownHostsFile=/dev/null -o StrictHostKeyChecking=no "${ssh_options[@]}" -o ConnectTimeout=10)
 host=$target
 remote() { ssh "${options[@]}" -p "$port" "$host" -- "$@"; }
 port=$ssh_port
 
-# Without a limit, like the real one.
+# Retries without a limit, like the real nixos-anywhere.
 until remote true; do sleep 3; done
 facts=$(remote 'cat /etc/os-release; test -e /etc/NIXOS || echo NO_NIXOS=1; id -u')
 is_installer=n
@@ -96,7 +94,7 @@ fi
 if has install; then
   echo '### Uploading the system closure ###' >&2
   NIX_SSHOPTS="${options[*]} -p $port" nix "${nix_options[@]}" copy --to "ssh://$host" "$system"
-  # The new root has the same place as the old one: its files wait in /mnt for the first boot.
+  # The new root is the same directory as the old root, so the new files wait in /mnt for the first boot.
   remote 'rm -rf /mnt/*; mkdir -p /mnt/extra'
   if [ "$copy_host_keys" = y ]; then remote 'touch /mnt/copy-host-keys'; fi
   if [ -n "$extra" ]; then

@@ -1,6 +1,6 @@
 #!/bin/sh
-# switch-to-configuration ACTION, with the exit codes of the real one: 0; 1: could not; 2: activation failed; 4: a unit
-# failed; 100: needs a reboot.
+# switch-to-configuration ACTION, with the exit codes of the real program: 0 for success, 1 if the switch could not begin, 2 if the
+# activation failed, 4 if a unit failed, and 100 if a reboot is needed.
 # shellcheck disable=SC2086
 set -eu
 out=@out@

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Writes the files of a kept text on a host, and starts the units that NixOS starts at boot: install.sh TEXT
+# Writes the files that keepalived.txt or haproxy.txt records, and starts the units that NixOS starts at boot: install.sh TEXT
 set -eu
 printf '%s' "$1" | awk '/^==> .* <==$/ { file = $2; printf "" > file; next } { print > file }'
 chmod 755 /opt/files/*

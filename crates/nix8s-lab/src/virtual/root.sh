@@ -1,5 +1,5 @@
 #!/bin/sh
-# Configures the root of a virtual machine, and shows it to the operator in /machine: root.sh LOADER INIT LSBLK BOOTCTL
+# Configures the root of a virtual machine, and mounts it at /machine for the operator: root.sh LOADER INIT LSBLK BOOTCTL
 set -eu
 root=/run/lab/machine/root
 mkdir -p "$root/etc/lab" "$root/opt/disk" "$root/opt/host/usr" "$root/opt/kubernetes" "$root/opt/machine"

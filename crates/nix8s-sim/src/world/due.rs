@@ -11,13 +11,13 @@ use super::World;
 /// A future event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Due {
-    /// A machine has finished booting; with the number of that boot.
+    /// A machine has finished booting. The number identifies the boot.
     Booted(MachineName, u32),
-    /// The leader of etcd checks whether a learner can get its vote.
+    /// The etcd leader checks whether a learner can be promoted to a voting member.
     Promotes(MachineName),
-    /// Kubernetes on a machine starts, joins or retries; with the number of that start.
+    /// Kubernetes on a machine starts, joins or retries. The number identifies the start.
     Kubernetes(MachineName, u32),
-    /// The API server updates a Node after what its kubelet has reported, or not reported, since this time.
+    /// The API server updates a Node's Ready condition, unless the kubelet's health has changed again since this time.
     Heartbeat(MachineName, Ms),
     /// A system is activated, for the switch with this nonce.
     Activate(MachineName, String),
@@ -27,7 +27,7 @@ pub enum Due {
     Mend(MachineName),
     /// An evicted pod is gone.
     PodGone(String),
-    /// A fault of the world itself begins.
+    /// A random fault begins, independently of any request by nix8s.
     Fault,
 }
 

@@ -58,7 +58,7 @@ pub const RARE_DISK_DRIVER: &str = "myrs";
 pub const NETWORK_DRIVER: &str = "igb";
 /// A network driver that is not part of Linux.
 pub const VENDOR_DRIVER: &str = "r8168";
-/// Enough for a worker, but not for a control plane or for kexec.
+/// An amount of memory that is enough for a worker, but not for a control plane or for kexec.
 pub const LITTLE_MEMORY_MIB: u64 = 700;
 
 impl Host {

@@ -1,4 +1,4 @@
-//! etcd and, with it, the API server: available only if a majority of members is healthy.
+//! etcd and the API server, which are available only while etcd has quorum.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,8 +19,7 @@ use super::authority::Authority;
 use super::due::Due;
 use super::host::Host;
 
-/// How often k3s on the leader checks whether a learner can get its vote (k3s, pkg/etcd/etcd.go,
-/// manageTickerTime).
+/// How often k3s on the leader checks whether a learner can be promoted (k3s, pkg/etcd/etcd.go, manageTickerTime).
 const PROMOTES: Ms = 15 * SECOND;
 
 /// An etcd cluster.
@@ -33,14 +32,14 @@ pub struct Etcd {
     /// Members without a vote.
     #[serde(default)]
     pub learners: BTreeSet<MachineName>,
-    /// The machine that created it.
+    /// The machine that created the cluster.
     pub first: MachineName,
-    /// kubeadm: the version in its ClusterConfiguration.
+    /// kubeadm: the Kubernetes version in the ClusterConfiguration.
     pub version: Option<Version>,
-    /// kubeadm: the API's address in its ClusterConfiguration.
+    /// kubeadm: the API endpoint in the ClusterConfiguration.
     #[serde(default)]
     pub endpoint: Option<String>,
-    /// k3s: whether Secrets are encrypted in it.
+    /// k3s: whether Secrets are encrypted at rest.
     #[serde(default)]
     pub encrypts: bool,
     /// The CAs that joining machines get, and that k3s servers load when they start.
@@ -68,14 +67,14 @@ impl World {
         })
     }
 
-    /// The number of voters, and those that are healthy.
+    /// The number of voting members, and the names of the healthy voting members.
     pub fn voters(&self) -> (usize, Vec<MachineName>) {
         let Some(etcd) = &self.common.etcd else { return (0, Vec::new()) };
         let works = |name: &&MachineName| self.hosts.get(*name).is_some_and(|m| self.votes(m));
         (etcd.voters().count(), etcd.voters().filter(works).cloned().collect())
     }
 
-    /// Whether etcd has its majority.
+    /// Whether etcd has quorum.
     pub fn has_quorum(&self) -> bool {
         let (all, working) = self.voters();
         all > 0 && working.len() * 2 > all
@@ -95,8 +94,8 @@ impl World {
             && working.iter().any(|name| self.hosts.get(name).is_some_and(|m| m.answers(self.now)))
     }
 
-    /// What a machine's own etcd reports about the members. A learner refuses the request. Without a majority
-    /// no member is healthy, and one that has started since then does not answer.
+    /// The member list that a machine's own etcd reports. A learner refuses the request. Without quorum no member is healthy, and
+    /// a member that has started since quorum was lost does not answer.
     pub fn members_seen_by(&self, host: &Host) -> Option<Vec<EtcdMember>> {
         let lost = self.majority_lost();
         if !self.votes(host) || lost.is_some_and(|lost| host.health.since >= lost) {
@@ -112,19 +111,19 @@ impl World {
         Some(etcd.members.iter().map(member).collect())
     }
 
-    /// Since when there has been no majority, judging by the members that are down now.
+    /// When etcd lost quorum, judging by the members that are down now.
     fn majority_lost(&self) -> Option<Ms> {
         let etcd = self.common.etcd.as_ref().filter(|_| !self.has_quorum())?;
         let since = |name: &MachineName| self.hosts.get(name).map_or(0, |host| host.health.since);
         let is_away = |name: &&MachineName| !self.hosts.get(*name).is_some_and(|m| self.votes(m));
         let mut away: Vec<Ms> = etcd.voters().filter(is_away).map(since).collect();
         away.sort_unstable();
-        // The first one whose failure ended the majority.
+        // The time of the failure that broke quorum.
         away.get(etcd.voters().count().div_ceil(2).saturating_sub(1)).copied()
     }
 
-    /// Creates a new cluster on a machine. If another machine still has data of an older one, the check
-    /// reports it.
+    /// Creates a new etcd cluster on a machine. The invariant checks report any machine that still has the data of an older
+    /// cluster.
     pub fn new_etcd(&mut self, name: &MachineName) -> u64 {
         let holders: Vec<MachineName> =
             self.hosts.values().filter(|m| m.kube.datastore.is_some()).map(|m| m.name.clone()).collect();
@@ -161,8 +160,8 @@ impl World {
         id
     }
 
-    /// Adds a machine as a member that copies the data before it votes, as k3s does. kubeadm waits for the
-    /// vote before it exits.
+    /// Adds a machine as a learner, which copies the data before it votes, as k3s does. kubeadm waits for the promotion before it
+    /// exits.
     pub fn add_learner(&mut self, name: &MachineName) {
         self.add_member(name);
         if let Some(etcd) = &mut self.common_mut().etcd {
@@ -172,7 +171,7 @@ impl World {
         self.later(after, Due::Promotes(name.clone()));
     }
 
-    /// The leader gives a learner its vote, if the learner is healthy.
+    /// Promotes a learner to a voting member if the learner is healthy and etcd has quorum. Otherwise, retries later.
     pub(super) fn promotes(&mut self, name: &MachineName) {
         let Some(etcd) = self.common.etcd.as_ref().filter(|etcd| etcd.learners.contains(name)) else {
             return;

@@ -21,42 +21,42 @@ use super::equipment::Quirk;
 /// The hardware of a machine, with its state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Host {
-    /// The machine in the configuration that it belongs to.
+    /// The name of the configured machine that this hardware belongs to.
     pub name: MachineName,
-    /// The address at which it answers.
+    /// The host's network address.
     pub address: String,
     /// DMI product UUID.
     pub uuid: String,
-    /// Its network cards.
+    /// The MAC addresses of the network cards.
     pub macs: Vec<MacAddr>,
     /// The disks that are built in.
     pub disks: Vec<SimDisk>,
-    /// How it differs from what its configuration may expect.
+    /// How the hardware differs from what its configuration may expect.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub quirks: BTreeSet<Quirk>,
-    /// Whether it is powered on.
+    /// Whether the host is powered on.
     pub power: bool,
-    /// When its current boot is finished.
+    /// When the current boot finishes.
     pub up_at: Ms,
     /// Counts boots: a running command is lost when this changes.
     pub boots: u32,
     /// The running operating system.
     pub os: Running,
-    /// Whether it boots an installer if its disk is not bootable.
+    /// Whether the host boots an installer if its disk is not bootable.
     pub installer: bool,
-    /// Whether its host key is the one that nix8s knows.
+    /// Whether nix8s knows the current SSH host key.
     pub key_known: bool,
-    /// The NixOS on its disk.
+    /// The NixOS installation on the disk.
     pub installed: Option<Installed>,
-    /// Closures in its store, and when each arrived.
+    /// The closures in the host's Nix store, each with the time of its arrival.
     pub store: BTreeMap<StorePath, Ms>,
-    /// Until when the computer that runs nix8s cannot reach it.
+    /// Until when the computer that runs nix8s cannot reach the host.
     pub operator_cut: Ms,
-    /// Until when it cannot reach other machines.
+    /// Until when the host cannot reach other machines.
     pub peers_cut: Ms,
-    /// Until when its disk is full.
+    /// Until when the host's disk is full.
     pub full: Ms,
-    /// Until when its clock is wrong.
+    /// Until when the host's clock is wrong.
     pub skewed: Ms,
     /// The state of its Kubernetes distribution.
     pub kube: KubeState,
@@ -64,9 +64,9 @@ pub struct Host {
     pub membership: Option<String>,
     /// The current switch, or the last one with its result.
     pub switch: Option<Switch>,
-    /// Whether its kubelet is healthy, and since when.
+    /// Whether the kubelet is healthy, and since when.
     pub health: Health,
-    /// Whether a system of nix8s has ever booted on it: then it must never be erased without approval.
+    /// Whether a nix8s system has ever booted on the host. Such a host must never be erased without approval.
     pub lived: bool,
     /// The system that the user wants activated or undone by the next reboot.
     #[serde(default)]
@@ -77,10 +77,10 @@ pub struct Host {
     /// The LUKS token that records the unlock method of its disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_marker: Option<String>,
-    /// Why its boot does not end by itself.
+    /// Why the current boot is stuck.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall: Option<Stall>,
-    /// Systems that failed their health checks on it, as seen from outside.
+    /// The systems that failed their health checks on this host, as seen from outside.
     pub failed: BTreeMap<StorePath, Ms>,
 }
 
@@ -93,12 +93,12 @@ pub enum Stall {
     Hung,
 }
 
-/// The operating systems of a machine.
+/// The kind of operating system that a machine runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Running {
     /// None: there is no bootable disk and no installer.
     Nothing,
-    /// Another system than NixOS.
+    /// An operating system other than NixOS.
     Foreign(String),
     /// An installer.
     Installer,
@@ -109,17 +109,17 @@ pub enum Running {
 /// A disk of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SimDisk {
-    /// All of its paths.
+    /// All device paths of the disk.
     pub paths: Vec<String>,
-    /// Its serial number.
+    /// The disk's serial number.
     pub serial: String,
-    /// Its size, in bytes.
+    /// The disk's size, in bytes.
     pub size: u64,
     /// What the disk contains.
     pub content: Content,
-    /// Whether it is a configured data disk, which must never be erased.
+    /// Whether this is a configured data disk, which must never be erased.
     pub data: bool,
-    /// Its model and type, if a disk rule needs them.
+    /// The disk's model and type, if a disk rule needs them.
     #[serde(default, skip_serializing_if = "DiskDetails::is_unknown")]
     pub details: DiskDetails,
 }
@@ -144,17 +144,17 @@ pub struct Installed {
     /// The system whose kernel is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub booted: Option<StorePath>,
-    /// The default for boots.
+    /// The system that the boot loader starts by default.
     pub default: StorePath,
     /// The system that the boot loader starts for the next boot only.
     #[serde(default)]
     pub once: Option<StorePath>,
-    /// Its identity mark.
+    /// The installation's identity mark.
     pub mark: Option<Mark>,
-    /// Its record of the latest procedure.
+    /// The machine's record of the latest procedure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
-    /// Its copy of the shared record.
+    /// The machine's copy of the shared record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_record: Option<std::sync::Arc<str>>,
     /// The versions of the rotated secrets in its files, by name. A secret without an entry has its current version.
@@ -178,16 +178,15 @@ pub struct KubeState {
     pub token: Option<String>,
     /// Certificates, node password and kubelet files, and the cluster that they belong to.
     pub state: Option<Belongs>,
-    /// The id of the cluster whose etcd data it has.
+    /// The id of the cluster whose etcd data the machine has.
     pub datastore: Option<u64>,
     /// Whether the kubelet's unit is active.
     pub active: bool,
     /// The version of the running kubelet.
     pub version: Option<Version>,
-    /// kubeadm: the version that it has set this machine up for, which on a control plane is that of the
-    /// static pods.
+    /// kubeadm: the version that kubeadm has set this machine up for. On a control plane, this is the version of the static pods.
     pub components: Option<Version>,
-    /// When the certificates of its control plane expire; with k3s, those of any machine.
+    /// When the certificates expire. With k3s every machine has this date; otherwise only control planes do.
     #[serde(default)]
     pub certificates_end: Option<Ms>,
     /// Counts starts: timers of earlier starts are ignored.
@@ -195,7 +194,7 @@ pub struct KubeState {
     /// The CAs that the machine uses.
     #[serde(default, skip_serializing_if = "Authority::is_original")]
     pub authority: Authority,
-    /// The CAs in its staging file.
+    /// The CAs in the machine's staging file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub staged: Option<Authority>,
     /// Whether a token file has changed since k3s has started.
@@ -203,30 +202,30 @@ pub struct KubeState {
     pub has_older_tokens: bool,
 }
 
-/// The cluster that such state belongs to.
+/// The cluster that a machine's certificates and kubelet files belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Belongs {
-    /// None yet: joining was started.
+    /// The machine has started to join, but belongs to no cluster yet.
     Begun,
-    /// It joined this cluster.
+    /// The machine has joined the cluster with this id.
     Joined(u64),
 }
 
 /// The current switch, or the last one with its result.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switch {
-    /// The nonce that confirms it.
+    /// The nonce that confirms the switch.
     pub nonce: String,
     /// The new system.
     pub to: StorePath,
     /// The system to roll back to.
     pub back: StorePath,
-    /// Whether it is confirmed or rolled back.
+    /// Whether the switch is unconfirmed, confirmed or rolled back.
     pub state: SwitchState,
-    /// Whether it is a test, which does not change the default for the next boot.
+    /// Whether the switch is a test, which does not change the default for the next boot.
     #[serde(default)]
     pub test: bool,
-    /// Whether it needs a reboot.
+    /// Whether the switch needs a reboot.
     #[serde(default)]
     pub boots: bool,
     /// Whether the new system has booted.
@@ -238,7 +237,7 @@ pub struct Switch {
 /// The state of a switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SwitchState {
-    /// Unconfirmed: it will be rolled back unless a confirmation arrives.
+    /// The switch will be rolled back unless a confirmation arrives.
     #[serde(rename = "Armed")]
     Unconfirmed,
     /// Confirmed: the new system stays.
@@ -250,24 +249,24 @@ pub enum SwitchState {
 /// Whether a kubelet is healthy, and since when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// Whether its unit is active and it can reach the others.
+    /// Whether the kubelet's unit is active and the machine can reach the other machines.
     pub well: bool,
     /// The time of the last change.
     pub since: Ms,
 }
 
 impl Host {
-    /// Whether it is powered on and has finished booting.
+    /// Whether the host is powered on and has finished booting.
     pub fn is_up(&self, now: Ms) -> bool {
         self.power && now >= self.up_at && self.stall.is_none() && self.os != Running::Nothing
     }
 
-    /// Whether the computer that runs nix8s can reach it.
+    /// Whether the computer that runs nix8s can reach the host.
     pub fn answers(&self, now: Ms) -> bool {
         self.is_up(now) && now >= self.operator_cut
     }
 
-    /// Whether its kubelet, and on a control plane its etcd, is healthy.
+    /// Whether the kubelet is healthy. On a control plane, this includes etcd.
     pub fn is_well(&self, now: Ms) -> bool {
         let valid = self.kube.certificates_end.is_none_or(|end| now < end);
         self.is_up(now) && self.os == Running::NixOs && self.kube.active && now >= self.peers_cut && valid

@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    /// The unit waits for its role file, which says whether to initialise or join.
+    /// Tries to start k3s. The unit waits for its role file, which says whether to initialise or join.
     fn k3s(&mut self, name: &MachineName, role: Role) -> Started {
         let Some(host) = self.hosts.get(name) else { return Started::Not };
         let Some(file) = host.kube.role_file.clone() else { return Started::Not };
@@ -105,7 +105,7 @@ impl World {
             }
             // etcd refuses: this member was removed, or the data belongs to another cluster.
             (Role::ControlPlane, Some(_), _) => Started::Later,
-            // "duplicate node name found": it has lost its data, and etcd still has a member with its name.
+            // "duplicate node name found": the machine has lost its data, and etcd still has a member with its name.
             (Role::ControlPlane, None, _) if member && file.contains("server: https://") => Started::Later,
             (Role::ControlPlane, None, _) if file.contains("cluster-init: true") => {
                 let id = self.new_etcd(name);
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// The unit waits for its role file. A machine without data initialises a cluster only if the file says
+    /// Tries to start k0s. The unit waits for its role file. A machine without data initialises a cluster only if the file says
     /// so, and can only join with a token.
     fn k0s(&mut self, name: &MachineName, role: Role) -> Started {
         let Some(host) = self.hosts.get(name) else { return Started::Not };
@@ -223,8 +223,8 @@ impl World {
 enum Started {
     /// There is nothing to start.
     Not,
-    /// It failed, and systemd will retry.
+    /// The start failed, and systemd will retry.
     Later,
-    /// It is running.
+    /// The distribution is running.
     Yes,
 }

@@ -48,10 +48,10 @@ pub const SECOND: Ms = 1000;
 /// Forever: for faults that only the user can end.
 pub const FOR_EVER: Ms = i64::MAX;
 
-/// The whole world. A clone is independent from then on.
+/// The whole simulated world. A clone is independent of the original.
 #[derive(Debug, Clone)]
 pub struct World {
-    /// The configuration from which `nix eval` answers.
+    /// The configuration that the simulated `nix eval` evaluates.
     pub fleet: Arc<Cluster>,
     /// The seed of all random values.
     pub seed: u64,
@@ -69,11 +69,11 @@ pub struct World {
     pub common: Common,
     /// Future events.
     pub dues: BTreeMap<(Ms, u64), Due>,
-    /// The checks, which watch from outside.
+    /// The invariant checks, which observe the world independently of nix8s.
     pub check: Check,
     /// Records interruptions, if the caller is interested in them.
     pub watch: Option<Box<Watch>>,
-    /// Decides which faults happen, in a repeated life.
+    /// Decides which faults happen when a simulation is replayed.
     pub tape: Option<Arc<Tape>>,
     /// Whether a configured machine has the address of a member that is being removed.
     pub awaits_name: bool,
@@ -85,9 +85,9 @@ pub struct World {
 /// Everything that does not belong to one machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Common {
-    /// The etcd cluster, once there is one.
+    /// The etcd cluster, once it has been created.
     pub etcd: Option<Etcd>,
-    /// Secrets that exist. There is one for each machine, so they have a record of their own in the journal.
+    /// The secrets that exist. There is a secret for each machine, so the set has its own record in the journal.
     #[serde(skip)]
     pub secrets: BTreeSet<Secret>,
     /// Systems in the operator's store, each with a record of its own in the journal.
@@ -106,10 +106,10 @@ pub struct Common {
     /// Virtual machines that Lima created, and whether they run.
     #[serde(default)]
     pub lima: BTreeMap<MachineName, bool>,
-    /// Those of them whose API server answers at a port of the operator's computer.
+    /// The Lima machines whose API server is forwarded to a port of the operator's computer.
     #[serde(default)]
     pub forwarded: BTreeSet<MachineName>,
-    /// The virtual machines that there should be, as Terraform planned last.
+    /// The virtual machines that should exist according to Terraform's latest plan.
     #[serde(default)]
     pub vms_planned: Option<BTreeSet<MachineName>>,
     /// The workloads of the cluster.
@@ -132,8 +132,8 @@ pub struct Common {
     /// Contents of users' scripts that were run, which the simulation only records.
     #[serde(default)]
     pub ran: BTreeSet<String>,
-    /// When pods are connected: if the distribution has no pod network, the user installs one after the
-    /// cluster was initialised.
+    /// The time from which the pod network works. If the distribution has no pod network, the user installs one after the cluster
+    /// was initialised.
     #[serde(default)]
     pub connected: Ms,
     /// The backups, with the oldest backup first.
@@ -155,7 +155,7 @@ pub enum Key {
     Secrets,
     /// One of [`Common::built`].
     Built(StorePath),
-    /// One of [`World::host`].
+    /// One of [`World::hosts`].
     Host(MachineName),
     /// One of [`World::nodes`].
     Node(MachineName),
@@ -190,14 +190,14 @@ impl World {
         }
     }
 
-    /// Changes the configuration from which `nix eval` answers.
+    /// Changes the configuration that the simulated `nix eval` evaluates.
     pub fn set_fleet(&mut self, fleet: Arc<Cluster>) {
         self.check.new_fleet(Arc::clone(&fleet), self.now);
         self.fleet = fleet;
         self.evaluated.clear();
     }
 
-    /// Random numbers for one purpose; every call returns new ones.
+    /// Returns a random number generator for one purpose. Every call returns a different generator.
     pub fn random(&mut self, purpose: &str) -> Random {
         self.common.count += 1;
         Random::new(self.seed ^ self.common.count.wrapping_mul(0x2545_f491_4f6c_dd1d), purpose)
@@ -227,7 +227,7 @@ impl World {
         self.random(purpose).between(low * 1000, high * 1000) as Ms
     }
 
-    /// Mutable access to what does not belong to one machine.
+    /// Mutable access to the state that does not belong to a single machine.
     pub fn common_mut(&mut self) -> &mut Common {
         self.changed.insert(Key::Common);
         &mut self.common
@@ -254,7 +254,7 @@ impl World {
         Some(found)
     }
 
-    /// Adds hardware to the world. If another machine had its address, that one loses it.
+    /// Adds hardware to the world. Another host with the same address loses that address.
     pub fn add_host(&mut self, host: Host) {
         self.changed.insert(Key::Host(host.name.clone()));
         let before = self.addresses.insert(host.address.clone(), host.name.clone());
@@ -281,7 +281,7 @@ impl World {
         self.add_host(Host { name: new.clone(), ..host });
     }
 
-    /// The hardware that a name in the configuration refers to: another machine may still have its address.
+    /// The hardware of a configured machine: the host with that name, or else the host that still has the machine's address.
     pub fn meant_by(&self, name: &MachineName) -> Option<&Host> {
         let at_address = || {
             let host = self.fleet.machines.get(name)?.ssh.host.as_deref()?;

@@ -27,12 +27,12 @@ use super::system::Poison;
 pub struct Node {
     /// The node's `metadata.uid`.
     pub uid: String,
-    /// Its address, as its kubelet reported it.
+    /// The node's address, as reported by the kubelet.
     #[serde(default)]
     pub ip: Option<IpAddr>,
     /// The Ready condition.
     pub ready: bool,
-    /// Whether it is not Ready because there is no pod network.
+    /// Whether the node is not Ready because there is no pod network.
     #[serde(default)]
     pub lacks_network: bool,
     /// `spec.unschedulable`, and since when.
@@ -45,7 +45,7 @@ pub struct Node {
     pub taints: BTreeSet<String>,
     /// The kubelet's version.
     pub version: Version,
-    /// Whether it has the control-plane role label.
+    /// Whether the node has the control-plane role label.
     pub control_plane: bool,
 }
 
@@ -58,14 +58,14 @@ const BECOMES_READY: Ms = 8 * SECOND;
 /// How long the user takes to notice that there is no pod network, and to install one.
 const MANUAL_INSTALLATION: Ms = 90 * SECOND;
 
-/// How long the pods of a pod network take to start when its objects are there.
+/// How long the pods of a pod network take to start after its objects are applied.
 const NETWORK_STARTS: Ms = 20 * SECOND;
 
-/// The user does not install a pod network that nix8s installs.
+/// The delay of the manual installation if nix8s manages the pod network: the user never installs it.
 const NEVER: Ms = 1_000_000_000 * SECOND;
 
 impl Node {
-    /// What cordoned it.
+    /// Whether the node is cordoned, and by whom.
     pub fn cordon(&self) -> Cordon {
         match (self.unschedulable, self.annotations.contains_key(CORDON_ANNOTATION)) {
             (None, _) => Cordon::None,
@@ -92,7 +92,7 @@ impl Node {
 }
 
 impl World {
-    /// Updates everything that depends on a machine: called after every change to it.
+    /// Updates the state that depends on a machine. Call this after every change to the machine.
     pub fn refresh(&mut self, name: &MachineName) {
         self.follow_copies(name);
         let now = self.now;
@@ -130,7 +130,8 @@ impl World {
         }
     }
 
-    /// Connects pods after a while, if this object is the pod network. A chart counts as one object, named after its set.
+    /// Starts the pod network after a delay, if the applied object is the pod network. A chart counts as one object, named after
+    /// its set.
     pub fn applied(&mut self, name: &str) {
         let starts = self.now + NETWORK_STARTS;
         let network = match self.fleet.network.cni_set.as_deref() {

@@ -11,12 +11,12 @@ use super::World;
 use super::due::Due;
 use super::node::Node;
 
-/// A deployment with its budget, or a pod without a controller.
+/// A Deployment with its PodDisruptionBudget, or a pod without a controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workload {
     /// The name of the workload.
     pub name: String,
-    /// The number of pods; 0: a single pod that no controller replaces.
+    /// The number of pods. 0 means a single pod that no controller replaces.
     pub replicas: u32,
     /// `minAvailable` of its PodDisruptionBudget.
     pub min_available: Option<u32>,
@@ -29,13 +29,13 @@ pub struct Workload {
 pub struct WorldPod {
     /// The name of the pod.
     pub name: String,
-    /// The workload that it belongs to.
+    /// The workload that the pod belongs to.
     pub workload: String,
-    /// The node that it runs on; `None` while it is pending.
+    /// The node that the pod runs on; `None` while the pod is pending.
     pub node: Option<MachineName>,
-    /// When it can serve.
+    /// When the pod becomes ready.
     pub ready_at: Ms,
-    /// Whether it was evicted and is shutting down.
+    /// Whether the pod was evicted and is terminating.
     pub going: bool,
 }
 
@@ -120,7 +120,7 @@ impl World {
             && pod.node.as_ref().is_some_and(|n| self.nodes.get(n).is_some_and(|n| n.ready))
     }
 
-    /// The budget that prevents the eviction of a pod now.
+    /// The name of the PodDisruptionBudget that currently blocks the eviction of a pod.
     pub fn held_by(&self, pod: &WorldPod) -> Option<String> {
         let workload = self.workload(pod)?;
         let min = workload.min_available?;
@@ -147,7 +147,7 @@ impl World {
         self.schedule();
     }
 
-    /// Handles the pods of a removed node: controllers replace theirs, others are lost.
+    /// Handles the pods of a removed node: pods with a controller are replaced, and other pods are lost.
     pub fn lose_pods(&mut self, node: &MachineName) {
         let there: Vec<WorldPod> =
             self.pods.values().filter(|p| p.node.as_ref() == Some(node)).cloned().collect();

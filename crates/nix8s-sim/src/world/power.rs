@@ -117,7 +117,7 @@ impl World {
         }
     }
 
-    /// Whether the running system has another kernel or initrd than the machine has booted.
+    /// Whether the kernel or initrd of the running system differs from what the machine has booted.
     pub fn runs_previous_kernel(&self, host: &Host) -> bool {
         let booted = host.installed.as_ref().and_then(|installed| installed.booted.as_ref());
         booted.is_some_and(|booted| self.needs_reboot(&host.name, booted, Reboot::Auto))
@@ -166,7 +166,7 @@ impl World {
         }
     }
 
-    /// Activates a system on the machine without a reboot. The default for boots stays.
+    /// Activates a system on the machine without a reboot. The boot default does not change.
     pub fn activate(&mut self, name: &MachineName, to: &StorePath) {
         let Some(host) = self.hosts.get(name) else { return };
         let before = host.running().and_then(|p| self.systems.get(p));
@@ -214,8 +214,8 @@ impl World {
     }
 }
 
-/// What a boot means for a switch that is not confirmed: the new system waits for its confirmation again, or
-/// the boot was the rollback. A system that may be good is tried again, but not one that is lost a second time.
+/// Updates an unconfirmed switch after a boot: either the new system waits for its confirmation again, or the boot was the
+/// rollback. A system that may be good is retried once, and counts as rolled back if it is lost a second time.
 fn resume(host: &mut Host) {
     let running = host.running().cloned();
     let Some(switch) = &mut host.switch else { return };

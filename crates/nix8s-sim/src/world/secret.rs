@@ -35,7 +35,7 @@ pub fn find_values(text: &str) -> impl Iterator<Item = (Secret, u32)> {
 }
 
 impl World {
-    /// Every secret that the configuration refers to exists, with a made-up value.
+    /// Makes up a value for every secret that the configuration refers to.
     pub fn make_user_values(&self) -> UserValues {
         let names = self.fleet.secrets.references.iter();
         UserValues {

@@ -1,4 +1,4 @@
-//! Systems: the answers of `nix eval` for a configuration, and which systems are broken.
+//! NixOS systems: the output of `nix eval` for a configuration, and which systems are broken.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::random::mix_bits;
 /// A system, and what it was built for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BuiltSystem {
-    /// As `nix eval` prints it.
+    /// The system, as `nix eval` prints it.
     pub system: System,
     /// The role that its units are for.
     pub role: Role,
@@ -72,7 +72,7 @@ pub fn known_minors() -> String {
     PATCHES.iter().map(|(minor, _)| format!("1.{minor}")).collect::<Vec<_>>().join(", ")
 }
 
-/// 64 characters of hash in Nix' alphabet would be too long to read; real ones have 32.
+/// Derives a store path from a string. Like a real store path, the result has a hash of 32 characters in Nix's alphabet.
 fn store_path(text: &str, name: &MachineName, nixpkgs: &str) -> StorePath {
     const ALPHABET: &[u8; 32] = b"0123456789abcdfghijklmnpqrsvwxyz";
     let (mut low, mut high) = (hash_text(text), mix_bits(hash_text(text) ^ 1));
@@ -175,7 +175,7 @@ impl World {
         Ok(text)
     }
 
-    /// Whether there are systems with this version at all.
+    /// Returns the error of `nix eval` unless every machine's system can be evaluated with this version.
     pub fn has_package(&self, version: &Version) -> Result<(), String> {
         let foundation = Foundation::of(&self.fleet);
         let mut machines = self.fleet.machines.values();
@@ -196,7 +196,7 @@ impl World {
         )
     }
 
-    /// Records what a path contains, and decides whether it is broken.
+    /// Records a system under its store path, and decides whether the system is broken.
     pub fn know_system(&mut self, mut kind: BuiltSystem) {
         // A running system does not report its needs.
         kind.system.needs = None;
@@ -219,8 +219,9 @@ impl World {
         self.systems.insert(path, kind);
     }
 
-    /// Simulated systems of `cd5bc21` have no layout, and their digest of the disks includes the names of the disks. Real systems have
-    /// always had the same formula, so that difference must not look like other disks.
+    /// Updates the disk digests of systems that were simulated by commit `cd5bc21`. Those systems have no layout, and their digest
+    /// includes the disk names. Real systems have always used the same formula, so the difference must not look like a change of
+    /// disks.
     pub fn update_earlier_digests(&mut self) {
         for (name, machine) in
             self.fleet.machines.iter().filter(|(_, machine)| !machine.disks.layout.is_empty())

@@ -14,7 +14,7 @@ use crate::make;
 const IMAGE: &str = "Debian GNU/Linux 12";
 
 impl World {
-    /// A new virtual machine starts, with the system of its image and at an address of its own.
+    /// Starts a new virtual machine with the system of its image, and returns the machine's address.
     pub fn create_vm(&mut self, name: &MachineName) -> Option<String> {
         let machine = self.fleet.machines.get(name)?.clone();
         let number = self.fresh();
@@ -38,7 +38,7 @@ impl World {
         Some(ip.to_string())
     }
 
-    /// A virtual machine is destroyed, with its disks.
+    /// Destroys a virtual machine and its disks.
     pub fn destroy_vm(&mut self, name: &MachineName) {
         let is_named = self.check.approval.as_ref().is_none_or(|approval| approval.erase.contains_key(name));
         let has_lived = self.hosts.get(name).is_some_and(|host| host.lived);

@@ -20,19 +20,19 @@ pub type Copies = BTreeMap<MachineName, VolumeCopy>;
 /// A copy of a volume on one machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeCopy {
-    /// From when it is up to date; [`NEVER`] while it has no other copy to sync with.
+    /// The time from which the copy is up to date; [`NEVER`] while there is no other copy to sync with.
     pub fresh_at: Ms,
-    /// Since when it is not.
+    /// The time since which the copy has been outdated.
     pub old_since: Ms,
 }
 
-/// The time of what does not happen by itself.
+/// The time of an event that never happens by itself.
 const NEVER: Ms = Ms::MAX;
 
 /// How many copies LINSTOR makes.
 const COPIES: usize = 2;
 
-/// After which time LINSTOR gives up the copies on a machine that does not answer (`AutoEvictAfterTime`).
+/// How long LINSTOR waits before it evicts the copies on an unreachable machine (`AutoEvictAfterTime`).
 const GIVEN_UP: Ms = 3600 * SECOND;
 
 /// Whether the kernel of a machine can replicate.
@@ -65,7 +65,7 @@ impl World {
         volumes
     }
 
-    /// Brings the copies on a machine up to date with its power and its network.
+    /// Updates the state of a machine's copies after a change to its power or network.
     pub(super) fn follow_copies(&mut self, name: &MachineName) {
         let holds = |copies: &Copies| copies.contains_key(name);
         if !self.common.volumes.values().any(holds) {
@@ -85,7 +85,7 @@ impl World {
             } else if has_source {
                 copies.insert(name.clone(), old);
             } else {
-                // The last copy stays the newest one. Others wait for it.
+                // The last up-to-date copy stays the newest. The other copies wait until it is back.
                 for copy in copies.values_mut().filter(|copy| copy.fresh_at > self.now) {
                     copy.fresh_at = NEVER;
                 }
@@ -96,7 +96,7 @@ impl World {
         }
     }
 
-    /// Lets copies that are behind receive what they have missed, if there is one to receive it from.
+    /// Starts to resync the outdated copies, if an up-to-date copy is available.
     fn sync(&mut self, copies: &mut Copies) {
         if !copies.keys().any(|name| self.serves_copy(copies, name)) {
             return;
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// LINSTOR: replaces copies that are gone. It spreads volumes across the machines.
+    /// Replaces lost copies and spreads the volumes across the machines, as LINSTOR does.
     pub(super) fn place_copies(&mut self, places: &[MachineName]) {
         let now = self.now;
         let mut volumes = self.common.volumes.clone();
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// The disks of a machine are erased, or LINSTOR has left it.
+    /// Removes a machine's copies, because its disks were erased or it no longer runs LINSTOR.
     pub(crate) fn lose_copies(&mut self, name: &MachineName) {
         if self.common.volumes.values().any(|copies| copies.contains_key(name)) {
             self.common_mut().volumes.values_mut().for_each(|copies| {
