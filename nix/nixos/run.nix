@@ -187,7 +187,7 @@ in
     clusters = mkOption {
       type = types.attrsOf (types.submodule cluster);
       default = { };
-      description = "Clusters that are kept from here, by their names.";
+      description = "The clusters that this computer reconciles, by name.";
     };
   };
 

@@ -57,7 +57,7 @@ in
           ] template.install
         )
       );
-      description = "How the disks are laid out; null: they are not nix8s's.";
+      description = "The disk layout, or null if nix8s does not partition the disks.";
       example.profile = "lvm";
     };
     extensions = mkOption {
@@ -78,7 +78,7 @@ in
       };
       interface = mkOption {
         type = types.nullOr types.str;
-        description = "The name of the interface that has it; null: the one with the MAC address that is known, or the only one.";
+        description = "The interface that has the machine's address. If null, the interface with the configured MAC address, or the only interface.";
         example = "eno1";
       };
     };

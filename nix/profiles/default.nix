@@ -22,5 +22,5 @@ in
 
   warnings =
     lib.optional (others != [ ])
-      "clusters.${node.cluster}.members.${node.member}.profiles: ${lib.concatStringsSep ", " others} is no profile of nix8s, and does only what modules of yours make of it (`node.profiles`). nix8s has ${lib.concatStringsSep ", " (builtins.attrNames known)}";
+      "clusters.${node.cluster}.members.${node.member}.profiles: ${lib.concatStringsSep ", " others} is not a nix8s profile, so it has no effect unless your modules read `node.profiles`. The built-in profiles are: ${lib.concatStringsSep ", " (builtins.attrNames known)}";
 }

@@ -84,7 +84,7 @@ impl Loaders {
             });
         }
         if about.len() + self.files.values().map(|file| file.len() as u64).sum::<u64>() > BYTES_MAX {
-            let message = format!("with {name}, the loaders have more than {} MiB", BYTES_MAX >> 20);
+            let message = format!("adding {name} makes the boot loaders larger than {} MiB", BYTES_MAX >> 20);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
         self.files.insert(name.to_owned(), std::fs::read(path)?.into());

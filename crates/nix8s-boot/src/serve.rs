@@ -36,7 +36,7 @@ const BACKLOG: i32 = 4096;
 
 /// A socket that could not be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("could not listen at port {port} ({what}) of {interface}")]
+#[error("could not listen on port {port} ({what}) of {interface}")]
 pub struct NotBound {
     /// The port.
     pub port: u16,

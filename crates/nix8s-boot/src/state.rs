@@ -338,7 +338,7 @@ impl State {
                     let why =
                         format!("the kernel command line would be truncated: shorten {}/cmdline", image.name);
                     let news = News::new(booting.loader, "nothing", &why).of(mac, machine);
-                    return (Start::Next(format!("{name}: nothing from here, because {why}")), news);
+                    return (Start::Next(format!("{name} boots nothing, because {why}")), news);
                 }
                 let start = Start::Linux {
                     title: format!("{name} boots {got}"),
@@ -350,7 +350,7 @@ impl State {
                 (start, got, why)
             }
             (Err((got, why)), _) => {
-                (Start::Next(format!("{name}: {got} from here, because {why}")), got, why)
+                (Start::Next(format!("{name} boots {got}, because {why}")), got, why)
             }
         };
         (start, News::new(booting.loader, got, why).of(mac, machine))

@@ -58,13 +58,13 @@ pub fn list_api_urls(cluster: &Cluster) -> BTreeSet<String> {
 pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<String, NotUsable> {
     let found = read(fetched)?;
     let context = found["current-context"].as_str().ok_or(NotUsable::Lacks("current-context"))?;
-    let context = &entry(&found, "contexts", context).ok_or(NotUsable::Lacks("such context"))?["context"];
+    let context = &entry(&found, "contexts", context).ok_or(NotUsable::Lacks("entry for its current context"))?["context"];
     let part = |list: &str, key: &str| -> Option<Value> {
         let name = context[key].as_str()?;
         entry(&found, list, name).map(|entry| entry[key].clone()).filter(Value::is_object)
     };
-    let mut cluster = part("clusters", "cluster").ok_or(NotUsable::Lacks("such cluster"))?;
-    let user = part("users", "user").ok_or(NotUsable::Lacks("such user"))?;
+    let mut cluster = part("clusters", "cluster").ok_or(NotUsable::Lacks("cluster for its current context"))?;
+    let user = part("users", "user").ok_or(NotUsable::Lacks("user for its current context"))?;
     cluster["server"] = json!(server);
     write(&json!({
         "apiVersion": "v1",
@@ -82,7 +82,7 @@ pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<Str
 /// When `admin` is not a kubeconfig.
 pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, NotUsable> {
     let mut found = read(admin)?;
-    let cluster = found["clusters"][0]["name"].as_str().ok_or(NotUsable::Lacks("such cluster"))?.to_owned();
+    let cluster = found["clusters"][0]["name"].as_str().ok_or(NotUsable::Lacks("cluster for its current context"))?.to_owned();
     let context = format!("{name}@{cluster}");
     found["users"] = json!([{ "name": context, "user": login }]);
     found["contexts"] = json!([{ "name": context, "context": { "cluster": cluster, "user": context } }]);
@@ -262,7 +262,7 @@ mod tests {
         let without = K3S.replace("user: default", "user: other");
         assert_eq!(
             rewrite_for_client(&without, "https://a:6443", "prod"),
-            Err(NotUsable::Lacks("such user"))
+            Err(NotUsable::Lacks("user for its current context"))
         );
         assert!(matches!(merge_entries("a: [", K3S), Err(NotUsable::NotAKubeconfig(_))));
         assert!(matches!(merge_entries("users: x", K3S), Err(NotUsable::NotAKubeconfig(_))));

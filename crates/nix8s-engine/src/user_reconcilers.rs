@@ -116,7 +116,7 @@ fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
         io::Result::Ok(())
     };
     if let Err(error) = forget() {
-        let _ = tell.try_send(format!("forgetting former reconcilers: {error}"));
+        let _ = tell.try_send(format!("could not remove the status of reconcilers that are no longer configured: {error}"));
     }
 }
 

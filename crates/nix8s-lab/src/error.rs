@@ -6,7 +6,7 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum LabError {
     /// This computer cannot run a lab.
-    #[error("a lab cannot be had here: {0}")]
+    #[error("this computer cannot run a lab: {0}")]
     Missing(String),
     /// A file or directory of the lab could not be used.
     #[error("could not {what}")]

@@ -21,10 +21,10 @@ const FAULTS: &[Fault] = &[
     ("thaw", |host| host.thaw(), "and goes on"),
     ("reboot", |host| host.reboot(), "as its operator would"),
     ("crash", |host| host.crash(), "the power goes, and comes back"),
-    ("power-off", |host| host.power_off(), "the power goes, and stays away"),
+    ("power-off", |host| host.power_off(), "cut the power"),
     ("power-on", |host| host.power_on(), "and comes back"),
     ("lie", |host| host.lie(), "show another host key"),
-    ("be-honest", |host| host.be_honest(), "show its own again"),
+    ("be-honest", |host| host.be_honest(), "restore the original host key"),
     ("fill-disk", |host| host.fill_disk(), "leave no room on its disk"),
     ("free-disk", |host| host.free_disk(), "make room again"),
 ];
@@ -168,11 +168,11 @@ fn obey(lab: &Lab, words: &[&str]) -> Result<(), String> {
         }
         [fault, name] => {
             let fault = FAULTS.iter().find(|(known, ..)| known == fault);
-            let (verb, act, _) = fault.ok_or_else(|| "that is not one of the words above".to_owned())?;
+            let (verb, act, _) = fault.ok_or_else(|| "unknown command; use one of the commands listed above".to_owned())?;
             act(&host(name)?);
             println!("{name}: {verb}: done");
             Ok(())
         }
-        [..] => Err("that is not one of the words above".to_owned()),
+        [..] => Err("unknown command; use one of the commands listed above".to_owned()),
     }
 }

@@ -52,7 +52,7 @@ pub fn what() -> Option<String> {
         Ok(output) => {
             let stderr = String::from_utf8_lossy(&output.stderr);
             Some(format!(
-                "this kernel or its keeper does not let us make overlays and networks: {}",
+                "the kernel or its security policy does not allow overlay mounts and network namespaces: {}",
                 stderr.trim()
             ))
         }

@@ -175,7 +175,7 @@ fn a_computer_that_cannot_run_a_lab_gets_the_reason() {
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{stderr}");
-    assert!(stderr.starts_with("error: a lab cannot be had here: only root can"), "{stderr}");
+    assert!(stderr.starts_with("error: this computer cannot run a lab: only root can"), "{stderr}");
     let missing = LabError::Missing("there is no ip (Debian: iproute2)".to_owned());
-    assert_eq!(missing.chain(), "a lab cannot be had here: there is no ip (Debian: iproute2)");
+    assert_eq!(missing.chain(), "this computer cannot run a lab: there is no ip (Debian: iproute2)");
 }

@@ -141,7 +141,7 @@ fn run_in_unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]
     if status == 0 {
         return Ok(());
     }
-    let what = format!("kubeadm {verb} ended with {status}");
+    let what = format!("kubeadm {verb} exited with status {status}");
     Err(failed(format!("{what}; `journalctl -u {UNIT}` on the machine has its full output")))
 }
 

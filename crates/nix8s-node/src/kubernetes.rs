@@ -92,7 +92,7 @@ fn capture_output(command: &mut Command) -> String {
             let complaint = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             if stdout.is_empty() { complaint } else { stdout }
         }
-        Err(error) => format!("an error, because curl could not start: {error}"),
+        Err(error) => format!("an error, because the check could not start: {error}"),
     }
 }
 
@@ -252,7 +252,7 @@ pub fn run_etcdctl(machine: &Machine, arguments: &[String]) -> Result<(), NodeEr
     match machine.answer_with(&argv)? {
         0 => Ok(()),
         SILENT => Err(failed("etcd does not answer on this machine")),
-        status => Err(failed(format!("etcdctl ended with {status}"))),
+        status => Err(failed(format!("etcdctl exited with status {status}"))),
     }
 }
 

@@ -50,11 +50,11 @@ Examples:
   nix8s on-node probe       what this machine knows about itself, as JSON
   nix8s on-node discover    what it is made of: disks, memory, interfaces, GPUs";
 
-/// What nix8s runs on machines
+/// The commands that nix8s runs on machines
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct OnNodeArgs {
-    /// Another root than `/`
+    /// Use this directory instead of `/`
     #[arg(long, value_name = "DIR", default_value = "/", global = true, hide = true)]
     root: PathBuf,
     #[command(subcommand)]
@@ -63,13 +63,13 @@ pub struct OnNodeArgs {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// What this machine knows about itself
+    /// Prints the state of this machine
     #[command(after_help = EXAMPLES)]
     Probe,
-    /// What this machine is made of
+    /// Prints the hardware of this machine
     #[command(after_help = EXAMPLES)]
     Discover,
-    /// Writes a file below /var/lib/nix8s, whole or not at all, from stdin
+    /// Writes a file below /var/lib/nix8s atomically, from stdin
     #[command(after_help = EXAMPLES)]
     Write {
         /// The file
@@ -97,10 +97,10 @@ enum Verb {
         #[arg(long)]
         forget: bool,
     },
-    /// Whether this is the machine on stdin
+    /// Checks that this machine has the hardware that stdin describes
     #[command(after_help = EXAMPLES)]
     Confirm,
-    /// Prints those of the store paths on stdin that this machine lacks
+    /// Reads store paths from stdin, and prints the paths that this machine lacks
     #[command(after_help = EXAMPLES)]
     MissingPaths,
     /// Sends store paths to another machine, as stdin says
@@ -109,7 +109,7 @@ enum Verb {
     /// Receives store paths from another machine, and checks them against the hashes on stdin
     #[command(after_help = EXAMPLES)]
     ReceivePaths,
-    /// Activates a system, with a way back
+    /// Activates a system, with automatic rollback
     #[command(after_help = EXAMPLES)]
     Switch(switch::SwitchArgs),
     /// Confirms a switch
@@ -125,19 +125,19 @@ enum Verb {
         #[arg(value_parser = system)]
         system: StorePath,
     },
-    /// What systemd runs after an activation
+    /// Records the result of an activation; systemd runs this command
     #[command(after_help = EXAMPLES)]
     Activated {
         /// The nonce of the switch
         nonce: String,
     },
-    /// What the timer of a switch runs
+    /// Rolls back an unconfirmed switch; a systemd timer runs this command
     #[command(after_help = EXAMPLES)]
     RollBack {
         /// The nonce of the switch
         nonce: String,
     },
-    /// What the first moments of a boot run
+    /// Resumes an unconfirmed switch early in the boot
     #[command(after_help = EXAMPLES)]
     Resume,
     /// Reboots this machine, unless the boot with this ID has ended
@@ -157,13 +157,13 @@ enum Verb {
         /// The broadcast address
         broadcast: std::net::Ipv4Addr,
     },
-    /// Asks health checks, from stdin
+    /// Runs the health checks that stdin describes
     #[command(after_help = EXAMPLES)]
     Gates,
-    /// Keeps k3s, whose member is about to be taken out of etcd, from coming back as another one
+    /// Prevents k3s from rejoining after its etcd member is removed
     #[command(after_help = EXAMPLES)]
     StayOut,
-    /// Stops what uses the data of etcd
+    /// Stops every program that uses the etcd data
     #[command(after_help = EXAMPLES)]
     Stop {
         /// The distribution that runs on this machine
@@ -186,7 +186,7 @@ enum Verb {
     /// Restores the backup that was sent here into a directory, and counts its keys
     #[command(after_help = EXAMPLES)]
     CheckBackup,
-    /// Begins the cluster again from the backup that was sent here
+    /// Restores the cluster from the backup that was sent here
     #[command(after_help = EXAMPLES)]
     Restore(Again),
     /// Writes the files with the keys of encrypted objects, from stdin, if they are missing
@@ -196,16 +196,16 @@ enum Verb {
         #[arg(long)]
         check: bool,
     },
-    /// Where the log of this machine's etcd ends
+    /// Prints the position at which this machine's etcd log ends
     #[command(after_help = EXAMPLES)]
     EtcdEnd,
-    /// Lets etcd go on with this member alone
+    /// Restarts etcd with this machine as its only member
     #[command(after_help = EXAMPLES)]
     GoOnAlone(Again),
-    /// kubeadm, which goes to its end whatever becomes of the connection
+    /// Runs kubeadm to completion, even if the connection breaks
     #[command(after_help = EXAMPLES)]
     Kubeadm {
-        /// That of this system instead of the running one's
+        /// Use the kubeadm of this system instead of the running system
         #[arg(long, value_name = "SYSTEM", value_parser = system)]
         of: Option<StorePath>,
         /// Its arguments
@@ -221,10 +221,10 @@ enum Verb {
     /// Writes the CA certificate and key on stdin for `kubeadm init`
     #[command(after_help = EXAMPLES)]
     KubeadmOwnAuthority,
-    /// The authorities of a kubeadm cluster
+    /// Changes the certificate authorities of a kubeadm cluster
     #[command(after_help = EXAMPLES)]
     KubeadmAuthorities {
-        /// What is done with them
+        /// The stage of the rotation
         #[command(subcommand)]
         verb: KubeadmAuthorities,
     },
@@ -240,21 +240,21 @@ enum Verb {
     /// Prints new certificate authorities for k0s
     #[command(after_help = EXAMPLES)]
     K0sAuthorities {
-        /// Stop k0s and put those in place that were sent here, instead
+        /// Instead, stop k0s and install the CAs that were sent here
         #[arg(long)]
         take: bool,
     },
     /// Changes the certificate authorities that every k3s of the cluster takes over when it starts
     #[command(after_help = EXAMPLES)]
     K3sAuthorities {
-        /// Trust the former ones no longer, instead of making new ones
+        /// Drop the old CAs instead of creating new CAs
         #[arg(long)]
         alone: bool,
     },
-    /// Joins with what is on stdin, one argument a line
+    /// Runs `kubeadm join` with the arguments on stdin, one on each line
     #[command(after_help = EXAMPLES)]
     KubeadmJoin,
-    /// etcdctl with the keys of this machine's etcd
+    /// Runs etcdctl with the keys of this machine's etcd
     #[command(after_help = EXAMPLES)]
     Etcdctl {
         /// Its arguments
@@ -265,14 +265,14 @@ enum Verb {
 
 #[derive(Debug, Subcommand)]
 enum KubeadmAuthorities {
-    /// Prints the next ones
+    /// Prints the new CAs
     #[command(after_help = EXAMPLES)]
     Next {
-        /// Trust the former ones no longer, instead of making new ones
+        /// Drop the old CAs instead of creating new CAs
         #[arg(long)]
         alone: bool,
     },
-    /// Puts those in place that were sent here
+    /// Installs the CAs that were sent here
     #[command(after_help = EXAMPLES)]
     Take,
     /// Completes the certificates that kubeadm has written
@@ -280,10 +280,10 @@ enum KubeadmAuthorities {
     Complete,
 }
 
-/// Whose cluster begins again.
+/// The distribution and the Node name of a control plane that restarts its cluster.
 #[derive(Debug, clap::Args)]
 struct Again {
-    /// What runs Kubernetes
+    /// The Kubernetes distribution
     #[arg(value_parser = distribution)]
     distribution: Distribution,
     /// The name of this machine's Node

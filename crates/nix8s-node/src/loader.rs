@@ -78,7 +78,7 @@ fn install(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
             clear_firmware_default(machine, system);
             Ok(())
         }
-        (status, stderr) => Err(failed(format!("{program} boot ended with {status}: {stderr}"))),
+        (status, stderr) => Err(failed(format!("{program} boot exited with status {status}: {stderr}"))),
     }
 }
 

@@ -130,7 +130,7 @@ impl Machine {
     pub fn run(&self, argv: &[&str]) -> Result<(), NodeError> {
         match self.status(argv)? {
             0 => Ok(()),
-            status => Err(failed(format!("{} ended with {status}", argv[0]))),
+            status => Err(failed(format!("{} exited with status {status}", argv[0]))),
         }
     }
 

@@ -58,7 +58,7 @@ pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), No
             }
             Err(error) if began.elapsed() < TRYING && !is_final(&error) => {
                 if std::mem::replace(&mut said, error.to_string()) != said {
-                    eprintln!("The boot server {} does not have the report yet: {said}", to.address);
+                    eprintln!("Could not send the report to the boot server {} yet: {said}", to.address);
                 }
                 thread::sleep(PAUSE);
             }

@@ -43,7 +43,7 @@ pub struct SwitchArgs {
     /// Who may confirm: the client that sends this
     #[arg(long, required_unless_present_any = ["without_rollback", "boot_only"])]
     nonce: Option<String>,
-    /// Without a way back: this is the way back
+    /// Activate without automatic rollback, for a manual rollback
     #[arg(long = "unarmed", conflicts_with = "nonce")]
     without_rollback: bool,
     /// Only makes it the system that is booted; what runs stays
@@ -301,7 +301,7 @@ fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<(), N
     if let Some(unconfirmed) = record::pending_switch(machine)? {
         rollback::cancel_timers(machine, &unconfirmed.nonce);
         stop_activation(machine, &unconfirmed.nonce);
-        record::record_switch_result(machine, &unconfirmed, Some("it was ordered to roll back".to_owned()))?;
+        record::record_switch_result(machine, &unconfirmed, Some("a rollback was requested".to_owned()))?;
     }
     make_default(machine, to)?;
     let activate = format!("{to}/bin/switch-to-configuration");
@@ -456,9 +456,9 @@ pub fn resume_after_reboot(machine: &Machine) -> Result<(), NodeError> {
             }
             let lost = switch::is_lost(&unconfirmed, record::read_switch_result(machine)?.as_ref());
             let why = match lost {
-                true => "the machine was booted before it was confirmed, which may happen once",
+                true => "the machine rebooted before the new system was confirmed (first time)",
                 false if unconfirmed.way == Way::Boot && !unconfirmed.has_booted => "it did not come up",
-                false => "the machine was booted before it was confirmed, for the second time",
+                false => "the machine rebooted before the new system was confirmed (second time)",
             };
             let PendingSwitch { nonce, to, .. } = unconfirmed;
             record::end_as(machine, &SwitchResult { nonce, to, back: Some(why.to_owned()), lost })?;

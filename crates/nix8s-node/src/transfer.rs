@@ -51,7 +51,7 @@ pub fn print_missing_paths(machine: &Machine, paths: &[String]) -> Result<(), No
         .answer_with(&check.into_iter().chain(paths.iter().map(String::as_str)).collect::<Vec<_>>())?
     {
         0 => Ok(()),
-        status => Err(failed(format!("nix-store ended with {status}"))),
+        status => Err(failed(format!("nix-store exited with status {status}"))),
     }
 }
 

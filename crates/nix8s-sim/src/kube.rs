@@ -189,7 +189,7 @@ impl Kube for SimKube {
                 None => return Ok(()),
                 Some(found) if found.uid != uid => {
                     return Err(KubeError::Refused {
-                        message: format!("the uid of node {node} is another one"),
+                        message: format!("node {node} has a different uid"),
                     });
                 }
                 Some(_) => {}

@@ -204,7 +204,7 @@ impl Repository {
             return Ok(());
         }
         out.iter().for_each(|link| drop(fs::remove_file(root.join(link))));
-        let message = format!("{} has links that lead out of it: {}", self.redact_url(), out.join(", "));
+        let message = format!("{} contains symbolic links that point outside the repository: {}", self.redact_url(), out.join(", "));
         Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
     }
 
@@ -324,7 +324,7 @@ impl Repository {
             }
             None => {
                 let message =
-                    format!("{} did not answer git within {} s", self.redact_url(), limit.as_secs());
+                    format!("git timed out on {} after {} s", self.redact_url(), limit.as_secs());
                 Err(CliError::new(ErrorKind::ProgramFailed, message))
             }
         }

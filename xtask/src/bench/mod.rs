@@ -194,7 +194,7 @@ fn replan(_scratch: &Scratch, report: &mut Report) {
     };
     let what = "plan and check again, 10000 machines without change, in the same process";
     report.row(what, figure("planNanos"), Some(Figure::Time(Duration::from_millis(200))));
-    report.row("the same with reading the past and looking at simulated machines", figure("runNanos"), None);
+    report.row("the same, including reading the event log and probing simulated machines", figure("runNanos"), None);
 }
 
 /// Measures ten thousand converged machines: probing them, planning again, and adding a machine.
@@ -222,7 +222,7 @@ fn converged(scratch: &Scratch, report: &mut Report) {
     let more = scratch.config("many-and-one", Fleet { extra: 1, ..MANY });
     let touched = scratch.machines_with_steps(&more, "many");
     report.row(
-        "machines that adding one to 10000 plans steps for",
+        "machines with steps after adding one machine to 10000",
         touched.map(Figure::Count),
         Some(Figure::Count(1)),
     );

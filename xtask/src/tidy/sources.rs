@@ -32,7 +32,7 @@ pub fn check(repository: &Repository) -> Vec<String> {
 fn source(file: &File, complaints: &mut Vec<String>) {
     if !file.text.starts_with("//! ") {
         complaints
-            .push(format!("{}: does not begin with a `//!` sentence that says what it answers", file.path));
+            .push(format!("{}: does not begin with a `//!` sentence that states its topic", file.path));
     }
     let (path, clocks) = NO_CLOCK;
     if file.path == path && clocks.iter().any(|clock| file.text.contains(clock)) {
@@ -52,7 +52,7 @@ fn lines(file: &File, complaints: &mut Vec<String>) {
         }
     }
     if !file.text.is_empty() && !file.text.ends_with('\n') {
-        complaints.push(format!("{}: the last line has no end", file.path));
+        complaints.push(format!("{}: the final newline is missing", file.path));
     }
 }
 

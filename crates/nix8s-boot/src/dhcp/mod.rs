@@ -144,7 +144,7 @@ pub fn answer_request(
         (DhcpMode::Full, _, MessageType::Request) if !is_managed => {
             let other = packet.ip(option::SERVER_ID).unwrap_or(Ipv4Addr::UNSPECIFIED);
             let why = format!(
-                "it has chosen the DHCP server {other}: stop that server, or set provisioning.pxe.dhcp.mode to proxy"
+                "the machine has chosen the DHCP server {other}: stop that server, or set provisioning.pxe.dhcp.mode to proxy"
             );
             Answer::problem(Problem::OtherServer, why)
         }

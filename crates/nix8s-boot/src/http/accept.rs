@@ -79,7 +79,7 @@ where
         });
         if tasks.len() == most {
             server.tell(
-                limit("the last place", format!("{most} connections are open, and further connections wait"))
+                limit("the last free connection", format!("{most} connections are open, and further connections wait"))
                     .at(ip),
             );
         }

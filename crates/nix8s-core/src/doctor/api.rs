@@ -78,7 +78,7 @@ pub fn check_api_access(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         Err(why) => findings.push(Finding::warning(
             Check::Port,
             format!("names and ports could not be checked: {why}"),
-            "`nix8s doctor` again.",
+            "Run `nix8s doctor` again.",
         )),
     }
     findings.extend(examine_kubeconfig(cluster, facts));
@@ -179,7 +179,7 @@ fn report_closed_port(place: &str, door: PortState, advice: &str) -> Option<Find
 
 fn examine_kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let has_begun = facts.has_begun(cluster);
-    let fetch = format!("`nix8s kubeconfig {}` fetches one.", cluster.name);
+    let fetch = format!("`nix8s kubeconfig {}` fetches a new kubeconfig.", cluster.name);
     match &facts.kubeconfig {
         Ok(KubeconfigSeen::Missing) if !has_begun => Vec::new(),
         Ok(KubeconfigSeen::Missing) => {
@@ -214,8 +214,8 @@ fn examine_client_certificate(cluster: &Cluster, facts: &Facts, fetch: &str) -> 
     if left < CERTIFICATE_S {
         let text = format!("the kubeconfig works until its certificate expires on {date}");
         let renews = match cluster.distribution {
-            Distribution::Kubeadm => "renews those of control planes",
-            Distribution::K3s | Distribution::K0s => "restarts control planes, which renews theirs,",
+            Distribution::Kubeadm => "renews the control planes' certificates",
+            Distribution::K3s | Distribution::K0s => "restarts the control planes to renew their certificates",
         };
         let advice = format!("`nix8s apply` {renews} 30 days before they expire; then {fetch}");
         return Finding::warning(Check::Kubeconfig, text, advice);

@@ -66,7 +66,7 @@ impl Program {
                 argv: &["nix", "--version"],
                 least: Some((
                     nix::OLDEST_SUPPORTED,
-                    "`nix flake update --flake`, which moves the inputs of systems",
+                    "`nix flake update --flake`, which updates the flake inputs",
                 )),
                 purpose: "evaluates, builds and copies systems",
                 advice: nix::INSTALL_ADVICE,
@@ -144,7 +144,7 @@ impl Program {
                 argv: &["limactl", "--version"],
                 least: Some((
                     &[2, 0],
-                    "ports that lead to a virtual machine without a program of Lima in it",
+                    "port forwarding to a virtual machine without Lima's guest agent",
                 )),
                 purpose: "creates virtual machines on this computer",
                 advice: "Install Lima: https://lima-vm.io/docs/installation.",

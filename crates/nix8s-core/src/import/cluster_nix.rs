@@ -88,7 +88,7 @@ fn import_member(
     if draft.get(&to).is_some() {
         let message = format!("{name} is in the list twice; the first entry is used");
         part.take(&["ip"]);
-        part.note(Why::Left, &[], message, "a machine is a control plane or a worker");
+        part.note(Why::Left, &[], message, "list the machine only once, under controlPlane or under workers");
         return None;
     }
     draft.put(&to, json!({ "node": "metal", "role": role, "name": name }));

@@ -53,7 +53,7 @@ pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
     let words: Vec<String> = texts.iter().flat_map(|text| split_words(text)).collect();
     let (flags, others) = flags::parse_arguments(words.iter().map(String::as_str));
     if !others.is_empty() {
-        let message = format!("{} belongs to no flag, and is left out", others.join(" "));
+        let message = format!("{} is neither a flag nor a flag's value, and is not imported", others.join(" "));
         part.note(Why::Left, path, message, "add the intended flag to the cluster's k3s.extraArgs");
     }
     flags

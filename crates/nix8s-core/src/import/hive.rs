@@ -419,7 +419,7 @@ fn drop_tokens(part: &mut Part<'_>) {
             why,
             &path,
             message,
-            "import the running cluster's token, as described for clusters.hive.secrets",
+            "import the running cluster's token: see the note on clusters.hive.secrets",
         );
     }
 }

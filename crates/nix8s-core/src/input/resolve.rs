@@ -149,7 +149,7 @@ pub fn suggest_name<'n>(name: &str, known: impl Iterator<Item = &'n str> + Clone
 fn report_cycle(chain: &[&Entry], report: &mut Report) {
     let first = chain[0];
     let names: Vec<&str> = chain.iter().map(|entry| &*entry.key).chain([&*first.key]).take(20).collect();
-    let message = format!("the templates extend each other in a circle: {}", names.join(" → "));
+    let message = format!("the templates form an extends cycle: {}", names.join(" → "));
     let span = first.tree.get("extends").map_or(first.key_span, |tree| tree.span);
     report.error(Problem {
         code: code::EXTENDS_CYCLE,

@@ -26,7 +26,7 @@ pub fn read<T: DeserializeOwned>(configured: Option<&Tree>, table: &'static Kind
 
 /// Converts the result of [`fill_defaults`] into a type of the model.
 pub fn convert_to_model<T: DeserializeOwned>(filled: Json) -> T {
-    serde_json::from_value(filled).expect("what a table lets pass and its defaults fit the model")
+    serde_json::from_value(filled).expect("validated values and schema defaults match the model's types")
 }
 
 /// Converts a table to JSON, with defaults for missing keys. Invalid values have already been reported, and count as missing.

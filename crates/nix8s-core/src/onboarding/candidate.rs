@@ -53,7 +53,7 @@ pub enum Unfit {
     #[error("enforces Secure Boot, so NixOS would not start. Disable Secure Boot in its firmware")]
     SecureBoot,
     #[error(
-        "is not an address of the machine that answers there. Use the machine's own address, or configure `ssh.host` by hand"
+        "is not assigned to any interface of the machine that answered. Use the machine's own address, or configure `ssh.host` by hand"
     )]
     NotOwnAddress,
     #[error("is on the Wi-Fi interface {0}. Connect the machine with a cable")]

@@ -14,7 +14,7 @@ use crate::value::Destination;
 pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
     let runs = |name| {
         format!(
-            "{name} would run a command in the operator's pod: scripts can run on machines, with `where: node`"
+            "{name} would run a command in the operator's pod, which is not allowed. To run a script on the machines, set `where: node`"
         )
     };
     let is_outside = |file: &&String| {

@@ -104,7 +104,7 @@ pub fn build_cluster_status(
         .filter(|plan| *plan != PlanStatus::default());
     if let Some(word) = annotation::find_missing_destroy_approval(cluster) {
         let blocked =
-            vec!["the KubernetesCluster is deleted, and taking the cluster down removes its data".to_owned()];
+            vec!["the KubernetesCluster was deleted; destroying the cluster erases its data and needs approval".to_owned()];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
     }
     status.phase = assess_phase(cluster, &status, seen);
@@ -298,7 +298,7 @@ pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)
     (!seen.unknown_approvals.is_empty()).then(|| {
         let words = seen.unknown_approvals.join(", ");
         let message =
-            format!("The annotation {} has values that approve nothing: {words}", annotation::ANNOTATION);
+            format!("The annotation {} has invalid approvals: {words}", annotation::ANNOTATION);
         ("UnknownApproval", message)
     })
 }

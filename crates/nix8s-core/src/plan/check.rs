@@ -276,7 +276,7 @@ impl<'a> Check<'a> {
             && self.probe(machine).is_some_and(|p| p.pending)
         {
             let text = format!(
-                "{machine} is rolling back to another system, and which version that has is not known"
+                "{machine} is rolling back to a system with an unknown Kubernetes version"
             );
             self.broken(Rule::Order, &step.id, text);
         }

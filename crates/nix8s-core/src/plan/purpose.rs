@@ -36,7 +36,7 @@ sentences! {
     WaitsForDiskKey "the initrd waits for the disk key";
 
     // Virtual machines.
-    MachinesHaveChanged "the configured machines have changed since its last run";
+    MachinesHaveChanged "the configured machines have changed since Terraform last ran";
     MayBeGone { name: MachineName } "{name} has not answered for a while, and may be gone";
     WasRefused "the last Terraform plan was refused, and may have changed since";
     DoesNotExistYet "it does not exist yet";
@@ -49,8 +49,8 @@ sentences! {
     OneBegins "one control plane initialises the cluster; the choice is permanent";
     LeftoversOfInit "an earlier attempt to initialise left files, but no data";
     NoDatastore "no control plane has a datastore yet";
-    ControlPlaneJoins { via: MachineName } "it is not in the cluster yet; {via} accepts it";
-    WorkerJoins { via: MachineName } "it is not in the cluster yet; {via} accepts it";
+    ControlPlaneJoins { via: MachineName } "it is not in the cluster yet, and joins through {via}";
+    WorkerJoins { via: MachineName } "it is not in the cluster yet, and joins through {via}";
     EtcdWentOnWithoutIt "it is no longer an etcd member and joins again";
     EtcdDataIsGone "its etcd data is gone, but the other members have a copy";
     KubernetesIsGone "it has lost its Kubernetes data and joins again";

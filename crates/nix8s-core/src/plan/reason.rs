@@ -102,7 +102,7 @@ add_upkeep_reasons! {
         "Terraform would destroy {address}, and {name} is in the cluster: remove it first, with `nix8s node delete {name}` and `nix8s apply`; then \
          `nix8s apply --erase {name}`";
     [Refused] TerraformDestroysOther { address: String, program: &'static str, directory: String }
-        "Terraform would destroy {address}, whose address names no machine: undo that change, or destroy the resource yourself and remove \
+        "Terraform would destroy the resource {address}, which belongs to no machine: undo that change, or destroy the resource yourself and remove \
          it from the state with `{program} -chdir={directory} state rm '{address}'`";
     [Refused] TerraformLostState { name: MachineName }
         "Terraform would create {name} again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase \
@@ -117,7 +117,7 @@ add_upkeep_reasons! {
     [Unavailable] TerraformChangesWorkers { names: List, max: u32 }
         "Terraform would change {names} at once and may restart them, but at most {max} may be down: change fewer machines at a time, or \
          raise `upgrade.maxUnavailable`";
-    [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines when {other} has changed";
+    [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines after the update of {other} has finished";
     [NeedsApproval] TerraformNeedsApproval { names: List }
         "Terraform would change {names}, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
@@ -419,7 +419,7 @@ add_upkeep_reasons! {
     [NotReady] RestartsDidNotHelp { name: MachineName, why: Purpose }
         "restarting {name} several times did not help ({why}): see `nix8s logs {name}`";
     [DiskFull] DiskIsFull { name: MachineName, path: String }
-        "the disk of {path} on {name} is full, and Kubernetes stops when it cannot write. Free some space on it (`nix-collect-garbage -d`, `crictl rmi \
+        "the file system of {path} on {name} is full, and Kubernetes stops when it cannot write. Free some space on it (`nix-collect-garbage -d`, `crictl rmi \
          --prune`, `journalctl --vacuum-size=100M`), and leave etcd's files alone";
     [NoPodNetwork] PodNetworkStarts { name: MachineName, cni: String }
         "{name} is not Ready until {cni} runs there: `kubectl get pods -A` shows why its pods wait";
@@ -462,10 +462,10 @@ add_upkeep_reasons! {
          other's Secrets while they restart one after the other: set {is} again, or change it by hand \
          (https://docs.k3s.io/cli/secrets-encrypt)";
     [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
-        "{name} is {is} in etcd and {wanted} in the configuration: set `ip: {is}` again. To change it, run `nix8s node delete {name}` and \
+        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run `nix8s node delete {name}` and \
          `nix8s apply`, give the machine its new address, change `ip`, and run `nix8s node undelete {name}` and `nix8s apply`";
     [OtherCluster] OnlyControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
-        "{name} is {is} in etcd and {wanted} in the configuration: set `ip: {is}` again. To change it, add another control plane first. \
+        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, add another control plane first. \
          Then run `nix8s node delete {name}` and `nix8s apply`, give the machine its new address, change `ip`, and run `nix8s node undelete \
          {name}` and `nix8s apply`";
     [OtherCluster] IsEndpoint { name: MachineName }

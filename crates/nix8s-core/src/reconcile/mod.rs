@@ -96,7 +96,7 @@ pub struct Reconciler {
 pub const RECONCILERS: &[Reconciler] = &[
     Reconciler {
         name: "secrets",
-        does: "tokens, the deploy key and host keys exist",
+        does: "generates missing tokens, the deploy key and host keys",
         reads: &[],
         writes: Kind::Secrets,
         phase: Some(phase_name::PRE),
@@ -104,7 +104,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "creation",
-        does: "virtual machines exist, as Terraform or Lima creates them",
+        does: "creates virtual machines with Terraform or Lima",
         reads: &[Kind::Secrets],
         writes: Kind::VirtualMachines,
         phase: Some(phase_name::PROVISIONING),
@@ -112,7 +112,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "power",
-        does: "machines are switched on and unlocked, and hung machines are power-cycled",
+        does: "switches machines on, unlocks disks, and power-cycles hung machines",
         reads: &[],
         writes: Kind::Power,
         phase: None,
@@ -128,7 +128,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "membership-data",
-        does: "hosts, proxy backends, VRRP peers and the join address on the machines",
+        does: "writes host entries, proxy backends, VRRP peers and the join address",
         reads: &[Kind::Machines],
         writes: Kind::MembershipData,
         phase: Some(phase_name::KUBERNETES),
@@ -136,7 +136,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "secret-files",
-        does: "your own secrets as files on the machines",
+        does: "writes your secret files to the machines",
         reads: &[Kind::Machines],
         writes: Kind::SecretFiles,
         phase: Some(phase_name::KUBERNETES),
@@ -144,7 +144,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "removal",
-        does: "cordon, drain, leave etcd, clean, delete the node",
+        does: "removes machines: cordon, drain, leave etcd, clean, delete the Node",
         reads: &[Kind::Machines],
         writes: Kind::Members,
         phase: Some(phase_name::KUBERNETES),
@@ -152,7 +152,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "control-plane",
-        does: "initialises once, joins further control planes one at a time",
+        does: "initialises the cluster, and joins the other control planes one at a time",
         reads: &[Kind::Machines, Kind::MembershipData, Kind::SecretFiles, Kind::Secrets, Kind::Members],
         writes: Kind::ControlPlane,
         phase: Some(phase_name::KUBERNETES),
@@ -168,7 +168,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "backup",
-        does: "backups as often as configured, and before upgrades and removals of control planes",
+        does: "backs up on schedule, and before control planes are upgraded or removed",
         reads: &[Kind::ControlPlane],
         writes: Kind::Backups,
         phase: Some(phase_name::KUBERNETES),
@@ -176,7 +176,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "datastore",
-        does: "etcd gives back the room that it uses no more, one member at a time",
+        does: "defragments etcd, one member at a time",
         reads: &[Kind::ControlPlane],
         writes: Kind::Datastores,
         phase: Some(phase_name::KUBERNETES),
@@ -184,7 +184,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "version",
-        does: "Kubernetes version changes, one minor at a time",
+        does: "upgrades Kubernetes, one minor release at a time",
         reads: &[Kind::ControlPlane, Kind::Workers, Kind::Backups],
         writes: Kind::Versions,
         phase: Some(phase_name::KUBERNETES),
@@ -192,7 +192,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "system",
-        does: "brings changed machines to their new system, rolling",
+        does: "updates changed machines in a rolling update",
         reads: &[Kind::Versions, Kind::Workers],
         writes: Kind::Systems,
         phase: Some(phase_name::KUBERNETES),
@@ -200,7 +200,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "metadata",
-        does: "labels, taints and annotations on Node objects",
+        does: "sets labels, taints and annotations on Node objects",
         reads: &[Kind::Workers],
         writes: Kind::Metadata,
         phase: Some(phase_name::KUBERNETES),
@@ -208,7 +208,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "kubeconfig",
-        does: "an admin kubeconfig that works on this computer",
+        does: "fetches an admin kubeconfig for this computer",
         reads: &[Kind::ControlPlane],
         writes: Kind::Kubeconfig,
         phase: Some(phase_name::KUBERNETES),
@@ -216,7 +216,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "platform",
-        does: "one platform release, live compared with wanted",
+        does: "installs or upgrades the platform to the configured release",
         reads: &[Kind::Workers],
         writes: Kind::Platforms,
         phase: Some(phase_name::COZYSTACK),
@@ -224,7 +224,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "objects",
-        does: "manifests on the cluster, compared with what is wanted",
+        does: "applies changed manifests and charts, and deletes removed objects",
         reads: &[Kind::ControlPlane, Kind::Workers],
         writes: Kind::Objects,
         phase: Some(phase_name::KUBERNETES),
@@ -232,7 +232,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "script",
-        does: "scripts of phases and hooks, once each",
+        does: "runs the scripts of phases and hooks, once each",
         reads: &[
             Kind::Secrets,
             Kind::Machines,

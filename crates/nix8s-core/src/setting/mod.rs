@@ -155,7 +155,7 @@ impl Kind {
 
     /// The default of a key of this table, which must have one.
     pub fn default_of(&self, key: &str) -> &'static str {
-        self.key(key).and_then(|key| key.default).expect("who asks for a default has given it to the key")
+        self.key(key).and_then(|key| key.default).expect("callers only ask for keys that have a default")
     }
 
     /// The kind of the items of a list.

@@ -85,7 +85,7 @@ fn terraform_is_asked_first_and_then_does_what_it_planned() {
     let mut world = created_by(blank(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
     ["w1", "w2"].into_iter().for_each(|name| world.silence(name));
     assert_snapshot!(about(&world), @r"
-    plan-machines: the configured machines have changed since its last run  after generate-secrets
+    plan-machines: the configured machines have changed since Terraform last ran  after generate-secrets
     - NotThereYet: w1 does not answer yet: Terraform creates it, and it answers when it has started
     - NotThereYet: w2 does not answer yet: Terraform creates it, and it answers when it has started
     ");
@@ -117,7 +117,7 @@ fn what_terraform_would_destroy_needs_its_name() {
     world.approval.erase.insert(name("w1"), EraseScope::System);
     assert_snapshot!(about(&world), @"apply-machines [Erases]: Terraform's plan has these changes for the configured machines");
     answer_again(&mut world, &[("vm.old[0]", ResourceAction::Delete)], &all);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would destroy vm.old[0], whose address names no machine: undo that change, or destroy the resource yourself and remove it from the state with `tofu -chdir=infra state rm 'vm.old[0]'`");
+    assert_snapshot!(about(&world), @"- Refused: Terraform would destroy the resource vm.old[0], which belongs to no machine: undo that change, or destroy the resource yourself and remove it from the state with `tofu -chdir=infra state rm 'vm.old[0]'`");
 }
 
 /// Terraform was asked again about the same machines, and would do this instead.
@@ -215,7 +215,7 @@ fn a_machine_that_has_left_stays_until_it_is_named() {
     world.seen.history.machines.remove(&name("w2"));
     world.seen.machines.remove(&name("w2"));
     assert_snapshot!(about(&world), @r"
-    plan-machines: the configured machines have changed since its last run
+    plan-machines: the configured machines have changed since Terraform last ran
     - Tombstone: w2 has left, and its virtual machine is still there: `nix8s apply --erase w2` destroys it, with its disks
     ");
     let machines = |world: &World| {

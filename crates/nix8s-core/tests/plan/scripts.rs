@@ -117,7 +117,7 @@ fn hooks_run_around_their_transitions_in_the_expected_order() {
     assert_snapshot!(world.planned(), @r"
     script:all-pre: pre-join, on this computer
     script:pre:w1: pre-join, on this computer  after script:all-pre
-    join:w1: it is not in the cluster yet; cp1 accepts it  after script:pre:w1
+    join:w1: it is not in the cluster yet, and joins through cp1  after script:pre:w1
     script:post:w1: post-join, on this computer  after join:w1
     ");
     // The cluster's hook runs after all machines.

@@ -207,7 +207,7 @@ fn row_12_a_machine_without_a_node_joins() {
     api.nodes.remove(&name("w1"));
     let probe = world.probe("w1");
     (probe.kubelet, probe.distribution_state) = (false, false);
-    assert_snapshot!(about_w1(&world), @"join:w1: it is not in the cluster yet; cp1 accepts it");
+    assert_snapshot!(about_w1(&world), @"join:w1: it is not in the cluster yet, and joins through cp1");
 }
 
 #[test]

@@ -114,7 +114,7 @@ impl Claim {
             Err(refused) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let text = format!(
-                        "nix8s on other computers does not wait for this run: taking the Lease kube-system/nix8s failed: {refused}"
+                        "could not acquire the Lease kube-system/nix8s, so runs on other computers are not locked out: {refused}"
                     );
                     hear.hear(&Progress::Warning { text });
                 }

@@ -125,7 +125,7 @@ pub async fn wait_until_healthy(
         }
         Answer::NotAsked(why) => {
             let failure = transient(format!("its health checks could not be run: {why}"));
-            Err(with_hint(failure, "this does not count as a failure; nix8s tries again"))
+            Err(with_hint(failure, "the system is not marked as bad; nix8s retries the health checks"))
         }
     }
 }

@@ -70,7 +70,7 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
 /// Formats the note of a successful script from the last lines of its stderr.
 fn format_script_note(stderr: &str) -> Option<String> {
     let last_output = last_lines(stderr);
-    (!last_output.is_empty()).then(|| format!("it says: {last_output}"))
+    (!last_output.is_empty()).then(|| format!("output: {last_output}"))
 }
 
 /// Runs a condition, and returns the exit code if the condition is false.

@@ -186,7 +186,7 @@ async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u6
             Err(error) if world.ports.clock.now() >= deadline => {
                 let failure = no_answer(doing, &error);
                 return Err(Failure {
-                    message: format!("{} within {} minutes", failure.message, limit.as_secs() / 60),
+                    message: format!("{} (gave up after {} minutes)", failure.message, limit.as_secs() / 60),
                     ..failure
                 });
             }
@@ -206,7 +206,7 @@ fn rolled_back(system: &StorePath, stderr: &str) -> Failure {
 
 /// Rolls back to a system that worked.
 pub async fn roll_back_system(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
-    run(world, "going back", &on_node::roll_back(find_machine(world, name)?, to)).await?;
+    run(world, "rolling back to the previous system", &on_node::roll_back(find_machine(world, name)?, to)).await?;
     Ok(None)
 }
 

@@ -46,6 +46,6 @@ pub async fn explain_unready_platform(world: &World, which: Releases) -> Option<
     }
     match world.kube(REQUEST, objects.list(&platform::release_kind(), None, "")).await {
         Ok(releases) => platform::check_releases_ready(&releases, which),
-        Err(error) => Some(format!("its releases are not known: {error}")),
+        Err(error) => Some(format!("could not list the platform's Helm releases: {error}")),
     }
 }

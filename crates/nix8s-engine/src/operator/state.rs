@@ -495,5 +495,5 @@ fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
 fn io_error(name: &str, error: &kube::Error) -> io::Error {
     let conflict = "another instance has changed the Secret";
     let why = if is_conflict(error) { conflict.to_owned() } else { failure::format_error_chain(error) };
-    io::Error::other(format!("the state in the Secret {name} could not be used: {why}"))
+    io::Error::other(format!("could not read or write the state Secret {name}: {why}"))
 }

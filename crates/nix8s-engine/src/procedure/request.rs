@@ -83,7 +83,7 @@ pub enum ProcedureError {
     #[error("the procedure was interrupted")]
     Interrupted,
     /// The state directory could not be read or written.
-    #[error("the state directory failed: {0}")]
+    #[error("could not read or write the state directory: {0}")]
     State(#[from] io::Error),
 }
 

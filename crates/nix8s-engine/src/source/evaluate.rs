@@ -24,7 +24,7 @@ pub enum EvaluateError {
         minutes: u64,
     },
     /// Nix exited with an error.
-    #[error("nix refused")]
+    #[error("the Nix evaluation failed")]
     Refused {
         /// The reason, as far as it is known.
         why: Refusal,

@@ -52,13 +52,13 @@ pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineNa
         if !waiting.contains(&machine.name) && !all_wait {
             wrong.extend(
                 not_as_wanted(world, machine, &membership, !waiting.is_empty())
-                    .map(|why| format!("{}: {why}, and nothing says so", machine.name)),
+                    .map(|why| format!("{}: {why}, but no wait reports that", machine.name)),
             );
         }
     }
     for name in world.hosts.keys().filter(|n| away.contains(*n) || !world.fleet.machines.contains_key(*n)) {
         if !waiting.contains(name) && !all_wait {
-            wrong.extend(not_gone(world, name).map(|why| format!("{name}: {why}, and nothing says so")));
+            wrong.extend(not_gone(world, name).map(|why| format!("{name}: {why}, but no wait reports that")));
         }
     }
     wrong.extend(world.nodes.iter().filter_map(|(name, node)| {
@@ -171,7 +171,7 @@ fn wait_untrue(
         Cause::Tombstone => wait.machine.as_ref().is_some_and(|n| away.contains(n)),
     };
     let machine = wait.machine.as_ref().map_or("the cluster", |m| m.as_str());
-    (!holds).then(|| format!("{machine}: {:?} is not so: {}", wait.cause, wait.text))
+    (!holds).then(|| format!("{machine}: the wait {:?} is false: {}", wait.cause, wait.text))
 }
 
 /// Counts the workers that cannot run pods, for any reason.

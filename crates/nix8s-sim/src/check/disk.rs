@@ -38,7 +38,7 @@ impl World {
             || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates()) && !host.lived);
         let mut wrong = Vec::new();
         if host.lived && scope.is_none() {
-            wrong.push(("r2", "an installation that lived was erased without approval".to_owned()));
+            wrong.push(("r2", "an installation that had been in use was erased without approval".to_owned()));
         }
         for disk in host.disks.iter().filter(|d| d.paths.iter().any(|p| paths.contains(p))) {
             if disk.data && scope != Some(EraseScope::All) {

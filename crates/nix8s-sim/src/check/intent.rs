@@ -29,7 +29,7 @@ impl World {
                 let lived = self.hosts.get(machine).is_some_and(|m| m.lived);
                 let named = self.check.approval.as_ref().is_none_or(|p| p.erase.contains_key(machine));
                 if lived && !named {
-                    self.broken("r2", machine, "erasing what lived was begun without approval".to_owned());
+                    self.broken("r2", machine, "nix8s began to erase an installation that had been in use, without approval".to_owned());
                 }
             }
             Effect::Init { machine } => {

@@ -34,7 +34,7 @@ impl World {
             .count();
         let staying = others.len() - down;
         let text = if let Some(other) = down_by_us.first() {
-            Some(format!("{what} while {other} is down by us too"))
+            Some(format!("{what} while nix8s has also taken {other} down"))
         } else if staying * 2 <= all {
             Some(format!("{what} leaves {staying} of {all} voters"))
         } else {

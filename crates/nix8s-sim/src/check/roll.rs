@@ -141,7 +141,7 @@ impl World {
                 self.broken("r8", name, format!("{from} to {version} skips a minor version"));
             }
             if version.minor < from.minor {
-                self.broken("r8", name, format!("{from} to {version} goes back"));
+                self.broken("r8", name, format!("{from} to {version} is a downgrade"));
             }
             if kind.role == Role::Worker {
                 self.check_not_newer(name, &version);

@@ -100,7 +100,7 @@ impl World {
             self.broken(
                 "s1",
                 &machine,
-                format!("the hook {name} ({}) was done twice for one time", script.when),
+                format!("the hook {name} ({}) succeeded twice for one transition", script.when),
             );
         }
     }

@@ -251,7 +251,7 @@ impl Life {
             }
             self.sim.shared().pass(1_800_000).await;
         }
-        Err(Problem::NotConverged(vec![format!("it did not come to rest in {RUNS_MAX} runs")]))
+        Err(Problem::NotConverged(vec![format!("the cluster did not converge in {RUNS_MAX} runs")]))
     }
 
     /// Chooses whether and when a run is killed.

@@ -184,7 +184,7 @@ impl Maker<'_> {
             return self.world.add_host(host);
         }
         let Some(kind) = self.runs(name, machine, recorded) else {
-            self.assume(Some(name), "what it runs is not known, so it is left out");
+            self.assume(Some(name), "its running system is unknown, so the machine is left out");
             return;
         };
         self.installed(&mut host, &history, &kind);
@@ -192,11 +192,11 @@ impl Maker<'_> {
         match state.map(|state| &state.reach) {
             Some(Reach::Answered) => {}
             Some(Reach::Unknown) | None => {
-                self.assume(Some(name), "whether it answers was never recorded: it does");
+                self.assume(Some(name), "its reachability was never recorded, so it is assumed to answer");
             }
             Some(Reach::Refused | Reach::Locked | Reach::TimedOut) => host.power = false,
             Some(Reach::Denied { .. }) => {
-                self.assume(Some(name), "it refused logins when it was last checked: it accepts them now");
+                self.assume(Some(name), "it refused logins at the last check, and is assumed to accept them now");
             }
             Some(Reach::WrongKey { .. } | Reach::UnknownKey { .. }) => host.key_known = false,
         }
@@ -230,7 +230,7 @@ impl Maker<'_> {
             was.parts = Arc::new(parts);
             self.assume(
                 Some(name),
-                "in what its system differs from the wanted one is not recorded: packages and settings",
+                "its system is assumed to differ from the configuration only in packages and settings",
             );
         }
         let node = recorded.state.as_ref().and_then(|state| state.node.as_ref());
@@ -301,7 +301,7 @@ impl Maker<'_> {
         let managed =
             (cordon == Cordon::Managed).then(|| (CORDON_ANNOTATION.to_owned(), "recorded".to_owned()));
         if node.is_none() {
-            self.assume(Some(&host.name), "its Node was not recorded: it is there and Ready");
+            self.assume(Some(&host.name), "its Node was not recorded, and is assumed to be Ready");
         }
         self.assume(None, "labels, taints and annotations of Nodes are not recorded: they are set once more");
         let node = Node {
@@ -353,7 +353,7 @@ impl Maker<'_> {
             self.world.add_secrets(nix8s_core::secret::list_wanted(self.cluster));
             self.assume(None, "every secret exists");
             self.assume(None, "membership data on the machines is up to date");
-            self.assume(None, "what runs on the cluster is not recorded: some pods with their budgets");
+            self.assume(None, "workloads are not recorded, so a few pods with disruption budgets are assumed");
         }
         if let Some(platform) = &self.cluster.platform {
             let path = nix8s_engine::state::layout::platform_path(&platform.name, "version");

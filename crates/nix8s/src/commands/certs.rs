@@ -88,7 +88,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             ErrorKind::NotKnownYet,
             "no control plane has reported when its certificates expire",
         )
-        .hint("`nix8s apply` checks them."));
+        .hint("Run `nix8s apply`, which reads the expiry dates from the control planes."));
     }
     all.sort_by(|(a, ..), (b, ..)| compare_naturally(a.as_str(), b.as_str()));
     match cx.out.format {
@@ -136,7 +136,7 @@ fn renew(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     });
     let Some(first) = found.first() else {
         return Err(CliError::new(ErrorKind::NotKnownYet, "no control plane has been checked yet")
-            .hint("`nix8s apply` checks them."));
+            .hint("Run `nix8s apply`, which reads the expiry dates from the control planes."));
     };
     let whats = found.iter().map(|found| What::Renew { machine: found.machine.clone() }).collect();
     requests::submit_requests(cx, first, "certs renew", whats)?;

@@ -68,8 +68,8 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
         ]
     };
     let rows: Vec<_> = found.iter().zip(&templates).map(row).collect();
-    let lines = table::render(&["CARD", "ADDRESS", "SEEN", "TEMPLATE", "HARDWARE"], &rows, "", cx.out.paint);
+    let lines = table::render(&["MAC", "ADDRESS", "SEEN", "TEMPLATE", "HARDWARE"], &rows, "", cx.out.paint);
     cx.out.data(&format!("{}\n", lines.join("\n")));
-    cx.out.say("`nix8s node approve CARD` adds a machine to the cluster.");
+    cx.out.say("`nix8s node approve MAC` adds a machine to the cluster.");
     Ok(Exit::Done)
 }

@@ -77,7 +77,7 @@ impl Of {
         let cluster = project::select_cluster(&project::load_fleet(cx)?, self.cluster.as_deref())?;
         if list_lima_machines(&cluster).next().is_none() {
             let message = format!("{} has no Lima machines", cluster.name);
-            return Err(CliError::new(ErrorKind::Usage, message).hint("Set `provisioner: lima` on them."));
+            return Err(CliError::new(ErrorKind::Usage, message).hint("Set `provisioner: lima` on the machines that Lima should create."));
         }
         Ok(cluster)
     }

@@ -124,7 +124,7 @@ fn open_single_cluster(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<Recorde
         let names: Vec<String> = clusters.iter().map(|cluster| cluster.name.to_string()).collect();
         return Err(CliError::new(
             ErrorKind::Usage,
-            "a report covers one cluster, and this computer has state of several",
+            "a report covers one cluster, but this computer has the state of several clusters",
         )
         .hint(format!("Choose one: {}.", words::sentence_list(&names))));
     }

@@ -76,7 +76,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
 
 fn explain_missing_confirmation(name: &ClusterName, memory: &LocalState, confirm: Option<&str>) -> CliError {
     let why = match confirm {
-        Some(other) => format!("{name} was not forgotten: --confirm has {other:?} instead of its name"),
+        Some(other) => format!("{name} was not reset: --confirm must be {name}, but is {other:?}"),
         None => format!("{name} can only be forgotten with --confirm {name}"),
     };
     let heading = std::iter::once("What would be forgotten:".to_owned());

@@ -143,7 +143,7 @@ fn ask_about_risk(out: &Output, risk: Risk) -> Answer {
     let what = match risk {
         Risk::None => paint.bold("Carry this out?"),
         Risk::Interrupts => paint.yellow("Carry this out? It interrupts running workloads."),
-        Risk::Removes => paint.yellow("Carry this out? It removes what the plan marks with `-`."),
+        Risk::Removes => paint.yellow("Carry this out? The items that the plan marks with `-` are removed."),
         Risk::Erases => paint.red("Carry this out? It erases disks that contain data."),
     };
     let answer = prompt_for_line(out, &format!("{what} [y/N] ")).to_ascii_lowercase();
@@ -234,7 +234,7 @@ pub fn confirm_by_name(
             summary.iter().for_each(|line| out.say(line));
             return Ok(());
         }
-        (Some(given), _) => format!("{name} was not {done}: --confirm has {given:?} instead of its name"),
+        (Some(given), _) => format!("{name} was not {done}: --confirm must be {name}, but is {given:?}"),
         (None, Approver::Person) => {
             summary.iter().for_each(|line| out.say(line));
             if prompt_for_line(out, &format!("{name} will be {done}. Type its name to confirm: ")) == name {

@@ -144,7 +144,7 @@ pub fn open_with_store(
     Ok(Environment { world, simulation: None })
 }
 
-/// Opens the world of the real machines. Scripts run in the directory of the configuration.
+/// Opens the world of the real machines. Scripts run in the project directory.
 fn open_real_world(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -204,7 +204,7 @@ pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliE
             .logging_in(gather_credentials(cx, cluster)))
     };
     made().map_err(|error: std::io::Error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
     })
 }
 

@@ -62,7 +62,7 @@ pub fn accept_host_keys(
     }
     let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
     let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
     })?;
     let machines = Machines::new(Processes::in_directory(directory), state);
     for Accepted { node, fingerprint } in accepted {

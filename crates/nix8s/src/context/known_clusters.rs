@@ -227,7 +227,7 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
             Ok(found)
         }
         None if !meant.is_empty() => {
-            let message = format!("this computer has no state of {name} yet: only its configuration");
+            let message = format!("{name} is configured, but this computer has no state of the machine yet");
             let hint = "Run `nix8s apply`, which installs the machine or recognises an installation from \
                 another computer.";
             Err(CliError::new(ErrorKind::Usage, message).hint(hint))

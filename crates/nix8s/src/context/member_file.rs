@@ -40,7 +40,7 @@ pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<Rendered
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: Some(advice.to_owned()) });
     }
     let directory = sources::find_project_directory(cx).map_err(|error| {
-        systems::explain_file_error("could not find the directory of the configuration", error)
+        systems::explain_file_error("could not find the project directory", error)
     })?;
     if !sources::list_files(cx)?.iter().any(|path| path.ends_with("flake.nix")) {
         let path = directory.join(format!("{FRAGMENTS}/{}.yaml", file.member));

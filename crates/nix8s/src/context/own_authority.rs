@@ -24,7 +24,7 @@ pub fn ensure_authority_is_usable(cx: &Cx<'_>, cluster: &Cluster, history: &Hist
     let refuse = |message| CliError::new(ErrorKind::Configuration, message);
     let read = |path: &String| {
         fs::read_to_string(project.join(path)).map_err(|error| {
-            refuse(format!("could not read {path}, which pki of {} names", cluster.name)).because(error)
+            refuse(format!("could not read {path}, a file in `pki` of {}", cluster.name)).because(error)
         })
     };
     // The first control plane checks a key from the secrets file.

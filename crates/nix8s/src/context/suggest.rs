@@ -39,8 +39,8 @@ pub fn explain_unknown_name_among(noun: &str, name: &str, known: Vec<String>, ot
 pub fn add_known_names(error: CliError, names: Vec<String>) -> CliError {
     match names.as_slice() {
         [] => error,
-        [one] => error.hint(format!("There is {one}.")),
-        _ => error.hint(format!("There are {}.", abbreviate_names(names.into_iter()))),
+        [one] => error.hint(format!("The only choice is {one}.")),
+        _ => error.hint(format!("The choices are {}.", abbreviate_names(names.into_iter()))),
     }
 }
 

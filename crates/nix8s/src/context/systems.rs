@@ -86,7 +86,7 @@ pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, C
         return if flake.starts_with('/') { Ok(flake.into()) } else { Err(explain_remote_flake(&flake)) };
     }
     let users = find_user_flake(cx)
-        .map_err(|error| explain_file_error("could not find the directory of the configuration", error))?;
+        .map_err(|error| explain_file_error("could not find the project directory", error))?;
     users.map_or_else(|| locate_generated_flake(cx, &cluster.name), Ok)
 }
 
@@ -119,7 +119,7 @@ pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, Cl
         return resolve_configured_flake(cx, flake);
     }
     let users = find_user_flake(cx)
-        .map_err(|error| explain_file_error("could not find the directory of the configuration", error))?;
+        .map_err(|error| explain_file_error("could not find the project directory", error))?;
     match users {
         Some(directory) => Ok(directory.display().to_string()),
         None => {
@@ -151,7 +151,7 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
             Ok(())
         };
     }
-    let unfound = |error| explain_file_error("could not find the directory of the configuration", error);
+    let unfound = |error| explain_file_error("could not find the project directory", error);
     if let Some(flake) = find_user_flake(cx).map_err(unfound)? {
         return ensure_keys_stay_private(cx, &flake, cluster);
     }
@@ -230,7 +230,7 @@ pub fn find_node_programs() -> Result<Programs, CliError> {
 /// Copies nix8s-node next to the generated flake, so that images contain it: an installer without it reports nothing.
 /// A user's flake gets the program from the flake of nix8s.
 pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError> {
-    let unfound = |error| explain_file_error("could not find the directory of the configuration", error);
+    let unfound = |error| explain_file_error("could not find the project directory", error);
     if cluster.flake.is_some()
         || cluster.systems_from.is_some()
         || find_user_flake(cx).map_err(unfound)?.is_some()
@@ -274,7 +274,7 @@ pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
             .hint("Write the configuration to a file, and pass the file with --config."));
     }
     let directory = sources::find_project_directory(cx).and_then(std::path::absolute);
-    directory.map_err(|error| explain_file_error("could not find the directory of the configuration", error))
+    directory.map_err(|error| explain_file_error("could not find the project directory", error))
 }
 
 /// Writes the generated flake to `dir`. The directory is not touched if nothing has changed.

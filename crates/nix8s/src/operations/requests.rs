@@ -105,7 +105,7 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
         let hint = format!("`nix8s node undelete {machine}` adds it again with the next `apply`.");
         (format!("{machine} was removed from its cluster"), hint)
     };
-    let then = format!("If `apply` reports another machine in its place: `nix8s node replace {machine}`.");
+    let then = format!("If `apply` reports that other hardware has taken its place, run `nix8s node replace {machine}`.");
     Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
 }
 

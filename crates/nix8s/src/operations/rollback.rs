@@ -64,7 +64,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     })?;
     if let Some(machine) = find_reenrolled_machine(&events, run) {
         let message = format!(
-            "could not return to run {}: the disks of {machine} have got another unlock method since",
+            "could not return to run {}: the disk unlock method of {machine} has changed since that run",
             run.number
         );
         return Err(CliError::new(ErrorKind::Rule, message)

@@ -17,7 +17,7 @@ use crate::error::ErrorKind;
 /// Updates nix8s.lock. Returns its previous content, if it existed, and its new content.
 pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
     let unfound =
-        |error| systems::explain_file_error("could not find the directory of the configuration", error);
+        |error| systems::explain_file_error("could not find the project directory", error);
     if let Some(directory) = systems::find_user_flake(cx).map_err(unfound)? {
         let message = format!("the systems are in your own flake, {}", directory.display());
         return Err(CliError::new(ErrorKind::Usage, message).hint("`nix flake update` updates its inputs."));

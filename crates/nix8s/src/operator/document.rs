@@ -170,7 +170,7 @@ fn write_system_config(
     let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
     if order.repository.is_none() && !global.simulate && !configuration.is_leaving() {
         let message =
-            "no Git repository is set for its system, here or with the operator's --default-git-repo";
+            "no Git repository is set for the machine's system: set this field, or start the operator with --default-git-repo";
         return Ok(Err(vec![Refusal::own("spec.gitRepo", message)]));
     }
     let output = standalone::find_flake_output(configuration);

@@ -99,12 +99,12 @@ fn explain_unfit(why: Unfit) -> CliError {
     match why {
         Unfit::Files(keys) => CliError::new(
             ErrorKind::Configuration,
-            "the configuration has files, which resources cannot contain",
+            "the configuration refers to files, which Kubernetes resources cannot contain",
         )
         .with_output(keys)
-        .hint("Push it to a Git repository, and name that with --git-repo."),
+        .hint("Push the project to a Git repository, and pass its URL with --git-repo."),
         Unfit::Differs(reasons) => {
-            CliError::new(ErrorKind::Configuration, "the operator could not keep the cluster as it is")
+            CliError::new(ErrorKind::Configuration, "the operator cannot take over the cluster without changing these settings")
                 .with_output(reasons)
                 .hint("Change these settings and apply them first.")
         }
@@ -162,7 +162,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
     let refused = |error: KubeError| {
         CliError::new(ErrorKind::ProgramFailed, "the API server did not accept the cluster")
             .because(error)
-            .hint("Is the operator installed there? `nix8s operator manifests` prints what it needs.")
+            .hint("Check that the operator is installed in that cluster. `nix8s operator manifests` prints its manifests.")
     };
     let Parcel { described: Described { machines, cluster, status }, key, roots } = parcel;
     let metadata: Metadata = serde_json::from_value(cluster["metadata"].clone()).unwrap_or_default();

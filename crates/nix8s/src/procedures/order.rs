@@ -106,7 +106,7 @@ impl<'o> Order<'o> {
         for name in &approved.survey.lost {
             cx.out.say(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));
         }
-        let hint = "This command removes and erases no machine, whatever the policy allows. Run `nix8s apply` for the remaining steps.";
+        let hint = "This command never removes or erases a machine, even if the policy allows it. Run `nix8s apply` for the remaining steps.";
         apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| match report.ending {
             Ending::NeedsApproval { .. } => error.hint(hint),
             _ => error,

@@ -122,7 +122,7 @@ fn describe_what(what: &What, paint: Paint) -> String {
         What::HooksKnown { names } => {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-            format!("{} hooks after something: {}", paint.cyan("observed"), escape_controls(&names))
+            format!("{} the configured hooks: {}", paint.cyan("observed"), escape_controls(&names))
         }
         What::Rebuild { machine, action } => {
             let by = action.map_or_else(String::new, |action| format!(", by {}", action.as_str()));

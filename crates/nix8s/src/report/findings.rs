@@ -117,7 +117,7 @@ fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &
         Check::Clock => "have the right time",
         Check::Space => "have room",
         Check::Hardware => "have suitable hardware",
-        Check::Dns => "have names that lead to them",
+        Check::Dns => "have names that resolve to their addresses",
         Check::Program
         | Check::Build
         | Check::State
@@ -127,7 +127,7 @@ fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &
         | Check::Support
         | Check::Backup
         | Check::Procedure
-        | Check::Certificates => "are well",
+        | Check::Certificates => "pass this check",
     };
     let names = names::format_list(machines, Detail::Normal);
     format!("{} {says}: {names}", names::format_count_by_role(machines, cluster))
@@ -136,8 +136,8 @@ fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &
 fn format_counts(findings: &[&Finding]) -> String {
     let of = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
     match (of(Verdict::Problem), of(Verdict::Warning)) {
-        (0, 0) => "nothing is in the way".to_owned(),
-        (0, warnings) => format!("nothing is in the way, with {}", names::pluralise(warnings, "warning")),
+        (0, 0) => "no problems".to_owned(),
+        (0, warnings) => format!("no problems, {}", names::pluralise(warnings, "warning")),
         (problems, 0) => names::pluralise(problems, "problem"),
         (problems, warnings) => {
             format!("{} and {}", names::pluralise(problems, "problem"), names::pluralise(warnings, "warning"))

@@ -21,7 +21,7 @@ pub fn render(
     detail: Detail,
     paint: Paint,
 ) -> String {
-    let mut out = format!("{}: health checks, asked now\n", paint.bold(&cluster.name));
+    let mut out = format!("{}: current health checks\n", paint.bold(&cluster.name));
     let holds = |gates: &[HealthCheck]| gates.iter().all(|gate| gate.answer == Answer::Yes);
     let well: Vec<&MachineName> =
         asked.iter().filter(|(_, gates)| holds(gates)).map(|(name, _)| name).collect();

@@ -285,7 +285,7 @@ fn write_table(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: 
 fn write_rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     write_heading(out, "Rules", paint);
     for bug in &rehearsal.bugs {
-        let who = if bug.noticed == "world" { "in the world" } else { "in a plan that was not carried out" };
+        let who = if bug.noticed == "world" { "on the simulated machines" } else { "in a plan that was not carried out" };
         let text = escape_controls(bug.text.lines().next().unwrap_or_default());
         let _ = writeln!(out, "  {} seed {}, {who}: {text}", paint.red("broken"), bug.seed);
     }
@@ -335,11 +335,11 @@ fn describe_downtime(away: &Away) -> String {
         Some(seed) => {
             let runs = pluralise(away.runs, "run");
             format!(
-                "away in {runs}, at most {} at a time (seed {seed})",
+                "unavailable in {runs}, for at most {} at a time (seed {seed})",
                 format_simulated_time(away.longest_ms)
             )
         }
-        None => "never away".to_owned(),
+        None => "always available".to_owned(),
     }
 }
 

@@ -127,7 +127,7 @@ fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> 
         match end < now + ENDS {
             true => format!(
                 "{} on {date}, the first on {name}: `nix8s apply` renews them",
-                paint.red("certificates end")
+                paint.red("certificates expire")
             ),
             false => format!("{}: the first expires on {date}", paint.bold("certificates")),
         }

@@ -239,7 +239,7 @@ impl Keeper<'_> {
         let watched = sources::find_project_directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, state.root(), cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
-            CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+            CliError::new(ErrorKind::File, "could not find the project directory").because(error)
         })??;
         let mut probed = |board: &Board| self.write_heartbeat(state, board);
         let mut shown = ScreenObserver(screen);

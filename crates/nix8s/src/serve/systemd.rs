@@ -39,7 +39,7 @@ After=network-online.target
 Type=notify
 WorkingDirectory={directory}
 ExecStart={argv}
-# Whose ssh configuration, keys and age identity are used. There is no ssh-agent: the keys must be files, or the deploy key.
+# nix8s uses this user's ssh configuration, keys and age identity. There is no ssh-agent: use key files, or the deploy key.
 User={user}
 {environment}# It resumes after a restart. Wrong usage (exit code 64) would fail again.
 Restart=always
@@ -85,7 +85,7 @@ RestartPreventExitStatus=64
 # Ports below 1024, and sockets of one interface.
 AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_NET_RAW
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE CAP_NET_RAW
-# What happened to machines, and parts of the configuration for those that are approved.
+# The state directory, and the configuration files that are written for approved machines.
 ReadWritePaths={writes}
 ProtectSystem=strict
 ProtectHome=read-only

@@ -59,7 +59,7 @@ fn another_server_that_assigns_addresses_is_reported() {
             [ $last = 09 ] || dnsmasq
         done
         until_in served 'range has no free address'
-        until_in served 'it has chosen the DHCP server 10.77.0.2'
+        until_in served 'the machine has chosen the DHCP server 10.77.0.2'
     "#;
     place.run(&[], &[ASK, script].concat()).unwrap();
 }

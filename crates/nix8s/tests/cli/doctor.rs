@@ -17,7 +17,7 @@ fn a_simulated_cluster_before_and_after_it_begins() {
     assert_snapshot!("doctor_after", project.run(&["doctor", "prod", "--simulate", "-v"]).steady());
     assert_eq!(project.state("prod.sim"), there, "doctor changes nothing");
     let quiet = project.run(&["doctor", "--simulate", "-q"]);
-    assert_eq!((quiet.code, quiet.stdout.as_str()), (0, "prod\nprod: nothing is in the way.\n"));
+    assert_eq!((quiet.code, quiet.stdout.as_str()), (0, "prod\nprod: no problems.\n"));
 }
 
 /// Simulated time begins on 2026-01-05, so the result does not depend on the real date.

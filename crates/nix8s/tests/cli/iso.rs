@@ -43,7 +43,7 @@ fn nothing_is_written_to_an_unfit_disk_from_a_wrong_image_or_without_approval() 
         ("NIX8S-PROD-W2", json!({}), approved, "w1.iso is not the image of prod-w1"),
         ("NIX8S-PROD-W1", json!({ "size": 1_000_000 }), approved, "holds 1 MB, but the image needs 2 MB"),
         ("NIX8S-PROD-W1", json!({ "mountpoints": ["/"] }), approved, "stick is a system disk"),
-        ("NIX8S-PROD-W1", json!({ "tran": "sata" }), approved, "is built into this computer"),
+        ("NIX8S-PROD-W1", json!({ "tran": "sata" }), approved, "is an internal disk"),
         ("NIX8S-PROD-W1", json!({}), &approved[..2], "there is no terminal to ask for approval"),
     ] {
         let (ran, stick) = write(label, &disk, flags);
@@ -56,7 +56,7 @@ fn nothing_is_written_to_an_unfit_disk_from_a_wrong_image_or_without_approval() 
 #[test]
 fn a_stick_that_stops_taking_data_is_reported_as_not_bootable() {
     let (ran, _) = write("NIX8S-PROD-W1", &json!({}), &["--write", "/dev/full", "--yes"]);
-    assert!(ran.code != 0 && ran.stderr.contains("it stopped after 0 MB"), "{}", ran.all());
+    assert!(ran.code != 0 && ran.stderr.contains("the disk failed after 0 MB were written"), "{}", ran.all());
     assert!(ran.stderr.contains("The disk is not bootable now: plug it in again"), "{}", ran.all());
 }
 

@@ -341,7 +341,7 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     assert_eq!(begun, expected);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("[ERROR Swap]: swap is on\n"), "{}", ran.stderr);
-    let message = "kubeadm upgrade apply ended with 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
+    let message = "kubeadm upgrade apply exited with status 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
     assert!(ran.stderr.contains(message), "{}", ran.stderr);
 
     // The settings for joining also apply to upgrades.
@@ -359,7 +359,7 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     // systemd would expand a variable in braces.
     let (ran, begun) = on_node(&["kubeadm-renew"]);
     assert!(begun.contains("\nkubeadm certs renew all\n") && !begun.contains("${"), "{begun}");
-    assert!(ran.stderr.contains("kubeadm certs renew ended with 1;"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("kubeadm certs renew exited with status 1;"), "{}", ran.stderr);
 
     let (ran, begun) = on_node(&["kubeadm-join"]);
     let removed = "--property=ExecStopPost=/bin/sh -c \"rm -f '/run/nix8s/kubeadm-join.json'\"";

@@ -53,7 +53,7 @@ fn scripts_run_once_and_for_real_if_all_machines_are_skipped() {
         state.display()
     );
     assert_eq!(read(&project, "env"), expected);
-    assert!(ran.all().contains("it says: hello; warning: careful"), "{}", ran.all());
+    assert!(ran.all().contains("output: hello; warning: careful"), "{}", ran.all());
     let status = project.run(&["status"]);
     assert!(status.stdout.contains("first (phase pre): done"), "{}", status.all());
     assert!(status.stdout.contains("never (phase pre): not needed"), "{}", status.all());

@@ -97,7 +97,7 @@ fn the_disk_under_etcd_is_full(lab: &Lab, distribution: Distribution) {
     cp2.fill_disk();
     write_revisions(lab, 20);
     cp2.sh("timeout 300 sh -c 'while ss --listening --numeric --tcp | grep -q :2379; do sleep 0.5; done'");
-    says(lab, &["the disk of /var/lib on prod-cp2 is full", "nix-collect-garbage"]);
+    says(lab, &["the file system of /var/lib on prod-cp2 is full", "nix-collect-garbage"]);
     cp2.free_disk();
     comes_back(lab, distribution);
 }

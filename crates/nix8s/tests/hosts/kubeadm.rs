@@ -86,7 +86,7 @@ fn kubeadm_completes_even_if_the_connection_breaks() {
     let ran = on_node(&lab, "kubeadm upgrade node");
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("[ERROR Swap]") && !ran.stderr.contains("[init]"), "{}", ran.stderr);
-    let advice = format!("kubeadm upgrade node ended with 1; `journalctl -u {UNIT}` on the machine");
+    let advice = format!("kubeadm upgrade node exited with status 1; `journalctl -u {UNIT}` on the machine");
     assert!(ran.stderr.contains(&advice), "{}", ran.stderr);
 
     let ran = on_node(&lab, "clean kubeadm");

@@ -319,7 +319,7 @@ fn rule_12_a_switch_survives_whatever_is_killed() {
     let mut switch = begun(&case, LONG);
     case.host.crash();
     let why = case.ended("n1");
-    assert_eq!(why.as_deref(), Some("the machine was booted before it was confirmed, which may happen once"));
+    assert_eq!(why.as_deref(), Some("the machine rebooted before the new system was confirmed (first time)"));
     let _ = switch.kill();
     let _ = switch.wait();
     case.is_back();

@@ -99,7 +99,7 @@ fn check_additional_addresses<'m>(
             let first = seen.insert(ip, &member.entry.key);
             let Some(first) = first.filter(|first| *first != &*member.entry.key) else { continue };
             let message = format!("{ip} is an address of {first} and of {}", member.entry.key);
-            let help = Some("set a different one on each member".to_owned());
+            let help = Some("set a different address on each member".to_owned());
             report.warning(Problem { code: code::DUPLICATE_IP, span, path: &path, message, help });
         }
     }
@@ -211,7 +211,7 @@ fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], re
         let message = format!("{ip} is its only address, but pods have IPv4 and IPv6 addresses");
         let other = if ip.is_ipv4() { "2001:db8::11" } else { "10.0.0.11" };
         let help = Some(format!(
-            "write both, as ip: \"{ip},{other}\"; otherwise the machine has to find the other one itself"
+            "write both addresses, as ip: \"{ip},{other}\"; otherwise the machine has to detect its second address itself"
         ));
         let span = member.entry.tree.get("ip").map_or(member.entry.key_span, |tree| tree.span);
         let path = above.key(&member.entry.key);

@@ -82,7 +82,7 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
         let message = match voters {
             2 => "has 2 control planes: if either is lost, etcd stops".to_owned(),
             _ => format!(
-                "has {voters} control planes: etcd survives the loss of {}, as with {}",
+                "has {voters} control planes: etcd tolerates the loss of only {}, the same as with {} control planes",
                 (voters - 1) / 2,
                 voters - 1
             ),
@@ -188,7 +188,7 @@ fn check_test_action(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     let always = get::text(cx.tree, &["upgrade", "reboot"]).is_some_and(|word| word == "always");
     let Some(member) = members.iter().find(|m| always && m.machine.action == Action::Test) else { return };
     let message = format!(
-        "restarts every machine after a change, and provisioning.nixos-rebuild.action is test: a restart ends the test on {}",
+        "reboots every machine after a change, but provisioning.nixos-rebuild.action is test: the reboot would discard the tested system on {}",
         member.machine.name
     );
     let help = Some("set action to switch or boot, or reboot to auto or never".to_owned());

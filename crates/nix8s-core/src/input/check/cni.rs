@@ -22,7 +22,7 @@ pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut 
         return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
     }
     if let Some(other) = find_conflicting_setting(cx, &cni) {
-        return unfit(format!("it is {cni}, and {other}"), "keep one of the two");
+        return unfit(format!("the pod network is {cni}, but {other}"), "keep one of the two");
     }
     let Some(row) = find_pod_network(cx.tree, cx.distribution) else { return };
     if !facts.has_kube_proxy && !row.replaces_kube_proxy {

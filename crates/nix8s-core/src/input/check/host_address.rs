@@ -28,10 +28,10 @@ pub fn check_host_address(
         return false;
     }
     let what = match ip {
-        ip if ip.is_unspecified() => "no machine".to_owned(),
+        ip if ip.is_unspecified() => "a reserved address".to_owned(),
         ip if ip.is_multicast() => "a group of machines".to_owned(),
         IpAddr::V4(ip) if ip.is_broadcast() => "all machines at once".to_owned(),
-        IpAddr::V4(ip) if ip.octets()[0] == 0 || ip.octets()[0] >= 240 => "no machine".to_owned(),
+        IpAddr::V4(ip) if ip.octets()[0] == 0 || ip.octets()[0] >= 240 => "a reserved address".to_owned(),
         ip if is_link_local(ip) => "a machine on one link only, and Kubernetes refuses it".to_owned(),
         ip if net.is_some_and(|net| net.broadcast() == ip) => {
             format!("all machines of {} at once", net.unwrap_or_default().trunc())

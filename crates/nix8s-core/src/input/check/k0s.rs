@@ -83,7 +83,7 @@ fn check_components(cx: &CheckContext<'_>, report: &mut Report) {
         let word = item.text().unwrap_or_default();
         let (span, path): (_, &Path<'_>) = (item.span, &above.item(index));
         if word == "control-api" {
-            let message = "control planes join through it".to_owned();
+            let message = "cannot be disabled: control planes join through control-api".to_owned();
             let help = Some("remove it".to_owned());
             report.error(Problem { code: code::UNFIT, span, path, message, help });
         } else if !refused::list_optional_components().any(|known| known == word) {

@@ -206,7 +206,7 @@ impl Links<'_> {
             let what = if self.bond_of(name).is_some() {
                 "part of a bond"
             } else if self.is_virtual(name) {
-                "no card: it is a bond or a VLAN"
+                "a bond, a VLAN or a bridge, not a network card"
             } else if self.main() == Some(name) {
                 "the interface with the member's ip"
             } else {
@@ -216,7 +216,7 @@ impl Links<'_> {
                 card.key_span,
                 "interfaces",
                 format!("{name} is {what}"),
-                "write its settings there, and remove it here",
+                "move its settings to the bond, the VLAN or `network`, and remove it from network.interfaces",
             );
         }
     }

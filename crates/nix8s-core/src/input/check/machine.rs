@@ -167,7 +167,7 @@ fn check_nixos_options(member: &Member<'_>, path: &Path<'_>, report: &mut Report
         if !entry.key.contains('.') {
             continue;
         }
-        let message = "is one key, and NixOS has no option of that name".to_owned();
+        let message = "is read as a single key with dots, and NixOS has no option of that name".to_owned();
         let help = Some(advise_nesting(&entry.key));
         let (span, path) = (entry.key_span, &above.key(&entry.key));
         report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });

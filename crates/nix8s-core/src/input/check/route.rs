@@ -148,7 +148,7 @@ fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &
     let message = format!(
         "{host} is on no interface of the installed machine, which has only {ip}: SSH would no longer reach it"
     );
-    let help = "configure the interface that has it: network.interfaces.NAME, with dhcp: true or addresses and gateway; if a router forwards it to the machine, write network.interfaces: {}";
+    let help = "configure the interface with this address under network.interfaces.NAME (dhcp: true, or addresses and gateway); if a router forwards the address to the machine, write network.interfaces: {}";
     let span = settings.at(&["ssh", "host"]).map_or(member.entry.key_span, |tree| tree.span);
     let problem = Problem {
         code: code::NO_INTERFACE,

@@ -113,7 +113,7 @@ fn check_phase_order(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut
             document.at(&["bootstrap", "phases", name, "order"]).map(|tree| (name.to_owned(), tree.span))
         };
         let Some((name, span)) = written(pair[1]).or_else(|| written(pair[0])) else { continue };
-        let message = format!("{} comes after {}, whose order is {earlier}", pair[1], pair[0]);
+        let message = format!("{} must have a higher order than {}, whose order is {earlier}", pair[1], pair[0]);
         let path = Path::Root;
         let (bootstrap, key) = (path.key("bootstrap"), "order");
         let all = bootstrap.key("phases");
@@ -318,7 +318,7 @@ fn report_cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Re
     }
     chain.drain(..chain.iter().position(|one| *one == at).expect("the walk ended where it had been"));
     let names: Vec<&str> = chain.iter().chain([&at]).map(|one| all[*one].name).collect();
-    let message = format!("wait for each other in a circle: {}", names.join(" → "));
+    let message = format!("is part of a dependency cycle: {}", names.join(" → "));
     let one = &all[chain[0]];
     let (span, path) = (one.tree.span, &Path::Printed(&one.path));
     report.error(Problem { code: code::SCRIPT_CYCLE, span, path, message, help: None });

@@ -109,7 +109,7 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
             let perhaps =
                 if is_certain { "" } else { ", unless the network that you install divides it otherwise" };
             format!(
-                "{net} is too small for pods: each of {nodes} machines takes a /{length}, and it has {room}{perhaps}"
+                "{net} is too small for pods: each of the {nodes} machines needs a /{length}, but only {room} fit{perhaps}"
             )
         }
     };

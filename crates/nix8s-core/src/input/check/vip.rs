@@ -132,5 +132,5 @@ fn find_address_use(member: &Member<'_>, vip: IpAddr) -> Option<String> {
     }
     let is_reached =
         member.machine.ip != Some(vip) && member.machine.ssh.host.as_deref() == Some(&*vip.to_string());
-    is_reached.then(|| format!("where {name} is reached"))
+    is_reached.then(|| format!("the SSH address of {name}"))
 }

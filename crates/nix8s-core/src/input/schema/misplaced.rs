@@ -124,7 +124,7 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
         Some(place) => suggest_place(key, &place),
         None => {
             let today = keys().filter(|key| !matches!(key.note, Note::Older(_))).map(|key| key.name);
-            format!("known here: {}", today.collect::<Vec<_>>().join(", "))
+            format!("valid keys here: {}", today.collect::<Vec<_>>().join(", "))
         }
     }
 }

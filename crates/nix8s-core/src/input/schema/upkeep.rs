@@ -79,7 +79,7 @@ pub const MAINTENANCE: Kind = Kind::Table(&[&[
         "timePerMachine",
         Kind::Text(&form::MINUTES),
         "15m",
-        "nix8s starts on a machine only if the window stays open for at least this long.",
+        "nix8s starts to update a machine only if the window stays open for at least this long.",
     ),
 ]]);
 

@@ -39,7 +39,7 @@ pub fn describe_request(
     if status.confirmation.is_some()
         && request.is_some_and(|request| request.confirm.is_some() && request.confirm != status.confirmation)
     {
-        status.message.push_str(" The current value does not belong to this plan.");
+        status.message.push_str(" The current value of spec.procedure.confirm is not the code of this plan.");
     }
     Some(status)
 }

@@ -27,7 +27,7 @@ impl Check<'_> {
         };
         for name in gone {
             let Some(name) = name else {
-                self.broken(Rule::NeverErasedTwice, &step.id, "what is destroyed has no name".to_owned());
+                self.broken(Rule::NeverErasedTwice, &step.id, "a destroyed resource belongs to no machine".to_owned());
                 continue;
             };
             if !self.approval.erase.contains_key(name) {
@@ -96,7 +96,7 @@ impl Check<'_> {
             self.broken(
                 Rule::NeverErasedTwice,
                 &step.id,
-                format!("{machine} is other hardware than was provisioned"),
+                format!("the hardware of {machine} differs from the hardware that was provisioned"),
             );
         }
         let allowed = named.copied().unwrap_or(EraseScope::System);

@@ -75,10 +75,10 @@ pub fn upload_nix8s(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str
     let text = format!(
         r#"set -e; umask 022; mkdir -p {PROGRAMS}; cd {PROGRAMS}; n={nix8s}; t=".$n.$$"; cat >"$t"; {}; {}; {}"#,
         format_args!(
-            r#"echo "{digest}  $t" | sha256sum -c --status || {{ rm -f "$t"; echo "what arrived is not what was sent" >&2; exit 1; }}"#
+            r#"echo "{digest}  $t" | sha256sum -c --status || {{ rm -f "$t"; echo "the uploaded file has the wrong checksum" >&2; exit 1; }}"#
         ),
         concat!(
-            r#"chmod 755 "$t"; v=$("./$t" version) && [ -n "$v" ] || { rm -f "$t"; echo "it does not run there: "#,
+            r#"chmod 755 "$t"; v=$("./$t" version) && [ -n "$v" ] || { rm -f "$t"; echo "the uploaded program does not run on the machine: "#,
             r#"machines need the static program nix8s-node, which make install puts next to nix8s" >&2; exit 1; }; "#,
             r#"sync "$t" || true; mv -f "$t" "$n""#,
         ),
@@ -92,7 +92,7 @@ pub fn upload_file(path: &str, digest: &str, sudo: Sudo, password: Option<&str>)
     let text = format!(
         r#"set -e; umask 077; mkdir -p "$(dirname {path})"; cat >{path}.part; {}; mv -f {path}.part {path}"#,
         format_args!(
-            r#"echo "{digest}  {path}.part" | sha256sum -c --status || {{ rm -f {path}.part; echo "what arrived is not what was sent" >&2; exit 1; }}"#
+            r#"echo "{digest}  {path}.part" | sha256sum -c --status || {{ rm -f {path}.part; echo "the uploaded file has the wrong checksum" >&2; exit 1; }}"#
         )
     );
     begin(&text, sudo, password)

@@ -25,7 +25,7 @@ pub enum NoClient {
     #[error("it has no {0}")]
     Lacks(&'static str),
     /// The kubeconfig uses external files or programs, or an insecure connection.
-    #[error("it has {0}, which nix8s does not use")]
+    #[error("it uses {0}, which nix8s does not support")]
     Unused(&'static str),
 }
 
@@ -41,11 +41,11 @@ pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Cli
     let kubeconfig = Kubeconfig::from_yaml(text).map_err(|why| wrong(&why))?;
     let context = kubeconfig.current_context.as_ref().ok_or(NoClient::Lacks("current-context"))?;
     let context = kubeconfig.contexts.iter().find(|named| named.name == *context);
-    let context = context.and_then(|named| named.context.as_ref()).ok_or(NoClient::Lacks("such context"))?;
+    let context = context.and_then(|named| named.context.as_ref()).ok_or(NoClient::Lacks("entry for its current context"))?;
     let cluster = kubeconfig.clusters.iter().find(|named| named.name == context.cluster);
     let user = kubeconfig.auth_infos.iter().find(|named| Some(&named.name) == context.user.as_ref());
-    check_cluster(cluster.and_then(|named| named.cluster.as_ref()).ok_or(NoClient::Lacks("such cluster"))?)?;
-    check_user(user.and_then(|named| named.auth_info.as_ref()).ok_or(NoClient::Lacks("such user"))?)?;
+    check_cluster(cluster.and_then(|named| named.cluster.as_ref()).ok_or(NoClient::Lacks("cluster for its current context"))?)?;
+    check_user(user.and_then(|named| named.auth_info.as_ref()).ok_or(NoClient::Lacks("user for its current context"))?)?;
 
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
     let mut config = config.map_err(|why| wrong(&why))?;

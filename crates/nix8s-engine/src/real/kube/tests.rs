@@ -324,17 +324,17 @@ async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
     let good = kubeconfig("https://10.0.0.1:6443");
     assert!(client::from_kubeconfig(good.as_bytes(), None).await.is_ok());
     for (from, to, expected) in [
-        ("https://", "http://", "it has a server without https, which nix8s does not use"),
-        ("token: abc", "exec: { command: aws }", "it has exec, which nix8s does not use"),
-        ("token: abc", "tokenFile: /run/token", "it has tokenFile, which nix8s does not use"),
+        ("https://", "http://", "it uses a server without https, which nix8s does not support"),
+        ("token: abc", "exec: { command: aws }", "it uses exec, which nix8s does not support"),
+        ("token: abc", "tokenFile: /run/token", "it uses tokenFile, which nix8s does not support"),
         ("token: abc", "username: admin", "it has no client certificate"),
         ("certificate-authority-data: ", "x: ", "it has no certificate-authority-data"),
         (
             "server: ",
             "insecure-skip-tls-verify: true, server: ",
-            "it has insecure-skip-tls-verify, which nix8s does not use",
+            "it uses insecure-skip-tls-verify, which nix8s does not support",
         ),
-        ("server: ", "proxy-url: http://p, server: ", "it has proxy-url, which nix8s does not use"),
+        ("server: ", "proxy-url: http://p, server: ", "it uses proxy-url, which nix8s does not support"),
         ("current-context: prod", "current-context: test", "it has no such context"),
     ] {
         let wrong = good.replacen(from, to, 1);

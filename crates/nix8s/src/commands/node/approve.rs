@@ -25,7 +25,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ApproveArgs {
     /// The machine's MAC address, as `nix8s discover` shows it
-    #[arg(value_name = "CARD")]
+    #[arg(value_name = "MAC")]
     mac: MacAddr,
     /// The machine's name in the cluster [default: n- followed by the end of the MAC address]
     #[arg(long, value_name = "NAME")]

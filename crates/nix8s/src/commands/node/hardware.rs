@@ -44,7 +44,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let found = selection::select_machines(&fleet, nodes)?;
     let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
     })?;
     let mut written = Vec::new();
     for ConfiguredMachine { cluster, machine } in &found {
@@ -63,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
     if cx.out.format == Format::Json {
         cx.out.json(&HardwareOutput { version: VERSION, machines: written });
     } else if directory.join("flake.nix").is_file() {
-        cx.out.say("In a Git repository, Nix only sees them after `git add`.");
+        cx.out.say("In a Git repository, Nix only sees the new files after `git add`.");
     }
     Ok(Exit::Done)
 }

@@ -132,7 +132,7 @@ fn render_machine(
         }
     }
     let boots = is.boots.as_ref().filter(|boots| is.system.as_ref() != Some(*boots)).cloned();
-    for (name, value) in [("runs", &is.system), ("starts into", &boots), ("should run", &is.wanted)] {
+    for (name, value) in [("runs", &is.system), ("next boot", &boots), ("should run", &is.wanted)] {
         if let Some(value) = value {
             line(name, value.to_string());
         }
@@ -144,7 +144,7 @@ fn render_machine(
         line("version", version.to_string());
     }
     for text in asked {
-        line("asked", text.clone());
+        line("requested", text.clone());
     }
     if marked {
         line("removal", "requested: `nix8s apply` removes it, `nix8s node undelete` keeps it".to_owned());

@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
     let cluster = cluster.as_deref().map(|name| project::select_cluster(&fleet, Some(name))).transpose()?;
     if *unit {
         let project = sources::find_project_directory(cx).map_err(|error| {
-            CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+            CliError::new(ErrorKind::File, "could not find the project directory").because(error)
         })?;
         let state = state_dir::find_state_base(cx.global)?;
         // systemd does not start a unit if a directory that it may write to does not exist.
@@ -135,7 +135,7 @@ fn print_startup_summary(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
             })
             .collect();
         if !rows.is_empty() {
-            let lines = table::render(&["MACHINE", "CARD", "BOOTS", "BECAUSE"], &rows, "", cx.out.paint_err);
+            let lines = table::render(&["MACHINE", "MAC", "BOOTS", "BECAUSE"], &rows, "", cx.out.paint_err);
             cx.out.say(&lines.join("\n"));
         }
     });

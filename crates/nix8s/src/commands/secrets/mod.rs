@@ -113,7 +113,7 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
 }
 
 /// The purpose of a former server token.
-const FOR_SNAPSHOTS: &str = "for snapshots from before that time";
+const FOR_SNAPSHOTS: &str = "needed to restore snapshots from before the rotation";
 
 /// The display names of secrets.
 fn list_secret_names<'a>(secrets: impl IntoIterator<Item = &'a Secret>) -> Vec<String> {

@@ -70,7 +70,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
                 _ => "have new values; the previous ones are kept until they are delivered",
             };
             cx.out.data(&format!(
-                "{} {has}. What `nix8s secrets deliver` does:\n{}",
+                "{} {has}. `nix8s secrets deliver` will do the following:\n{}",
                 sentence_list(&list_secret_names(&chosen)),
                 format_next_steps(&rotation_plan::list_consequences(&cluster, &chosen)),
             ));

@@ -58,8 +58,8 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
         Why::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
         Why::NoIdentity => (ErrorKind::Secrets, "no available key decrypts the file".to_owned()),
         Why::Changed => (ErrorKind::Secrets, "it was changed without sops".to_owned()),
-        Why::NoRecipients => (ErrorKind::Configuration, "it has no recipient".to_owned()),
-        Why::Other => (ErrorKind::ProgramFailed, format!("sops ended with {}", output.status)),
+        Why::NoRecipients => (ErrorKind::Configuration, "sops has no recipient for the secrets file".to_owned()),
+        Why::Other => (ErrorKind::ProgramFailed, format!("sops failed with exit code {}", output.status)),
     };
     let error = CliError::new(kind, message).with_output(extract_last_errors(why, &output));
     Err(why.advice().into_iter().fold(error, CliError::hint))

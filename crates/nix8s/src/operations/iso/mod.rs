@@ -148,7 +148,7 @@ pub fn confirm_and_write(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) ->
     let found = ensure_disk_is_usable(device, size)?;
     let what = format!("{} ({})", device.display(), found.describe());
     if yes && !found.is_removable() {
-        let message = format!("{what} is built into this computer");
+        let message = format!("{what} is an internal disk, which `--yes` does not erase");
         return Err(CliError::new(ErrorKind::Approval, message)
             .hint("Nothing was written. Without `--yes`, nix8s asks whether the disk may be erased."));
     }

@@ -24,7 +24,7 @@ pub enum WriteError {
     #[error("could not open the disk")]
     Open(#[source] io::Error),
     /// Writing or verifying failed after the disk was opened.
-    #[error("it stopped after {} MB", .after / 1_000_000)]
+    #[error("the disk failed after {} MB were written", .after / 1_000_000)]
     Stopped {
         /// How many bytes had been written.
         after: u64,
@@ -88,7 +88,7 @@ mod tests {
         let image = directory.path().join("image");
         std::fs::write(&image, [1; 1000]).unwrap();
         let full = write_and_verify(&image, Path::new("/dev/full")).unwrap_err();
-        assert_eq!(full.to_string(), "it stopped after 0 MB");
+        assert_eq!(full.to_string(), "the disk failed after 0 MB were written");
         assert!(matches!(write_and_verify(&image, &directory.path().join("gone")), Err(WriteError::Open(_))));
         assert!(matches!(
             write_and_verify(&directory.path().join("gone"), &image),

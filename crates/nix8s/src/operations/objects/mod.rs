@@ -40,7 +40,7 @@ pub fn list_used_secrets(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeSet<Stri
 fn find_project(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     let project = sources::find_project_directory(cx).and_then(std::path::absolute);
     project.map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
     })
 }
 

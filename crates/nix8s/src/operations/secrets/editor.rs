@@ -55,7 +55,7 @@ pub fn edit_secrets(
         match run_editor(&path, &mut signals).map_err(failed)? {
             None => return Err(CliError::new(ErrorKind::Interrupted, "interrupted; nothing was changed")),
             Some(status) if !status.success() => {
-                let message = format!("the editor ended with {status}; nothing was changed");
+                let message = format!("the editor failed with {status}; nothing was changed");
                 return Err(CliError::new(ErrorKind::ProgramFailed, message));
             }
             Some(_) => {}

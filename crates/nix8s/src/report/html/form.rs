@@ -51,7 +51,7 @@ pub fn render_login(login: &Login<'_>) -> String {
                     input #password type="password" name="password" autocomplete="current-password" required autofocus;
                     button { "Log in" }
                 }
-                p.soft.small { "It is in " code { (place) } " on the computer that runs nix8s." }
+                p.soft.small { "The password is in " code { (place) } " on the computer that runs nix8s." }
             }
         }
     };

@@ -152,7 +152,7 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
                         div.soft.small {
                             span.mono { (found.mac) } " at " span.mono { (found.ip) } ", reported " (status::format_date(found.at)) ". "
                             @match template {
-                                Some(template) => { "It would be " code { (template) } "." },
+                                Some(template) => { "The discovery rules assign the template " code { (template) } "." },
                                 None => { "No rule assigns a template to it." },
                             }
                             @if found.report.is_installed { " Its disk has a system of nix8s, which it boots." }

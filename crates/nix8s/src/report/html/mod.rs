@@ -238,7 +238,7 @@ fn ended(run: &Run) -> Markup {
         Some(outcome) => html! { span.warn { (escape_controls(&outcome.replace('-', " "))) } },
         None if run.is_under_way => html! { span.warn { "under way" } },
         None if run.spans().next().is_none() => html! { "recorded" },
-        None => html! { span.bad { "was killed;" } " last heard of" },
+        None => html! { span.bad { "was killed;" } " last event" },
     }
 }
 
