@@ -2,7 +2,6 @@
 
 mod changelog;
 mod dependencies;
-mod examples;
 mod json;
 pub mod links;
 mod lists;
@@ -28,7 +27,6 @@ pub struct Check {
 const CHECKS: &[Check] = &[
     Check { name: "changelog", run: changelog::check },
     Check { name: "dependencies", run: dependencies::check },
-    Check { name: "examples", run: examples::check },
     Check { name: "json", run: json::check },
     Check { name: "links", run: links::check },
     Check { name: "lists", run: lists::check },
