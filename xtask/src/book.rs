@@ -14,13 +14,13 @@ use crate::repository::Repository;
 use crate::tidy::links;
 
 /// The URL of files that are not in the book. mdBook leaves only absolute URLs alone.
-const ELSEWHERE: &str = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../");
+const CHECKOUT_URL: &str = concat!("file://", env!("CARGO_MANIFEST_DIR"), "/../");
 
 /// Writes the pages for the book, and builds it.
 pub fn run() -> ExitCode {
     let repository = Repository::read();
     let target = repository.root.join("target/book");
-    if let Err(why) = write(&repository, &target) {
+    if let Err(why) = write_pages(&repository, &target) {
         eprintln!("error: could not write the pages below {}: {why}", target.display());
         return ExitCode::FAILURE;
     }
@@ -45,7 +45,7 @@ pub fn run() -> ExitCode {
 
 /// Writes the pages below `src`. The result of an earlier build is deleted first, because pages may have been
 /// renamed.
-fn write(repository: &Repository, target: &Path) -> io::Result<()> {
+fn write_pages(repository: &Repository, target: &Path) -> io::Result<()> {
     match fs::remove_dir_all(target) {
         Err(why) if why.kind() != ErrorKind::NotFound => return Err(why),
         Ok(()) | Err(_) => {}
@@ -53,14 +53,14 @@ fn write(repository: &Repository, target: &Path) -> io::Result<()> {
     for file in repository.files.iter().filter(|file| file.path.starts_with("docs/")) {
         let path = target.join("src").join(file.path.trim_start_matches("docs/"));
         fs::create_dir_all(path.parent().expect("it is below src"))?;
-        fs::write(path, page(&file.path, &file.text))?;
+        fs::write(path, rewrite_links(&file.path, &file.text))?;
     }
     Ok(())
 }
 
 /// Rewrites a page's links so that they stay in the book or lead to the repository. SUMMARY.md is left unchanged, because it must
 /// name files.
-fn page(path: &str, text: &str) -> String {
+fn rewrite_links(path: &str, text: &str) -> String {
     let mut out = text.to_owned();
     if path.ends_with("SUMMARY.md") {
         return out;
@@ -68,13 +68,13 @@ fn page(path: &str, text: &str) -> String {
     for (line, _) in links::prose_lines(text) {
         for target in links::find_link_targets(line).filter(|target| !target.contains("://")) {
             let (written, heading) = target.split_once('#').map_or((target, ""), |(file, at)| (file, at));
-            let file = links::relative_to(path, written).to_string_lossy().into_owned();
+            let file = links::resolve_link(path, written).to_string_lossy().into_owned();
             let led = match file.strip_prefix("docs/") {
                 _ if written.is_empty() => continue,
                 // mdBook turns each README into an index page.
                 Some(inside) if inside.ends_with("README.md") => written.replace("README.md", "index.md"),
                 Some(_) => continue,
-                None => format!("{ELSEWHERE}{file}"),
+                None => format!("{CHECKOUT_URL}{file}"),
             };
             let heading = if heading.is_empty() { String::new() } else { format!("#{heading}") };
             out = out.replace(&format!("]({target})"), &format!("]({led}{heading})"));
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn links_out_of_the_book_lead_to_the_repository() {
         let text = "[a](b.md#c) [d](#e) [f](../../README.md#g) [i](../j/README.md)\n";
-        let expected = format!("[a](b.md#c) [d](#e) [f]({ELSEWHERE}README.md#g) [i](../j/index.md)\n");
-        assert_eq!(page("docs/guide/a.md", text), expected);
+        let expected = format!("[a](b.md#c) [d](#e) [f]({CHECKOUT_URL}README.md#g) [i](../j/index.md)\n");
+        assert_eq!(rewrite_links("docs/guide/a.md", text), expected);
     }
 }

@@ -37,7 +37,7 @@ impl Repository {
     }
 
     /// Files with this suffix.
-    pub fn ending<'a>(&'a self, suffix: &'a str) -> impl Iterator<Item = &'a File> {
+    pub fn files_with_suffix<'a>(&'a self, suffix: &'a str) -> impl Iterator<Item = &'a File> {
         self.files.iter().filter(move |file| file.path.ends_with(suffix))
     }
 

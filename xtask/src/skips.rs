@@ -1,6 +1,6 @@
 //! Checks the tests that a CI run skipped against the list of allowed skips, and prints that list.
 //!
-//! Tests append a line to the file that `$NIX8S_SKIP_LOG` names (`nix8s_lab::skipped`): `skipped`, the name of the test
+//! Tests append a line to the file that `$NIX8S_SKIP_LOG` names (`nix8s_lab::report_skipped`): `skipped`, the name of the test
 //! and the reason, separated by tabs. `make test` switches the lab off and defers those tests to other targets, so they
 //! write `deferred` there, and `ran` once they get a lab. A deferred test that never ran counts as skipped.
 

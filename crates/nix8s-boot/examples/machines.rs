@@ -144,7 +144,7 @@ fn dhcp(number: usize) -> io::Result<()> {
         options: BTreeMap::from([(option::VENDOR_CLASS, b"PXEClient:Arch:00000".to_vec())]),
     };
     while begun.elapsed() < LIMIT {
-        socket.send_to(&packet.write(), (SERVER, 67))?;
+        socket.send_to(&packet.to_bytes(), (SERVER, 67))?;
         let Ok(length) = socket.recv(&mut bytes) else { continue };
         let reply = Packet::parse(&bytes[..length]).map_err(io::Error::other)?;
         if reply.kind == MessageType::Ack {

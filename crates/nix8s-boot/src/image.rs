@@ -14,7 +14,7 @@ use crate::kernel::Cpu;
 use crate::kernel::Header;
 
 /// The name of the image for unknown machines, and for machines without an image of their own.
-pub const ANY: &str = "installer";
+pub const GENERIC_IMAGE: &str = "installer";
 
 /// The maximum length of the kernel arguments. Kernels truncate their command line at 2,048 characters, and boot loaders add a few
 /// characters.
@@ -31,7 +31,7 @@ pub enum Part {
 
 impl Part {
     /// The part with this name in URLs and in the directory.
-    pub fn of(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         match name {
             "kernel" => Some(Self::Kernel),
             "initrd" => Some(Self::Initrd),
@@ -54,7 +54,7 @@ pub struct Image {
     pub name: MachineName,
     /// The kernel's arguments.
     pub arguments: String,
-    /// The machine that the image is for, or `ANY`.
+    /// The machine that the image is for, or `GENERIC_IMAGE`.
     whose: MachineName,
     directory: PathBuf,
     /// The kernel's PE header, if the kernel has such a header.
@@ -68,10 +68,10 @@ pub struct Images {
 }
 
 /// The subdirectories of an image that hold the same image for another CPU architecture. `nix8s pxe images` creates them.
-const OTHERS: [&str; 2] = ["aarch64", "x86_64"];
+const ARCHITECTURE_DIRECTORIES: [&str; 2] = ["aarch64", "x86_64"];
 
 /// How many bytes of a kernel are read to find its CPU architecture.
-const HEADER: u64 = 4096;
+const HEADER_BYTES: u64 = 4096;
 
 impl Images {
     /// Reads the images in a directory. A missing directory has no images.
@@ -92,7 +92,7 @@ impl Images {
                 continue;
             };
             images.add(whose.clone(), &whose, entry.path())?;
-            for other in OTHERS {
+            for other in ARCHITECTURE_DIRECTORIES {
                 if let Ok(name) = format!("{whose}-{other}").parse() {
                     images.add(name, &whose, entry.path().join(other))?;
                 }
@@ -116,14 +116,18 @@ impl Images {
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         };
         let mut begin = Vec::new();
-        File::open(kernel)?.take(HEADER).read_to_end(&mut begin)?;
-        let header = Header::of(&begin);
+        File::open(kernel)?.take(HEADER_BYTES).read_to_end(&mut begin)?;
+        let header = Header::parse(&begin);
         self.all.push(Image { name, arguments, whose: whose.clone(), directory, header });
         Ok(())
     }
 
     /// Finds an image that runs on this CPU, trying the machine names in order.
-    pub fn first<'a>(&self, machines: impl IntoIterator<Item = &'a str>, cpu: Option<Cpu>) -> Option<&Image> {
+    pub fn find_for_machines<'a>(
+        &self,
+        machines: impl IntoIterator<Item = &'a str>,
+        cpu: Option<Cpu>,
+    ) -> Option<&Image> {
         let fits = |image: &&Image| image.header.zip(cpu).is_none_or(|(header, cpu)| header.cpu == cpu);
         machines
             .into_iter()
@@ -166,7 +170,7 @@ mod tests {
         }
         std::fs::write(directory.path().join("secret"), "x").unwrap();
         let images = Images::read(directory.path()).unwrap();
-        assert_eq!(images.first(["lab-w2", "lab-w1"], None).unwrap().arguments, "init=/x quiet");
+        assert_eq!(images.find_for_machines(["lab-w2", "lab-w1"], None).unwrap().arguments, "init=/x quiet");
         assert_eq!(images.path("lab-w1", Part::Initrd), Some(directory.path().join("lab-w1/initrd")));
         for name in ["half", "secret", "..", "", "lab-w1/..", "../lab-w1"] {
             assert_eq!(images.path(name, Part::Kernel), None, "{name}");
@@ -188,15 +192,15 @@ mod tests {
             std::fs::write(image.join("kernel"), kernel).unwrap();
         }
         let images = Images::read(directory.path()).unwrap();
-        let name = |cpu| images.first([ANY], cpu).map(|image| image.name.to_string());
+        let name = |cpu| images.find_for_machines([GENERIC_IMAGE], cpu).map(|image| image.name.to_string());
         assert_eq!(name(Some(Cpu::X86)).as_deref(), Some("installer"));
         assert_eq!(name(Some(Cpu::Arm64)).as_deref(), Some("installer-aarch64"));
         let path = images.path("installer-aarch64", Part::Kernel);
         assert_eq!(path, Some(directory.path().join("installer/aarch64/kernel")));
         std::fs::remove_file(path.unwrap()).unwrap();
         let images = Images::read(directory.path()).unwrap();
-        assert_eq!(images.first([ANY], Some(Cpu::Arm64)), None);
-        assert!(images.first([ANY], None).is_some());
+        assert_eq!(images.find_for_machines([GENERIC_IMAGE], Some(Cpu::Arm64)), None);
+        assert!(images.find_for_machines([GENERIC_IMAGE], None).is_some());
     }
 
     #[test]

@@ -37,7 +37,7 @@ impl Interface {
     }
 
     /// Checks whether the interface is still usable.
-    pub fn condition(&self) -> Condition {
+    pub fn check_condition(&self) -> Condition {
         list_interfaces(Some(&self.name)).map_or(Condition::Usable, |there| self.find_condition(&there))
     }
 
@@ -80,7 +80,7 @@ fn format_interfaces(there: &[Interface]) -> String {
 
 /// Finds the interface with this name or address, or else the only interface. The loopback interface is only used if the user
 /// names it.
-pub fn find(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
+pub fn find_interface(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
     choose_interface(list_interfaces(name).map_err(NoInterface::List)?, name, ip)
 }
 

@@ -35,7 +35,7 @@ pub struct Journal<T> {
 ///
 /// # Errors
 /// When the file exists and cannot be read.
-pub fn read<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> io::Result<bool> {
+pub fn read_entries<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> io::Result<bool> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
@@ -68,7 +68,7 @@ impl<T: Serialize> Journal<T> {
     ///
     /// # Errors
     /// When the disk is full, for example.
-    pub fn add(&mut self, entries: &[T]) -> io::Result<()> {
+    pub fn append(&mut self, entries: &[T]) -> io::Result<()> {
         if self.file.metadata()?.nlink() == 0 {
             return Err(io::Error::other(format!(
                 "{} was deleted: restart the boot server",
@@ -90,7 +90,7 @@ impl<T: Serialize> Journal<T> {
     }
 
     /// Whether the file has grown so much that it should be rewritten.
-    pub fn is_long(&self) -> bool {
+    pub fn needs_rewrite(&self) -> bool {
         self.bytes >= self.long
     }
 
@@ -133,7 +133,7 @@ mod tests {
 
     fn all(path: &Path) -> Vec<String> {
         let mut all = Vec::new();
-        read(path, |entry| all.push(entry)).unwrap();
+        read_entries(path, |entry| all.push(entry)).unwrap();
         all
     }
 
@@ -144,11 +144,11 @@ mod tests {
         assert_eq!(all(&path), [""; 0]);
         for entry in ["one", "two"] {
             let mut journal = Journal::open(&path).unwrap();
-            journal.add(&[entry]).unwrap();
+            journal.append(&[entry]).unwrap();
             journal.file.write_all(b"\n\"ha\xff").unwrap();
         }
         assert_eq!(all(&path), ["one", "two"]);
-        assert!(read::<String>(&path, drop).unwrap());
+        assert!(read_entries::<String>(&path, drop).unwrap());
     }
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
         let path = directory.path().join("journal");
         let mut journal = Journal::open(&path).unwrap();
         fs::remove_file(path).unwrap();
-        assert!(journal.add(&["lost"]).is_err());
+        assert!(journal.append(&["lost"]).is_err());
     }
 
     #[test]
@@ -166,15 +166,15 @@ mod tests {
         let path = directory.path().join("journal");
         let mut journal = Journal::open(&path).unwrap();
         let large = "x".repeat(1 << 20);
-        while !journal.is_long() {
-            journal.add(&[large.as_str()]).unwrap();
+        while !journal.needs_rewrite() {
+            journal.append(&[large.as_str()]).unwrap();
         }
         fs::create_dir(path.with_extension("new")).unwrap();
         journal.rewrite(["kept"]);
         assert_eq!(all(&path).len(), 4);
         fs::remove_dir(path.with_extension("new")).unwrap();
         journal.rewrite(["kept"]);
-        journal.add(&["added"]).unwrap();
+        journal.append(&["added"]).unwrap();
         assert_eq!(all(&path), ["kept", "added"]);
     }
 }

@@ -23,7 +23,7 @@ impl fmt::Display for Cpu {
 
 impl Cpu {
     /// Parses iPXE's setting `buildarch`. The BIOS build of iPXE reports i386.
-    pub fn of_ipxe(name: &str) -> Option<Self> {
+    pub fn from_ipxe_arch(name: &str) -> Option<Self> {
         match name {
             "i386" | "x86_64" => Some(Self::X86),
             "arm64" => Some(Self::Arm64),
@@ -42,11 +42,11 @@ pub struct Header {
 }
 
 /// The offset of the size of the signatures in a 64-bit header (PE format, "Optional Header Data Directories").
-const SIGNATURES: usize = 172;
+const SIGNATURE_SIZE_OFFSET: usize = 172;
 
 impl Header {
     /// Parses the first bytes of a kernel. Returns `None` if they have no PE header for a known architecture.
-    pub fn of(begin: &[u8]) -> Option<Self> {
+    pub fn parse(begin: &[u8]) -> Option<Self> {
         let at = u32::from_le_bytes(*begin.get(0x3c..)?.first_chunk()?);
         let header = begin.get(usize::try_from(at).ok()?..)?;
         let cpu = match header {
@@ -56,7 +56,9 @@ impl Header {
         };
         Some(Self {
             cpu,
-            is_signed: header.get(SIGNATURES..SIGNATURES + 4).is_some_and(|size| size != [0; 4]),
+            is_signed: header
+                .get(SIGNATURE_SIZE_OFFSET..SIGNATURE_SIZE_OFFSET + 4)
+                .is_some_and(|size| size != [0; 4]),
         })
     }
 }
@@ -76,12 +78,12 @@ mod tests {
 
     #[test]
     fn kernels_are_told_apart_by_their_header() {
-        assert_eq!(Header::of(&kernel([0x64, 0x86])).map(|header| header.cpu), Some(Cpu::X86));
-        assert_eq!(Header::of(&kernel([0x64, 0xaa])).map(|header| header.cpu), Some(Cpu::Arm64));
+        assert_eq!(Header::parse(&kernel([0x64, 0x86])).map(|header| header.cpu), Some(Cpu::X86));
+        assert_eq!(Header::parse(&kernel([0x64, 0xaa])).map(|header| header.cpu), Some(Cpu::Arm64));
         let mut far = kernel([0x64, 0x86]);
         far[0x3c..0x40].fill(0xff);
         for other in [kernel([0, 0]), far, b"x".to_vec(), Vec::new()] {
-            assert_eq!(Header::of(&other).map(|header| header.cpu), None);
+            assert_eq!(Header::parse(&other).map(|header| header.cpu), None);
         }
     }
 }

@@ -32,7 +32,7 @@ pub enum Boots {
 
 /// The state of a machine, as far as it matters for booting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Life {
+pub enum InstallState {
     /// The machine was never installed.
     New,
     /// The installation with this id was started, and its result is not known yet.
@@ -47,7 +47,7 @@ pub enum Life {
 
 /// A configured machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownMachine {
     /// The machine's cluster.
     pub cluster: ClusterName,
     /// The machine's name.
@@ -55,14 +55,14 @@ pub struct Known {
     /// The machine's IPv4 address.
     pub ip: Option<Ipv4Addr>,
     /// The machine's installation state.
-    pub life: Life,
+    pub life: InstallState,
 }
 
 /// All configured machines with a MAC address, and addresses that must not be leased.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Fleet {
     /// Machines by MAC address.
-    pub machines: BTreeMap<MacAddr, Known>,
+    pub machines: BTreeMap<MacAddr, KnownMachine>,
     /// Addresses of machines without a MAC address, and virtual addresses.
     pub taken: Vec<Ipv4Addr>,
     /// Maps the other MAC addresses that configured machines have reported to each machine's configured MAC address.
@@ -83,7 +83,7 @@ pub struct Logins {
 impl Logins {
     /// The keys for a machine of this cluster, or the keys of all clusters for an unknown machine. `None` if the keys have not
     /// been generated yet, so that nix8s could not log in.
-    pub fn keys(&self, cluster: Option<&ClusterName>) -> Option<Vec<PublicKey>> {
+    pub fn find_keys(&self, cluster: Option<&ClusterName>) -> Option<Vec<PublicKey>> {
         let wanted = || self.of.iter().filter(|(name, _)| cluster.is_none_or(|cluster| cluster == *name));
         let keys: Vec<PublicKey> = wanted().filter_map(|(_, key)| key.clone()).collect();
         (!keys.is_empty() || wanted().count() == 0).then_some(keys)
@@ -92,7 +92,7 @@ impl Logins {
 
 impl Fleet {
     /// Adds a cluster. `approved` are machines that this run may install again.
-    pub fn add(&mut self, cluster: &Cluster, history: &History, approved: &BTreeSet<MachineName>) {
+    pub fn add_cluster(&mut self, cluster: &Cluster, history: &History, approved: &BTreeSet<MachineName>) {
         self.taken.extend(cluster.ha.vip.and_then(to_ipv4));
         for machine in cluster.machines.values() {
             let ip = machine.ip.and_then(to_ipv4);
@@ -100,8 +100,8 @@ impl Fleet {
                 self.taken.extend(ip);
                 continue;
             };
-            let life = classify_life(machine, history, approved);
-            let known = Known { cluster: cluster.name.clone(), name: machine.name.clone(), ip, life };
+            let life = classify_install_state(machine, history, approved);
+            let known = KnownMachine { cluster: cluster.name.clone(), name: machine.name.clone(), ip, life };
             self.machines.insert(mac, known);
         }
     }
@@ -110,7 +110,7 @@ impl Fleet {
     /// directory.
     pub fn keep_only(&mut self, cluster: &ClusterName) {
         for known in self.machines.values_mut().filter(|known| known.cluster != *cluster) {
-            known.life = Life::LeftAlone(format!("this server is for the cluster {cluster}"));
+            known.life = InstallState::LeftAlone(format!("this server is for the cluster {cluster}"));
         }
     }
 
@@ -118,9 +118,9 @@ impl Fleet {
     /// loaders only see the card that they were started from.
     pub fn with_reports<'a>(mut self, reports: impl IntoIterator<Item = &'a AcceptedReport>) -> Self {
         for accepted in reports {
-            let known = accepted.cards().find(|mac| self.machines.contains_key(mac));
+            let known = accepted.macs().find(|mac| self.machines.contains_key(mac));
             if let Some(known) = known {
-                let others = accepted.cards().filter(|mac| !self.machines.contains_key(mac));
+                let others = accepted.macs().filter(|mac| !self.machines.contains_key(mac));
                 self.others.extend(others.map(|mac| (mac, known)));
             }
             if accepted.report.is_installed {
@@ -131,19 +131,19 @@ impl Fleet {
     }
 
     /// Decides what the machine with this configured MAC address boots, and returns the reason for messages.
-    pub fn boots(&self, mac: MacAddr, discovers: Discovers) -> (Boots, String) {
+    pub fn choose_boot_target(&self, mac: MacAddr, discovers: Discovers) -> (Boots, String) {
         let because = |boots, why: &str| (boots, why.to_owned());
         let is_marked = self.marked.contains_key(&mac);
         match (self.machines.get(&mac).map(|known| &known.life), discovers) {
-            (Some(Life::New), _) if is_marked => because(
+            (Some(InstallState::New), _) if is_marked => because(
                 Boots::Disk,
                 "its disk has a nix8s installation: `nix8s apply --serve --erase` approves erasing the disk",
             ),
-            (Some(Life::New), _) => because(Boots::Installer, "it was never installed"),
-            (Some(Life::Approved), _) => because(Boots::Installer, "its reinstallation is approved"),
-            (Some(Life::Installed), _) => because(Boots::Disk, "it is installed"),
-            (Some(Life::Installing(_)), _) => because(Boots::Disk, "it was being installed"),
-            (Some(Life::LeftAlone(why)), _) => (Boots::Disk, why.clone()),
+            (Some(InstallState::New), _) => because(Boots::Installer, "it was never installed"),
+            (Some(InstallState::Approved), _) => because(Boots::Installer, "its reinstallation is approved"),
+            (Some(InstallState::Installed), _) => because(Boots::Disk, "it is installed"),
+            (Some(InstallState::Installing(_)), _) => because(Boots::Disk, "it was being installed"),
+            (Some(InstallState::LeftAlone(why)), _) => (Boots::Disk, why.clone()),
             (None, _) if is_marked => {
                 because(Boots::Disk, "it is not configured, and its disk has a nix8s installation")
             }
@@ -153,12 +153,12 @@ impl Fleet {
     }
 
     /// Maps any MAC address of a machine to its configured MAC address. An unknown address is returned unchanged.
-    pub fn configured(&self, mac: MacAddr) -> MacAddr {
+    pub fn resolve_mac(&self, mac: MacAddr) -> MacAddr {
         self.others.get(&mac).copied().unwrap_or(mac)
     }
 
     /// The addresses of machines, by MAC address.
-    pub fn reserved(&self) -> BTreeMap<MacAddr, Ipv4Addr> {
+    pub fn list_reservations(&self) -> BTreeMap<MacAddr, Ipv4Addr> {
         self.machines.iter().filter_map(|(mac, known)| Some((*mac, known.ip?))).collect()
     }
 }
@@ -170,12 +170,16 @@ fn to_ipv4(ip: IpAddr) -> Option<Ipv4Addr> {
     }
 }
 
-fn classify_life(machine: &Machine, history: &History, approved: &BTreeSet<MachineName>) -> Life {
+fn classify_install_state(
+    machine: &Machine,
+    history: &History,
+    approved: &BTreeSet<MachineName>,
+) -> InstallState {
     let name = &machine.name;
     let before = history.machines.get(name).cloned().unwrap_or_default();
-    let alone = |why: &str| Life::LeftAlone(why.to_owned());
+    let alone = |why: &str| InstallState::LeftAlone(why.to_owned());
     if machine.provisioner != Provisioner::Pxe {
-        return Life::LeftAlone(format!("its provisioner is {}", machine.provisioner.as_str()));
+        return InstallState::LeftAlone(format!("its provisioner is {}", machine.provisioner.as_str()));
     }
     if machine.skip {
         return alone("skip is set");
@@ -187,14 +191,18 @@ fn classify_life(machine: &Machine, history: &History, approved: &BTreeSet<Machi
         return alone("it was removed");
     }
     if let Some(id) = before.installing {
-        return Life::Installing(id);
+        return InstallState::Installing(id);
     }
     // An approval is valid once (rule 2).
     let is_approved = approved.contains(name) && !history.installed.contains(name);
     if before.reinstall.is_some() || is_approved {
-        return Life::Approved;
+        return InstallState::Approved;
     }
-    if before.provisioned.is_some() || before.joined.is_some() { Life::Installed } else { Life::New }
+    if before.provisioned.is_some() || before.joined.is_some() {
+        InstallState::Installed
+    } else {
+        InstallState::New
+    }
 }
 
 /// Whether unknown machines boot the discovery image.

@@ -59,28 +59,28 @@ impl Loaders {
     ///
     /// # Errors
     /// When a loader exists and cannot be read, or the loaders are too large.
-    pub fn read(&mut self, directory: &Path) -> io::Result<()> {
+    pub fn add_directory(&mut self, directory: &Path) -> io::Result<()> {
         for (numbers, _, names) in LOADERS {
             let best = names.iter().find(|name| directory.join(name).is_file());
-            if let Some(name) = best.filter(|_| self.of(numbers[0]).is_none()) {
+            if let Some(name) = best.filter(|_| self.find_for_architecture(numbers[0]).is_none()) {
                 // A shim loads iPXE from its own directory.
                 let shim = name.split_once('/').filter(|(_, file)| file.contains("shim"));
-                self.add(directory, shim.map_or(name, |(folder, _)| folder))?;
+                self.add_path(directory, shim.map_or(name, |(folder, _)| folder))?;
             }
         }
         if !self.has_raspberry() && directory.join(RASPBERRY).is_dir() {
-            self.add(directory, RASPBERRY)?;
+            self.add_path(directory, RASPBERRY)?;
         }
         Ok(())
     }
 
     /// Adds a file, or all files of a directory.
-    fn add(&mut self, directory: &Path, name: &str) -> io::Result<()> {
+    fn add_path(&mut self, directory: &Path, name: &str) -> io::Result<()> {
         let path = directory.join(name);
         let about = std::fs::metadata(&path)?;
         if about.is_dir() {
             return std::fs::read_dir(path)?.try_for_each(|entry| {
-                self.add(directory, &format!("{name}/{}", entry?.file_name().to_string_lossy()))
+                self.add_path(directory, &format!("{name}/{}", entry?.file_name().to_string_lossy()))
             });
         }
         if about.len() + self.files.values().map(|file| file.len() as u64).sum::<u64>() > BYTES_MAX {
@@ -92,7 +92,7 @@ impl Loaders {
     }
 
     /// Adds a generated file.
-    pub fn with(mut self, name: &str, bytes: &[u8]) -> Self {
+    pub fn with_file(mut self, name: &str, bytes: &[u8]) -> Self {
         self.files.insert(name.to_owned(), bytes.into());
         self
     }
@@ -117,16 +117,16 @@ impl Loaders {
     }
 
     /// The name of the best loader for an architecture, if there is one.
-    pub fn of(&self, architecture: u16) -> Option<&'static str> {
+    pub fn find_for_architecture(&self, architecture: u16) -> Option<&'static str> {
         let (_, _, names) = LOADERS.iter().find(|(numbers, ..)| numbers.contains(&architecture))?;
         names.iter().find(|name| self.files.contains_key(**name)).copied()
     }
 
     /// The supported kinds of firmware, and the loader for each.
-    pub fn served(&self) -> Vec<(&'static str, &'static str)> {
+    pub fn list_supported_firmware(&self) -> Vec<(&'static str, &'static str)> {
         let kinds = LOADERS.iter();
         kinds
-            .filter_map(|(numbers, name, _)| Some((*name, self.of(*numbers.first()?)?)))
+            .filter_map(|(numbers, name, _)| Some((*name, self.find_for_architecture(*numbers.first()?)?)))
             .chain(self.has_raspberry().then_some(("Raspberry Pi", RASPBERRY)))
             .collect()
     }
@@ -139,7 +139,7 @@ mod tests {
     fn loaders() -> Loaders {
         ["undionly.kpxe", "snponly.efi", "ipxe.efi", "arm64/ipxe.efi"]
             .iter()
-            .fold(Loaders::default(), |all, name| all.with(name, name.as_bytes()))
+            .fold(Loaders::default(), |all, name| all.with_file(name, name.as_bytes()))
     }
 
     /// BIOS clients cannot run ipxe.efi, and arm64 and HTTP boot need loaders too.
@@ -155,7 +155,7 @@ mod tests {
             (6, None),
             (27, None),
         ] {
-            assert_eq!(loaders().of(number), name, "{number}");
+            assert_eq!(loaders().find_for_architecture(number), name, "{number}");
         }
     }
 
@@ -173,15 +173,15 @@ mod tests {
     fn each_architecture_gets_its_loader_from_the_first_directory_that_has_one() {
         let directory = tempfile::tempdir().unwrap();
         let own = "x86_64-sb/snponly-shim.efi x86_64-sb/snponly.efi ipxe.pxe raspberry/config.txt raspberry/overlays/a.dtbo secret";
-        let mut loaders = Loaders::default().with(SCRIPT, b"");
+        let mut loaders = Loaders::default().with_file(SCRIPT, b"");
         for (folder, names) in [("own", own), ("packaged", "undionly.kpxe snponly.efi ipxe-arm64.efi")] {
             for path in names.split(' ').map(|name| directory.path().join(folder).join(name)) {
                 std::fs::create_dir_all(path.parent().unwrap()).unwrap();
                 std::fs::write(path, "x").unwrap();
             }
-            loaders.read(&directory.path().join(folder)).unwrap();
+            loaders.add_directory(&directory.path().join(folder)).unwrap();
         }
-        let served: Vec<&str> = loaders.served().into_iter().map(|(_, file)| file).collect();
+        let served: Vec<&str> = loaders.list_supported_firmware().into_iter().map(|(_, file)| file).collect();
         assert_eq!(served, ["ipxe.pxe", "x86_64-sb/snponly-shim.efi", "ipxe-arm64.efi", "raspberry"]);
         for name in
             ["x86_64-sb//snponly.efi", "x86_64-sb/autoexec.ipxe", "config.txt", "1a2b3c4d/overlays/a.dtbo"]

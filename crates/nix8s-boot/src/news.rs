@@ -83,17 +83,17 @@ impl News {
     }
 
     /// Sets the sender's MAC address, and its machine name if it is configured.
-    pub fn of(self, mac: MacAddr, machine: Option<MachineName>) -> Self {
+    pub fn with_machine(self, mac: MacAddr, machine: Option<MachineName>) -> Self {
         Self { mac: Some(mac), machine, ..self }
     }
 
     /// Sets the sender's IP address.
-    pub fn at(self, ip: IpAddr) -> Self {
+    pub fn with_ip(self, ip: IpAddr) -> Self {
         Self { ip: Some(ip), ..self }
     }
 
     /// Marks the entry as a problem.
-    pub fn is(self, problem: Problem) -> Self {
+    pub fn with_problem(self, problem: Problem) -> Self {
         Self { problem: Some(problem), ..self }
     }
 }

@@ -39,7 +39,7 @@ pub struct AcceptedReport {
 
 impl AcceptedReport {
     /// The MAC addresses of all network cards of the machine.
-    pub fn cards(&self) -> impl Iterator<Item = MacAddr> {
+    pub fn macs(&self) -> impl Iterator<Item = MacAddr> {
         self.report.hardware.nics.iter().filter_map(|nic| nic.mac.parse().ok()).chain([self.mac])
     }
 }
@@ -73,7 +73,7 @@ impl Reports {
     /// When the journal exists and cannot be read.
     pub fn read(path: &Path) -> io::Result<Self> {
         let mut reports = Self::default();
-        reports.was_damaged = journal::read(path, |change| reports.apply(&change))?;
+        reports.was_damaged = journal::read_entries(path, |change| reports.apply(&change))?;
         Ok(reports)
     }
 
@@ -108,6 +108,6 @@ impl Reports {
 /// # Errors
 /// When the disk is full, for example.
 pub fn record_changes(journal: &mut Journal<Change>, changes: &[Change]) -> io::Result<()> {
-    journal.add(changes)?;
+    journal.append(changes)?;
     journal.sync()
 }

@@ -7,7 +7,7 @@ use nix8s_core::model::MacAddr;
 
 /// What a machine does next.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Start {
+pub enum BootAction {
     /// The machine boots a kernel from this server.
     Linux {
         /// A line for the machine's console.
@@ -23,9 +23,9 @@ pub enum Start {
     Next(String),
 }
 
-impl Start {
+impl BootAction {
     /// The script for iPXE.
-    pub fn for_ipxe(&self, server: SocketAddrV4) -> String {
+    pub fn render_ipxe_script(&self, server: SocketAddrV4) -> String {
         match self {
             Self::Linux { title, image, arguments } => render_linux_script(server, title, image, arguments),
             Self::Wait(why) => format!("#!ipxe\n{}", render_retry_script(why, server)),
@@ -35,7 +35,7 @@ impl Start {
 
     /// Renders the menu for U-Boot. An unpatched iPXE hangs under U-Boot, because iPXE waits for interrupts and U-Boot has none
     /// (ipxe/ipxe#1442). Without a menu, U-Boot continues with its next boot device.
-    pub fn for_u_boot(&self) -> Option<String> {
+    pub fn render_u_boot_menu(&self) -> Option<String> {
         let Self::Linux { title, image, arguments } = self else { return None };
         Some(format!(
             "default nix8s\nlabel nix8s\nmenu label {title}\nkernel image/{image}/kernel\ninitrd image/{image}/initrd\nappend {arguments}\n"
@@ -47,7 +47,7 @@ impl Start {
 /// the CPU architecture, the Secure Boot state and the other MAC addresses, because the configuration may name a network card that
 /// the machine did not boot from.
 pub fn render_first_script(server: SocketAddrV4) -> String {
-    let others: Vec<String> = (0..CARDS).map(|card| format!("${{net{card}/mac:hexhyp}}")).collect();
+    let others: Vec<String> = (0..MACS_MAX).map(|card| format!("${{net{card}/mac:hexhyp}}")).collect();
     format!(
         "#!ipxe\n\
          isset ${{netX/ip}} || dhcp || goto failed\n\
@@ -59,7 +59,7 @@ pub fn render_first_script(server: SocketAddrV4) -> String {
 }
 
 /// The number of MAC addresses that the first script sends.
-const CARDS: usize = 4;
+const MACS_MAX: usize = 4;
 
 /// Renders a script that loads a kernel and its initrd from the server.
 fn render_linux_script(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> String {

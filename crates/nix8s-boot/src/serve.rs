@@ -30,14 +30,14 @@ use crate::tls::Identity;
 const PACKET_MAX: usize = 2048;
 /// The socket buffer size: room for one packet from each of several thousand machines. The kernel caps the size at
 /// `net.core.rmem_max`.
-const BUFFER: usize = 4 << 20;
+const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 /// How many connections may wait to be accepted.
 const BACKLOG: i32 = 4096;
 
 /// A socket that could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("could not listen on port {port} ({what}) of {interface}")]
-pub struct NotBound {
+pub struct BindError {
     /// The port.
     pub port: u16,
     /// The protocol.
@@ -64,13 +64,13 @@ impl Sockets {
     ///
     /// # Errors
     /// When a port is in use, or not allowed.
-    pub fn open(interface: &Interface, settings: &Settings) -> Result<Self, NotBound> {
+    pub fn open(interface: &Interface, settings: &Settings) -> Result<Self, BindError> {
         let failed = |port, what| {
             let interface = format!("{} ({})", interface.name, interface.ip());
-            move |source| NotBound { port, what, interface, source }
+            move |source| BindError { port, what, interface, source }
         };
-        let udp = |ip, port, what| udp(interface, ip, port).map_err(failed(port, what));
-        let tcp = |port, what| tcp((interface.ip(), port).into()).map_err(failed(port, what));
+        let udp = |ip, port, what| bind_udp(interface, ip, port).map_err(failed(port, what));
+        let tcp = |port, what| listen_tcp((interface.ip(), port).into()).map_err(failed(port, what));
         let answers = settings.dhcp.mode != DhcpMode::Off;
         // Broadcasts do not arrive at a socket with a specific address.
         let all = Ipv4Addr::UNSPECIFIED;
@@ -101,7 +101,7 @@ pub fn drop_privileges() -> io::Result<()> {
     Ok(())
 }
 
-fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<Socket> {
+fn bind_udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
     // Binding to the device ignores machines on other networks, and sends broadcasts to this network.
     #[cfg(target_os = "linux")]
@@ -110,13 +110,13 @@ fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<Socket> {
     socket.bind_device_by_index_v4(std::num::NonZeroU32::new(interface.index))?;
     socket.set_broadcast(true)?;
     socket.set_nonblocking(true)?;
-    socket.set_recv_buffer_size(BUFFER)?;
-    socket.set_send_buffer_size(BUFFER)?;
+    socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
+    socket.set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
     socket.bind(&SocketAddr::from((ip, port)).into())?;
     Ok(socket)
 }
 
-fn tcp(at: SocketAddr) -> io::Result<Socket> {
+fn listen_tcp(at: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
@@ -135,7 +135,7 @@ impl Server {
         let mut tasks = JoinSet::new();
         for (socket, port) in [(dhcp, Port::Dhcp), (boot, Port::Boot)] {
             if let Some(socket) = socket {
-                tasks.spawn(Arc::clone(&self).dhcp(UdpSocket::from_std(socket.into())?, port));
+                tasks.spawn(Arc::clone(&self).serve_dhcp(UdpSocket::from_std(socket.into())?, port));
             }
         }
         if let Some(socket) = tftp {
@@ -146,7 +146,7 @@ impl Server {
         tasks.join_next().await.expect("there are tasks")?
     }
 
-    async fn dhcp(self: Arc<Self>, socket: UdpSocket, port: Port) -> io::Result<()> {
+    async fn serve_dhcp(self: Arc<Self>, socket: UdpSocket, port: Port) -> io::Result<()> {
         let mut buffer = [0; PACKET_MAX];
         loop {
             let (length, SocketAddr::V4(from)) = socket.recv_from(&mut buffer).await? else { continue };
@@ -154,11 +154,12 @@ impl Server {
                 Ok(packet) => packet,
                 Err(why) => {
                     let news = News::new("a packet for DHCP", "no answer", why.to_string());
-                    self.tell(news.at((*from.ip()).into()).is(Problem::Malformed));
+                    self.report_news(news.with_ip((*from.ip()).into()).with_problem(Problem::Malformed));
                     continue;
                 }
             };
-            let (answer, news) = self.with(|state| state.dhcp(&packet, from, port, Timestamp::now()));
+            let (answer, news) =
+                self.with_state(|state| state.answer_dhcp(&packet, from, port, Timestamp::now()));
             // Without a record, the address could be assigned twice after a restart.
             if let Some(Err(error)) = answer.lease.map(|lease| self.record_lease(lease)) {
                 let news = News::new(
@@ -166,14 +167,14 @@ impl Server {
                     "no address",
                     format!("its lease could not be stored: {error}"),
                 );
-                self.tell(news.of(packet.mac, None).is(Problem::NotStored));
+                self.report_news(news.with_machine(packet.mac, None).with_problem(Problem::NotStored));
                 continue;
             }
             if let Some((reply, to)) = answer.reply {
                 // If the reply is lost, the client asks again.
-                let _ = socket.try_send_to(&reply.write(), to.into());
+                let _ = socket.try_send_to(&reply.to_bytes(), to.into());
             }
-            news.into_iter().for_each(|news| self.tell(news));
+            news.into_iter().for_each(|news| self.report_news(news));
         }
     }
 }

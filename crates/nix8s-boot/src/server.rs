@@ -26,8 +26,8 @@ use crate::news::Problem;
 use crate::reports;
 use crate::reports::Change;
 use crate::reports::Reports;
-use crate::script::Start;
-use crate::state::Booting;
+use crate::script::BootAction;
+use crate::state::BootRequest;
 use crate::state::State;
 use crate::token::Token;
 
@@ -52,7 +52,7 @@ enum Issued {
 }
 
 impl Issued {
-    fn all(state: &State) -> Vec<Self> {
+    fn list_all(state: &State) -> Vec<Self> {
         state
             .leases
             .iter()
@@ -69,7 +69,7 @@ type Waiting = (Change, oneshot::Sender<Result<(), String>>);
 /// A journal that could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("could not open {}", path.display())]
-pub struct NotOpened {
+pub struct OpenJournalError {
     /// The journal's path.
     pub path: PathBuf,
     /// The cause.
@@ -111,21 +111,21 @@ impl Server {
         mut state: State,
         trust: Trust,
         news: SyncSender<News>,
-    ) -> Result<Self, NotOpened> {
-        let failed = |name| move |source| NotOpened { path: directory.join(name), source };
+    ) -> Result<Self, OpenJournalError> {
+        let failed = |name| move |source| OpenJournalError { path: directory.join(name), source };
         let now = Timestamp::now();
         let restore = |issued| match issued {
-            Issued::Lease(lease) => state.leases.put(lease),
-            Issued::Token(token) if token.until > now => state.tokens.put(token),
+            Issued::Lease(lease) => state.leases.insert(lease),
+            Issued::Token(token) if token.until > now => state.tokens.insert(token),
             Issued::Token(_) => {}
         };
-        let was_damaged = journal::read(&directory.join(ISSUED), restore).map_err(failed(ISSUED))?;
+        let was_damaged = journal::read_entries(&directory.join(ISSUED), restore).map_err(failed(ISSUED))?;
         let mut issued = Journal::open(&directory.join(ISSUED)).map_err(failed(ISSUED))?;
         let reports = Reports::read(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
         let mut journal = Journal::open(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
         let mut damaged = Vec::new();
         if was_damaged {
-            issued.rewrite(Issued::all(&state));
+            issued.rewrite(Issued::list_all(&state));
             damaged.push(directory.join(ISSUED));
         }
         if reports.was_damaged {
@@ -136,13 +136,13 @@ impl Server {
         let (waiting, queue) = mpsc::sync_channel(WAITING_MAX);
         let written = Arc::clone(&reports);
         // The thread ends when the server is dropped.
-        thread::spawn(move || write(&queue, journal, &written, &trust));
+        thread::spawn(move || write_report_changes(&queue, journal, &written, &trust));
         let (state, issued, counts) = (Mutex::new(state), Mutex::new(issued), Mutex::default());
         Ok(Self { state, issued, reports, waiting, counts, news, damaged })
     }
 
     /// Calls a function with the locked state. The function must not block, because all requests need the state.
-    pub fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+    pub fn with_state<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         work(&mut lock(&self.state))
     }
 
@@ -152,7 +152,7 @@ impl Server {
     }
 
     /// Changes the reports. The result arrives when the change is on disk.
-    pub fn change(&self, change: Change) -> impl Future<Output = Result<(), String>> + use<> {
+    pub fn record_change(&self, change: Change) -> impl Future<Output = Result<(), String>> + use<> {
         let (tell, told) = oneshot::channel();
         // If the queue is full, the sender is dropped with the change.
         let _ = self.waiting.try_send((change, tell));
@@ -163,7 +163,7 @@ impl Server {
     }
 
     /// Counts a log entry and sends it to the reader. If the reader is too slow, the entry is dropped, so that no machine waits.
-    pub fn tell(&self, news: News) {
+    pub fn report_news(&self, news: News) {
         let mut counts = lock(&self.counts);
         if let Some(problem) = news.problem {
             *counts.problems.entry(problem).or_default() += 1;
@@ -181,43 +181,44 @@ impl Server {
     }
 
     /// Decides what a machine boots, and issues a new token. Returns `None` if there are no random numbers.
-    pub(crate) fn start(&self, booting: &Booting<'_>) -> Option<Start> {
+    pub(crate) fn choose_boot_action(&self, booting: &BootRequest<'_>) -> Option<BootAction> {
         let mut token = [0; 16];
         getrandom::fill(&mut token).ok()?;
         let token = format!("{:032x}", u128::from_be_bytes(token));
-        let (start, news) = self.with(|state| state.start(booting, token, Timestamp::now()));
+        let (start, news) =
+            self.with_state(|state| state.choose_boot_action(booting, token, Timestamp::now()));
         // The machine boots anyway: the token is only lost if the server restarts.
-        if let (Start::Linux { .. }, Some(mac)) = (&start, news.mac)
+        if let (BootAction::Linux { .. }, Some(mac)) = (&start, news.mac)
             && let Err(error) = self.record_token(mac)
         {
             let why = format!("its token could not be stored: {error}");
-            self.tell(News { why, ..news.clone() }.is(Problem::NotStored));
+            self.report_news(News { why, ..news.clone() }.with_problem(Problem::NotStored));
         }
-        self.tell(news);
+        self.report_news(news);
         Some(start)
     }
 
     /// Records a lease, before the client gets it.
     pub(crate) fn record_lease(&self, lease: Lease) -> io::Result<()> {
-        self.record(|_| Some(Issued::Lease(lease)))
+        self.record_issued(|_| Some(Issued::Lease(lease)))
     }
 
     /// Records the token of a machine as it is now.
     pub(crate) fn record_token(&self, mac: MacAddr) -> io::Result<()> {
-        self.record(|state| state.tokens.of(mac).cloned().map(Issued::Token))
+        self.record_issued(|state| state.tokens.get(mac).cloned().map(Issued::Token))
     }
 
-    fn record(&self, entry: impl FnOnce(&State) -> Option<Issued>) -> io::Result<()> {
+    fn record_issued(&self, entry: impl FnOnce(&State) -> Option<Issued>) -> io::Result<()> {
         let mut journal = lock(&self.issued);
-        if journal.is_long() {
-            journal.rewrite(self.with(|state| Issued::all(state)));
+        if journal.needs_rewrite() {
+            journal.rewrite(self.with_state(|state| Issued::list_all(state)));
         }
-        journal.add(self.with(|state| entry(state)).as_slice())
+        journal.append(self.with_state(|state| entry(state)).as_slice())
     }
 }
 
 /// Writes changes of reports to the journal. All changes that arrive during one write share the next write and its fsync.
-fn write(
+fn write_report_changes(
     queue: &mpsc::Receiver<Waiting>,
     mut journal: Journal<Change>,
     reports: &Mutex<Reports>,
@@ -234,7 +235,7 @@ fn write(
             // The client may be gone.
             let _ = tell.send(done.as_ref().map_err(ToString::to_string).copied());
         }
-        if journal.is_long() {
+        if journal.needs_rewrite() {
             let all = lock(reports).all();
             journal.rewrite(all.into_iter().map(Change::Reported));
         }

@@ -27,19 +27,19 @@ use crate::kernel::Cpu;
 use crate::known::Boots;
 use crate::known::Discovers;
 use crate::known::Fleet;
-use crate::known::Known;
-use crate::known::Life;
+use crate::known::InstallState;
+use crate::known::KnownMachine;
 use crate::loader;
 use crate::loader::Loaders;
 use crate::loader::describe_architecture;
 use crate::news::News;
 use crate::reports::AcceptedReport;
 use crate::script;
-use crate::script::Start;
+use crate::script::BootAction;
 use crate::token::Token;
 use crate::token::Tokens;
 use crate::token::Usage;
-use crate::trial::Trial;
+use crate::trial::DiskBootTrial;
 
 /// The number of ignored offers after which the firmware probably listens to the first server only. Firmware asks at 0, 4, 12 and
 /// 28 seconds.
@@ -51,7 +51,7 @@ const NO_SERVER: &str =
     "no DHCP server seems to give it an address: start one, or set `provisioning.pxe.dhcp.range`";
 
 /// The number of network cards whose unused offers are counted.
-const SEEN_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
+const TRACKED_MACS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
 
 /// The settings of the server.
 #[derive(Debug, Clone)]
@@ -85,7 +85,7 @@ struct Choice {
 
 /// A machine that asks for its script.
 #[derive(Debug, Clone, Copy)]
-pub struct Booting<'a> {
+pub struct BootRequest<'a> {
     /// The name of the boot loader that sends the request.
     pub loader: &'static str,
     /// The MAC address of the network card that the machine boots from.
@@ -111,8 +111,8 @@ pub struct State {
     pub leases: Leases,
     /// The machines.
     pub fleet: Fleet,
-    /// Machines that were told to boot from a disk that is not known to be bootable.
-    tried: BTreeMap<MacAddr, Trial>,
+    /// Machines that were sent to boot from a disk that is not known to be bootable.
+    tried: BTreeMap<MacAddr, DiskBootTrial>,
     /// For each MAC address, the number of offers since the client last used an offer.
     ignored: LruCache<MacAddr, u32>,
     /// Whether a client has chosen another DHCP server.
@@ -125,13 +125,13 @@ impl State {
     /// The state of a new server, which assigns the addresses of a range.
     pub fn new(settings: Settings, loaders: Loaders, range: Option<(Ipv4Addr, Ipv4Addr)>) -> Self {
         Self {
-            loaders: loaders.with(loader::SCRIPT, script::render_first_script(settings.http).as_bytes()),
+            loaders: loaders.with_file(loader::SCRIPT, script::render_first_script(settings.http).as_bytes()),
             settings,
             images: Images::default(),
             leases: Leases::new(range, []),
             fleet: Fleet::default(),
             tried: BTreeMap::new(),
-            ignored: LruCache::sparse(SEEN_MAX),
+            ignored: LruCache::sparse(TRACKED_MACS_MAX),
             other_server: false,
             tokens: Tokens::default(),
         }
@@ -144,83 +144,93 @@ impl State {
             let others = [self.settings.dhcp.subnet.network()].into_iter().chain(self.settings.dhcp.gateway);
             let kept = own.into_iter().chain(others).chain(fleet.taken.iter().copied());
             let is_here = |ip: &Ipv4Addr| self.settings.dhcp.subnet.contains(ip);
-            let mut reserved = fleet.reserved();
+            let mut reserved = fleet.list_reservations();
             reserved.retain(|_, ip| is_here(ip));
-            self.leases.reserve(reserved, kept.collect());
+            self.leases.set_reservations(reserved, kept.collect());
         }
         self.tried.retain(|mac, _| fleet.machines.contains_key(mac) || fleet.marked.contains_key(mac));
         (self.fleet, self.images) = (fleet, images);
     }
 
     /// The configured machine with this network card.
-    pub fn machine(&self, mac: MacAddr) -> Option<&Known> {
-        self.fleet.machines.get(&self.fleet.configured(mac))
+    pub fn find_machine(&self, mac: MacAddr) -> Option<&KnownMachine> {
+        self.fleet.machines.get(&self.fleet.resolve_mac(mac))
     }
 
     /// Reports machines that booted an installer and did not report in time.
-    pub fn late(&mut self, now: Timestamp) -> Vec<News> {
+    pub fn report_late_machines(&mut self, now: Timestamp) -> Vec<News> {
         let timeout = self.settings.boot_timeout.as_secs() / 60;
         let why = format!("it has not reported for {timeout} minutes: look at its console");
-        let late = self.tokens.late(now).into_iter();
-        late.map(|mac| News::new("its installer", "no report to the server", &why).of(mac, self.name(mac)))
-            .collect()
+        let late = self.tokens.mark_late(now).into_iter();
+        late.map(|mac| {
+            News::new("its installer", "no report to the server", &why)
+                .with_machine(mac, self.find_machine_name(mac))
+        })
+        .collect()
     }
 
-    fn name(&self, mac: MacAddr) -> Option<MachineName> {
-        self.machine(mac).map(|known| known.name.clone())
+    fn find_machine_name(&self, mac: MacAddr) -> Option<MachineName> {
+        self.find_machine(mac).map(|known| known.name.clone())
     }
 
     /// Records that an installer has found the identity mark, and returns whether the machine should boot from its disk instead.
-    pub fn send_to_disk(&mut self, accepted: &AcceptedReport) -> bool {
-        let mac = self.fleet.configured(accepted.mac);
+    pub fn record_identity_mark(&mut self, accepted: &AcceptedReport) -> bool {
+        let mac = self.fleet.resolve_mac(accepted.mac);
         self.fleet.marked.insert(mac, accepted.at);
-        !self.machine(mac).is_some_and(|known| matches!(known.life, Life::Approved | Life::Installing(_)))
+        !self
+            .find_machine(mac)
+            .is_some_and(|known| matches!(known.life, InstallState::Approved | InstallState::Installing(_)))
     }
 
     /// Decides what a machine boots, for a request from this client and this network card.
-    fn choose(&mut self, card: MacAddr, client: Client, now: Timestamp) -> Choice {
-        let mac = self.fleet.configured(card);
+    fn choose_boot_target(&mut self, card: MacAddr, client: Client, now: Timestamp) -> Choice {
+        let mac = self.fleet.resolve_mac(card);
         let known = self.fleet.machines.get(&mac);
-        let discovers = match (self.settings.discovers, self.images.first([image::ANY], None)) {
-            (false, _) => Discovers::No("provisioning.pxe.discovery.enable is false"),
-            (true, None) => Discovers::No("there is no image `installer`"),
-            (true, Some(_)) => Discovers::Yes,
-        };
-        let (mut boots, mut why) = self.fleet.boots(mac, discovers);
+        let discovers =
+            match (self.settings.discovers, self.images.find_for_machines([image::GENERIC_IMAGE], None)) {
+                (false, _) => Discovers::No("provisioning.pxe.discovery.enable is false"),
+                (true, None) => Discovers::No("there is no image `installer`"),
+                (true, Some(_)) => Discovers::Yes,
+            };
+        let (mut boots, mut why) = self.fleet.choose_boot_target(mac, discovers);
         let machine = known.map(|known| known.name.clone());
         // The machine boots its new system before the end of the installation is recorded, and a disk with a mark may have been
         // replaced since. So the disk is tried first. If it does not boot, the machine asks again and gets its installer, which
         // checks again what may be erased.
         let unconfirmed = match known.map(|known| &known.life) {
-            Some(Life::Installing(id)) => Some(id.clone()),
-            Some(Life::New) | None => self.fleet.marked.get(&mac).map(Timestamp::to_string),
-            Some(Life::Installed | Life::Approved | Life::LeftAlone(_)) => None,
+            Some(InstallState::Installing(id)) => Some(id.clone()),
+            Some(InstallState::New) | None => self.fleet.marked.get(&mac).map(Timestamp::to_string),
+            Some(InstallState::Installed | InstallState::Approved | InstallState::LeftAlone(_)) => None,
         };
         if let Some(installation) = unconfirmed {
-            let trial = Trial::after(self.tried.remove(&mac), installation, (card, client), now);
+            let trial =
+                DiskBootTrial::record_request(self.tried.remove(&mac), installation, (card, client), now);
             if trial.has_failed && (known.is_some() || discovers == Discovers::Yes) {
                 boots = if known.is_some() { Boots::Installer } else { Boots::Discovery };
                 why = "it does not seem to boot from its disk".to_owned();
             }
             self.tried.insert(mac, trial);
         }
-        if boots == Boots::Installer && self.image(machine.as_ref(), None).is_none() {
+        if boots == Boots::Installer && self.find_image(machine.as_ref(), None).is_none() {
             boots = Boots::Nothing;
             let name = machine.as_ref().map_or("", MachineName::as_str);
             why = format!(
                 "{why}, and there is neither an image `{name}` nor `{}`: `nix8s pxe images` makes one",
-                image::ANY
+                image::GENERIC_IMAGE
             );
         }
         Choice { boots, why, machine }
     }
 
-    fn image(&self, machine: Option<&MachineName>, cpu: Option<Cpu>) -> Option<&Image> {
-        self.images.first(machine.map(MachineName::as_str).into_iter().chain([image::ANY]), cpu)
+    fn find_image(&self, machine: Option<&MachineName>, cpu: Option<Cpu>) -> Option<&Image> {
+        self.images.find_for_machines(
+            machine.map(MachineName::as_str).into_iter().chain([image::GENERIC_IMAGE]),
+            cpu,
+        )
     }
 
     /// Answers a DHCP message.
-    pub fn dhcp(
+    pub fn answer_dhcp(
         &mut self,
         packet: &Packet,
         from: SocketAddrV4,
@@ -228,18 +238,19 @@ impl State {
         now: Timestamp,
     ) -> (dhcp::Answer, Option<News>) {
         // Clients send their choice of a server to all servers.
-        let chosen = packet.ip(option::SERVER_ID).filter(|_| matches!(packet.kind, MessageType::Request));
+        let chosen =
+            packet.ip_option(option::SERVER_ID).filter(|_| matches!(packet.kind, MessageType::Request));
         self.other_server |= chosen.is_some_and(|server| server != self.settings.dhcp.server);
-        let client = Client::of(packet);
-        let choice = (client != Client::Other).then(|| self.choose(packet.mac, client, now));
+        let client = Client::from_packet(packet);
+        let choice = (client != Client::Other).then(|| self.choose_boot_target(packet.mac, client, now));
         let boots = choice.as_ref().map_or(Boots::Nothing, |choice| choice.boots);
-        let file = self.file(client, boots);
+        let file = self.choose_boot_file(client, boots);
         let request = dhcp::Request { packet, from, port, file: file.as_deref().ok() };
         let answer = dhcp::answer_request(&request, &self.settings.dhcp, &mut self.leases, now);
         if let Some((problem, why)) = &answer.problem {
             let news = News::new("a DHCP client", "no address", why)
-                .of(packet.mac, self.name(packet.mac))
-                .is(*problem);
+                .with_machine(packet.mac, self.find_machine_name(packet.mac))
+                .with_problem(*problem);
             return (answer, Some(news));
         }
         let is_boot = matches!(packet.kind, MessageType::Discover) || port == Port::Boot;
@@ -258,15 +269,15 @@ impl State {
                 ("the same offer again", if self.other_server { ONE_SERVER } else { NO_SERVER })
             }
             Ok(file) => (file, choice.why.as_str()),
-            Err(Missing::Boot) => (describe_no_boot(choice.boots), choice.why.as_str()),
-            Err(Missing::Loader) => {
+            Err(NoBootFile::Boot) => (describe_no_boot(choice.boots), choice.why.as_str()),
+            Err(NoBootFile::Loader) => {
                 ("nothing", "there is no loader for it (docs/guides/network-boot.md#firmware)")
             }
-            Err(Missing::Tftp) => {
+            Err(NoBootFile::Tftp) => {
                 ("nothing", "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false")
             }
         };
-        let news = News::new(asked, got, why).of(packet.mac, choice.machine.clone());
+        let news = News::new(asked, got, why).with_machine(packet.mac, choice.machine.clone());
         (answer, Some(news))
     }
 
@@ -275,7 +286,7 @@ impl State {
     fn count_ignored_offer(&mut self, packet: &Packet, port: Port) -> bool {
         if self.settings.dhcp.mode != DhcpMode::Proxy
             || port == Port::Boot
-            || Client::of(packet) == Client::Ipxe
+            || Client::from_packet(packet) == Client::Ipxe
         {
             self.ignored.pop(&packet.mac);
             return false;
@@ -286,34 +297,41 @@ impl State {
     }
 
     /// The file name in the answer, in the form that the client can load.
-    fn file(&self, client: Client, boots: Boots) -> Result<String, Missing> {
+    fn choose_boot_file(&self, client: Client, boots: Boots) -> Result<String, NoBootFile> {
         let http = self.settings.http;
         match (client, boots) {
-            (_, Boots::Disk | Boots::Nothing) | (Client::Other, _) => Err(Missing::Boot),
+            (_, Boots::Disk | Boots::Nothing) | (Client::Other, _) => Err(NoBootFile::Boot),
             (Client::Ipxe, _) => Ok(format!("http://{http}/autoexec.ipxe")),
             (Client::Pxe(_) | Client::Raspberry | Client::UBoot, _) if !self.settings.tftp => {
-                Err(Missing::Tftp)
+                Err(NoBootFile::Tftp)
             }
             // U-Boot looks for its menu next to this file, but does not need the file itself.
             (Client::UBoot, _) => Ok("pxelinux.0".to_owned()),
             (Client::Raspberry, _) => {
-                self.loaders.has_raspberry().then(|| "bootcode.bin".to_owned()).ok_or(Missing::Loader)
+                self.loaders.has_raspberry().then(|| "bootcode.bin".to_owned()).ok_or(NoBootFile::Loader)
             }
-            (Client::Pxe(number), _) => self.loaders.of(number).map(str::to_owned).ok_or(Missing::Loader),
+            (Client::Pxe(number), _) => {
+                self.loaders.find_for_architecture(number).map(str::to_owned).ok_or(NoBootFile::Loader)
+            }
             (Client::Http(number), _) => {
-                let name = self.loaders.of(number).ok_or(Missing::Loader)?;
+                let name = self.loaders.find_for_architecture(number).ok_or(NoBootFile::Loader)?;
                 Ok(format!("http://{http}/loader/{name}"))
             }
         }
     }
 
     /// Decides what a machine does after it has requested its boot script. `token` is unique to this boot.
-    pub fn start(&mut self, booting: &Booting<'_>, token: String, now: Timestamp) -> (Start, News) {
+    pub fn choose_boot_action(
+        &mut self,
+        booting: &BootRequest<'_>,
+        token: String,
+        now: Timestamp,
+    ) -> (BootAction, News) {
         let mut configured =
-            [&booting.mac].into_iter().chain(booting.others).map(|mac| self.fleet.configured(*mac));
+            [&booting.mac].into_iter().chain(booting.others).map(|mac| self.fleet.resolve_mac(*mac));
         let mac = configured.find(|mac| self.fleet.machines.contains_key(mac)).unwrap_or(booting.mac);
         self.ignored.pop(&booting.mac);
-        let Choice { boots, why, machine } = self.choose(mac, Client::Ipxe, now);
+        let Choice { boots, why, machine } = self.choose_boot_target(mac, Client::Ipxe, now);
         let name = machine.as_ref().map_or_else(|| mac.to_string(), ToString::to_string);
         let image = match boots {
             Boots::Installer | Boots::Discovery => {
@@ -321,11 +339,11 @@ impl State {
             }
             Boots::Disk | Boots::Nothing => Err((describe_no_boot(boots), why.clone())),
         };
-        let logins = self.fleet.logins.keys(self.machine(mac).map(|known| &known.cluster));
+        let logins = self.fleet.logins.find_keys(self.find_machine(mac).map(|known| &known.cluster));
         let (start, got, why) = match (image, logins) {
             (Ok(_), None) => {
                 let why = "the deploy key is missing: run `nix8s secrets generate`";
-                (Start::Wait(why), "nothing yet", why.to_owned())
+                (BootAction::Wait(why), "nothing yet", why.to_owned())
             }
             (Ok(image), Some(logins)) => {
                 let got = if boots == Boots::Installer { "its installer" } else { "the discovery image" };
@@ -337,32 +355,32 @@ impl State {
                 if arguments.len() > image::ARGUMENTS_MAX {
                     let why =
                         format!("the kernel command line would be truncated: shorten {}/cmdline", image.name);
-                    let news = News::new(booting.loader, "nothing", &why).of(mac, machine);
-                    return (Start::Next(format!("{name} boots nothing, because {why}")), news);
+                    let news = News::new(booting.loader, "nothing", &why).with_machine(mac, machine);
+                    return (BootAction::Next(format!("{name} boots nothing, because {why}")), news);
                 }
-                let start = Start::Linux {
+                let start = BootAction::Linux {
                     title: format!("{name} boots {got}"),
                     image: image.name.to_string(),
                     arguments,
                 };
                 let (is_configured, until) = (machine.is_some(), now + *boot_timeout);
-                self.tokens.put(Token { mac, is_configured, text: token, until, usage: Usage::Unused });
+                self.tokens.insert(Token { mac, is_configured, text: token, until, usage: Usage::Unused });
                 (start, got, why)
             }
             (Err((got, why)), _) => {
-                (Start::Next(format!("{name} boots {got}, because {why}")), got, why)
+                (BootAction::Next(format!("{name} boots {got}, because {why}")), got, why)
             }
         };
-        (start, News::new(booting.loader, got, why).of(mac, machine))
+        (start, News::new(booting.loader, got, why).with_machine(mac, machine))
     }
 
     /// The image that a machine can start, or why there is none.
     fn find_bootable_image(
         &self,
         machine: Option<&MachineName>,
-        booting: &Booting<'_>,
+        booting: &BootRequest<'_>,
     ) -> Result<&Image, String> {
-        let Some(image) = self.image(machine, booting.cpu) else {
+        let Some(image) = self.find_image(machine, booting.cpu) else {
             let cpu = booting.cpu.map_or_else(|| "it".to_owned(), |cpu| cpu.to_string());
             return Err(format!(
                 "there is no image for {cpu}: `nix8s pxe images` makes one for each `system` of machines with `provisioner: pxe`"
@@ -380,7 +398,7 @@ impl State {
 }
 
 /// Why a client gets no file.
-enum Missing {
+enum NoBootFile {
     /// There is nothing to boot.
     Boot,
     /// There is no loader for the client's architecture.

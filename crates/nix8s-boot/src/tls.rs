@@ -25,7 +25,7 @@ impl Identity {
     ///
     /// # Errors
     /// When the certificate or the key is missing, or they do not belong together.
-    pub fn of(pem: &Redacted) -> io::Result<Self> {
+    pub fn from_pem(pem: &Redacted) -> io::Result<Self> {
         let pem = pem.expose().as_bytes();
         let certificate = CertificateDer::from_pem_slice(pem).map_err(io::Error::other)?;
         let key = PrivateKeyDer::from_pem_slice(pem).map_err(io::Error::other)?;

@@ -38,7 +38,7 @@ pub struct Token {
 pub enum Usage {
     /// No report has come yet.
     Unused,
-    /// The token has expired without a report, and the user has been told.
+    /// The token has expired without a report, and the user has been warned.
     Late,
     /// The token was used for this report.
     Used(Claim),
@@ -91,7 +91,7 @@ impl Default for Tokens {
 
 impl Tokens {
     /// Adds a token. An earlier token of the same machine becomes invalid.
-    pub fn put(&mut self, token: Token) {
+    pub fn insert(&mut self, token: Token) {
         self.configured.remove(&token.mac);
         self.unknown.pop(&token.mac);
         if token.is_configured {
@@ -102,7 +102,7 @@ impl Tokens {
     }
 
     /// The token of a machine's last boot.
-    pub fn of(&self, mac: MacAddr) -> Option<&Token> {
+    pub fn get(&self, mac: MacAddr) -> Option<&Token> {
         self.configured.get(&mac).or_else(|| self.unknown.peek(&mac))
     }
 
@@ -115,7 +115,7 @@ impl Tokens {
     ///
     /// # Errors
     /// When the token is invalid or expired, or belongs to another report.
-    pub fn take(&mut self, mac: MacAddr, text: &str, claim: Claim, now: Timestamp) -> Result<(), Refused> {
+    pub fn redeem(&mut self, mac: MacAddr, text: &str, claim: Claim, now: Timestamp) -> Result<(), Refused> {
         let token = self.configured.get_mut(&mac).or_else(|| self.unknown.peek_mut(&mac));
         let token = token.filter(|token| token.text == text).ok_or(Refused::Wrong)?;
         if token.until < now {
@@ -135,7 +135,7 @@ impl Tokens {
     }
 
     /// Marks unused tokens that have expired as late, and returns their machines. Each machine is returned only once.
-    pub fn late(&mut self, now: Timestamp) -> Vec<MacAddr> {
+    pub fn mark_late(&mut self, now: Timestamp) -> Vec<MacAddr> {
         let all = self.configured.values_mut().chain(self.unknown.iter_mut().map(|(_, token)| token));
         let late = all.filter(|token| token.until < now && token.usage == Usage::Unused);
         late.map(|token| {
@@ -179,8 +179,8 @@ mod tests {
         let mut tokens = Tokens::default();
         [token(0, "first"), token(0, "second"), token(1, "third")]
             .into_iter()
-            .for_each(|token| tokens.put(token));
-        let mut take = |number, text, claim, seconds| tokens.take(mac(number), text, claim, at(seconds));
+            .for_each(|token| tokens.insert(token));
+        let mut take = |number, text, claim, seconds| tokens.redeem(mac(number), text, claim, at(seconds));
         assert_eq!(take(0, "first", claim("key", "a"), 20), Err(Refused::Wrong));
         assert_eq!(take(1, "second", claim("key", "a"), 20), Err(Refused::Wrong));
         assert_eq!(take(0, "second", claim("key", "a"), 20), Ok(()));
@@ -189,14 +189,14 @@ mod tests {
         assert_eq!(take(0, "second", claim("other", "c"), 23), Err(Refused::Contested));
         assert_eq!(take(0, "second", claim("key", "a"), 24), Err(Refused::Contested));
         assert_eq!(take(1, "third", claim("key", "a"), 601), Err(Refused::Ended));
-        assert_eq!((tokens.late(at(601)), tokens.late(at(602))), (vec![mac(1)], vec![]));
+        assert_eq!((tokens.mark_late(at(601)), tokens.mark_late(at(602))), (vec![mac(1)], vec![]));
     }
 
     #[test]
     fn unknown_machines_do_not_displace_configured_ones() {
         let mut tokens = Tokens::default();
-        (0..20_000).for_each(|number| tokens.put(token(number, "text")));
+        (0..20_000).for_each(|number| tokens.insert(token(number, "text")));
         assert_eq!(tokens.iter().count(), UNKNOWN_MAX.get() + 1);
-        assert_eq!(tokens.take(mac(0), "text", claim("key", "a"), at(1)), Ok(()));
+        assert_eq!(tokens.redeem(mac(0), "text", claim("key", "a"), at(1)), Ok(()));
     }
 }

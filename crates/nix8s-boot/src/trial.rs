@@ -11,11 +11,11 @@ use crate::dhcp::client::Client;
 const ONE_ATTEMPT: SignedDuration = SignedDuration::from_mins(2);
 
 /// A machine that asks again later than this has probably run its system meanwhile.
-const STARTED: SignedDuration = SignedDuration::from_mins(15);
+const TRIAL_LIFETIME: SignedDuration = SignedDuration::from_mins(15);
 
 /// An attempt of a machine to boot from its disk.
 #[derive(Debug)]
-pub struct Trial {
+pub struct DiskBootTrial {
     installation: String,
     /// The sender of the first request. Firmware tries its other network cards and protocols, for a minute each, before it tries
     /// the disk.
@@ -25,15 +25,17 @@ pub struct Trial {
     pub has_failed: bool,
 }
 
-impl Trial {
+impl DiskBootTrial {
     /// Updates the trial of an installation for a new request, or starts a new trial.
-    pub fn after(
+    pub fn record_request(
         before: Option<Self>,
         installation: String,
         asker: (MacAddr, Client),
         now: Timestamp,
     ) -> Self {
-        match before.filter(|it| it.installation == installation && now.duration_since(it.at) <= STARTED) {
+        match before
+            .filter(|it| it.installation == installation && now.duration_since(it.at) <= TRIAL_LIFETIME)
+        {
             Some(it) => Self {
                 has_failed: it.has_failed || it.first == asker && now.duration_since(it.at) > ONE_ATTEMPT,
                 ..it
@@ -52,8 +54,12 @@ mod tests {
         let mut trial = None;
         let mut ask = |(card, client, second)| {
             let asker = (MacAddr::new([2, 0, 0, 0, 0, card]), client);
-            let next =
-                Trial::after(trial.take(), "a".to_owned(), asker, Timestamp::from_second(second).unwrap());
+            let next = DiskBootTrial::record_request(
+                trial.take(),
+                "a".to_owned(),
+                asker,
+                Timestamp::from_second(second).unwrap(),
+            );
             trial.insert(next).has_failed
         };
         let (pxe, http) = (Client::Pxe(7), Client::Http(16));

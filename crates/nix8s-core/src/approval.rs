@@ -104,7 +104,7 @@ impl Approval {
     }
 
     /// Whether a machine may leave the cluster and rejoin with another role. The user must have named the machine.
-    pub fn allows_another_role(&self, machine: &MachineName) -> bool {
+    pub fn allows_role_change(&self, machine: &MachineName) -> bool {
         self.nodes.as_ref().is_some_and(|nodes| nodes.contains(machine))
             || self.approved.get(machine).is_some_and(|approved| *approved >= Risk::Removes)
     }

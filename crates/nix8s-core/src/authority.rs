@@ -24,7 +24,7 @@ impl Trust {
     /// Parses a PEM bundle of CA certificates, whose first certificate is the signing CA. `None` if the bundle is empty.
     ///
     /// After a rotation, the bundle contains the new CA twice: cross-signed by the old CA, and self-signed.
-    pub fn of(pem: &str) -> Option<Self> {
+    pub fn from_pem(pem: &str) -> Option<Self> {
         let keys = certificate::digest_public_keys(pem);
         let signs = keys.first()?;
         Some(Self { signs: signs.clone(), former: keys.get(1) == Some(signs) })
@@ -33,11 +33,11 @@ impl Trust {
 
 /// The CAs that a control plane will trust after it has installed the staged CAs. `staged` is a JSON map of files.
 pub fn read_staged_trust(staged: &str) -> Option<Trust> {
-    Trust::of(serde_json::from_str::<serde_json::Value>(staged).ok()?["ca.crt"].as_str()?)
+    Trust::from_pem(serde_json::from_str::<serde_json::Value>(staged).ok()?["ca.crt"].as_str()?)
 }
 
 /// The CAs that each machine trusts; `None` for a machine that does not answer or has no Kubernetes.
-pub type Seen = BTreeMap<MachineName, Option<Trust>>;
+pub type TrustByMachine = BTreeMap<MachineName, Option<Trust>>;
 
 /// The phase that a rotation should reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -60,10 +60,10 @@ pub struct Rotation {
 
 /// The machines that have not switched to the new CA, and therefore still need the old CA.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{} {} not switched to the new CAs yet", list(.0), if .0.len() == 1 { "has" } else { "have" })]
-pub struct StillNeeded(pub Vec<MachineName>);
+#[error("{} {} not switched to the new CAs yet", join_names(.0), if .0.len() == 1 { "has" } else { "have" })]
+pub struct OldCaStillNeeded(pub Vec<MachineName>);
 
-fn list(names: &[MachineName]) -> String {
+fn join_names(names: &[MachineName]) -> String {
     names.iter().map(MachineName::as_str).collect::<Vec<_>>().join(", ")
 }
 
@@ -73,9 +73,9 @@ fn list(names: &[MachineName]) -> String {
 /// If a machine still needs the CA that is to be removed.
 pub fn plan_authority_rotation(
     goal: Goal,
-    control_planes: &Seen,
-    workers: &Seen,
-) -> Result<Rotation, StillNeeded> {
+    control_planes: &TrustByMachine,
+    workers: &TrustByMachine,
+) -> Result<Rotation, OldCaStillNeeded> {
     let known = || control_planes.values().flatten();
     let all = || control_planes.iter().chain(workers);
     let missing = |is_there: &dyn Fn(&Trust) -> bool| -> Vec<MachineName> {
@@ -91,7 +91,7 @@ pub fn plan_authority_rotation(
             let signer = newest.or_else(|| known().next()).map(|trust| &trust.signs);
             let behind = missing(&|trust| Some(&trust.signs) == signer);
             if !behind.is_empty() {
-                return Err(StillNeeded(behind));
+                return Err(OldCaStillNeeded(behind));
             }
             // One control plane without the old CA is enough: the other control planes copy their CAs from that machine.
             let changes = known().all(|trust| trust.former);
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     /// `n/no`: the key `n` signs, `n` and `o` are trusted; `?`: no answer.
-    fn seen(machines: &[(&str, &str)]) -> Seen {
+    fn seen(machines: &[(&str, &str)]) -> TrustByMachine {
         let trust = |text: &str| {
             let (signs, trusts) = text.split_once('/')?;
             Some(Trust { signs: signs.to_owned(), former: trusts != signs })
@@ -119,7 +119,7 @@ mod tests {
         let control_planes: Vec<_> = names.into_iter().zip(control_planes).collect();
         match plan_authority_rotation(goal, &seen(&control_planes), &seen(&[("w1", worker)])) {
             Ok(Rotation { changes, follow }) => {
-                format!("{}{}", if changes { "changes; " } else { "" }, list(&follow))
+                format!("{}{}", if changes { "changes; " } else { "" }, join_names(&follow))
             }
             Err(why) => why.to_string(),
         }

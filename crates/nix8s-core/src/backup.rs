@@ -23,10 +23,10 @@ use crate::model::Version;
 pub const FORMAT: u32 = 1;
 
 /// The suffix of every backup's file name. `age -d FILE | tar xz` unpacks a backup.
-const ENDING: &str = ".tar.gz.age";
+const NAME_SUFFIX: &str = ".tar.gz.age";
 
 /// Format of the time in names, in UTC.
-const TIME: &str = "%Y%m%dT%H%M%SZ";
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
 /// The manifest of a backup: `backup.json`, the first file in the archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -94,7 +94,7 @@ pub struct BackupCheck {
 
 /// The planner's view of the backups: when a backup was last made and last checked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Times {
+pub struct BackupTimes {
     /// When the newest backup was made.
     pub made: Option<Timestamp>,
     /// Whether the newest backup failed to reach one of its destinations.
@@ -103,9 +103,9 @@ pub struct Times {
     pub checked: Option<Timestamp>,
 }
 
-impl Times {
+impl BackupTimes {
     /// Takes the times from the record. A time in the future is ignored, because it would postpone the next backup until that date.
-    pub fn of(last: Option<&LastBackup>, now: Timestamp) -> Self {
+    pub fn from_record(last: Option<&LastBackup>, now: Timestamp) -> Self {
         let is_past = |at: &Timestamp| !is_in_future(*at, now);
         let checked = last.and_then(|last| Some(last.checked.as_ref()?.at)).filter(is_past);
         let is_incomplete = last.is_some_and(|last| !last.missed.is_empty());
@@ -125,18 +125,19 @@ pub fn record_check(before: Option<LastBackup>, checked: BackupCheck) -> Option<
 }
 
 /// How many characters of a cluster's UID are in the names of its backups.
-const UID: usize = 8;
+const UID_PREFIX_LENGTH: usize = 8;
 
 /// The file name of a backup. `uid` is the UID of the namespace `kube-system`, which never changes, and so distinguishes clusters
 /// of the same name.
 pub fn format_name(cluster: &ClusterName, at: Timestamp, uid: Option<&str>) -> String {
-    let uid = uid.and_then(|uid| uid.get(..UID)).map(|uid| format!("-{uid}")).unwrap_or_default();
-    format!("{cluster}-{}{uid}{ENDING}", at.strftime(TIME))
+    let uid =
+        uid.and_then(|uid| uid.get(..UID_PREFIX_LENGTH)).map(|uid| format!("-{uid}")).unwrap_or_default();
+    format!("{cluster}-{}{uid}{NAME_SUFFIX}", at.strftime(TIME_FORMAT))
 }
 
 /// The parts of a backup's file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Named<'n> {
+pub struct BackupName<'n> {
     /// When it was made.
     pub at: Timestamp,
     /// The prefix of the cluster's UID. `None` for backups of earlier releases, and for backups that were made while the API
@@ -145,14 +146,16 @@ pub struct Named<'n> {
 }
 
 /// Parses the file name of a backup; `None` if the file is not a backup of a cluster with this name.
-pub fn parse_name<'n>(cluster: &ClusterName, name: &'n str) -> Option<Named<'n>> {
-    let rest = name.strip_prefix(cluster.as_str())?.strip_prefix('-')?.strip_suffix(ENDING)?;
+pub fn parse_name<'n>(cluster: &ClusterName, name: &'n str) -> Option<BackupName<'n>> {
+    let rest = name.strip_prefix(cluster.as_str())?.strip_prefix('-')?.strip_suffix(NAME_SUFFIX)?;
     let (time, uid) = rest.split_once('-').map_or((rest, None), |(time, uid)| (time, Some(uid)));
-    if uid.is_some_and(|uid| uid.len() != UID || !uid.bytes().all(|byte| byte.is_ascii_hexdigit())) {
+    if uid.is_some_and(|uid| {
+        uid.len() != UID_PREFIX_LENGTH || !uid.bytes().all(|byte| byte.is_ascii_hexdigit())
+    }) {
         return None;
     }
-    let at = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
-    Some(Named { at, uid })
+    let at = DateTime::strptime(TIME_FORMAT, time).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    Some(BackupName { at, uid })
 }
 
 /// Whether a time is so far ahead that one of two clocks must be wrong.
@@ -173,7 +176,7 @@ pub fn find_newest<'n>(
     names: impl IntoIterator<Item = &'n str>,
 ) -> Result<Option<&'n str>, Vec<&'n str>> {
     let own = last.and_then(|last| parse_name(cluster, last)?.uid);
-    let mut of: BTreeMap<Option<&str>, (Named<'_>, &str)> = BTreeMap::new();
+    let mut of: BTreeMap<Option<&str>, (BackupName<'_>, &str)> = BTreeMap::new();
     for name in names {
         let Some(named) = parse_name(cluster, name) else { continue };
         if own.is_none() || named.uid.is_none() || named.uid == own {
@@ -187,7 +190,7 @@ pub fn find_newest<'n>(
 }
 
 /// Why a cluster whose control plane has this Kubernetes version cannot be restored from a backup.
-pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
+pub fn find_restore_obstacle(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
     let Manifest { version, cluster: of, distribution, kubernetes, .. } = manifest;
     if *version > FORMAT {
         return Some("a newer version of nix8s made the backup: use that version to restore it".to_owned());
@@ -212,7 +215,9 @@ pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Vers
 /// Whether a backup is from another cluster with the same name. `own` lists this cluster's known UIDs, in full or shortened as in
 /// backup names: its current UID, and the UID of its last backup. The two differ if the cluster was recreated for a restore.
 pub fn is_of_other_cluster(uid: Option<&str>, own: &[&str]) -> bool {
-    uid.is_some_and(|uid| !own.is_empty() && own.iter().all(|own| own.get(..UID) != uid.get(..UID)))
+    uid.is_some_and(|uid| {
+        !own.is_empty() && own.iter().all(|own| own.get(..UID_PREFIX_LENGTH) != uid.get(..UID_PREFIX_LENGTH))
+    })
 }
 
 /// The amount to add to a snapshot's revision, so that the revision exceeds any that a client has seen. The new revision is the
@@ -248,8 +253,8 @@ mod tests {
         let uid = "1f3a9c2e-8a31-4ba8-9c38-fc1b9a1c9a35";
         let names = [format_name(&prod(), at, None), format_name(&prod(), at, Some(uid))];
         assert_eq!(names, ["prod-20261220T233400Z.tar.gz.age", "prod-20261220T233400Z-1f3a9c2e.tar.gz.age"]);
-        assert_eq!(parse_name(&prod(), &names[0]), Some(Named { at, uid: None }));
-        assert_eq!(parse_name(&prod(), &names[1]), Some(Named { at, uid: Some("1f3a9c2e") }));
+        assert_eq!(parse_name(&prod(), &names[0]), Some(BackupName { at, uid: None }));
+        assert_eq!(parse_name(&prod(), &names[1]), Some(BackupName { at, uid: Some("1f3a9c2e") }));
         let others = [
             "prod-2-20261220T233400Z.tar.gz.age",
             "prod-2-20261220T233400Z-1f3a9c2e.tar.gz.age",
@@ -307,7 +312,7 @@ mod tests {
     fn backups(of: &[&str]) -> Vec<String> {
         let one = |of: &&str| {
             let (day, uid) = of.split_at(1);
-            let uid = (!uid.is_empty()).then(|| uid.repeat(UID));
+            let uid = (!uid.is_empty()).then(|| uid.repeat(UID_PREFIX_LENGTH));
             format_name(&prod(), format!("2026-12-0{day}T00:00:00Z").parse().unwrap(), uid.as_deref())
         };
         of.iter().map(one).collect()
@@ -332,7 +337,7 @@ mod tests {
     #[test]
     fn a_backup_from_the_future_does_not_postpone_the_next_backup() {
         let last = made(5, &[]);
-        assert_eq!(Times::of(Some(&last), made(6, &[]).at).made, Some(last.at));
-        assert_eq!(Times::of(Some(&last), made(4, &[]).at).made, None);
+        assert_eq!(BackupTimes::from_record(Some(&last), made(6, &[]).at).made, Some(last.at));
+        assert_eq!(BackupTimes::from_record(Some(&last), made(4, &[]).at).made, None);
     }
 }

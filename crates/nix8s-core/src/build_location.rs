@@ -12,7 +12,7 @@ pub fn is_built_on_machine(setting: BuildOn, machine: &Machine, platforms: &Know
         BuildOn::Local => false,
         BuildOn::Remote => true,
         BuildOn::Auto => {
-            platforms.known().is_some_and(|here| !here.contains(machine.architecture.nix_system()))
+            platforms.as_option().is_some_and(|here| !here.contains(machine.architecture.nix_system()))
         }
     }
 }

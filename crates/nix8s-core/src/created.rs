@@ -136,9 +136,9 @@ impl Created {
     }
 
     /// Returns the cluster with the recorded addresses filled in; `None` if that changes nothing.
-    pub fn locate(&self, cluster: &Cluster) -> Option<Cluster> {
+    pub fn apply_addresses(&self, cluster: &Cluster) -> Option<Cluster> {
         let moved = |machine: &Arc<Machine>| {
-            let located = self.located(machine)?;
+            let located = self.apply_machine_address(machine)?;
             let is_there = located.ip == machine.ip && located.ssh == machine.ssh && located.vm == machine.vm;
             (!is_there).then(|| (located.name.clone(), Arc::new(located)))
         };
@@ -152,7 +152,7 @@ impl Created {
     }
 
     /// Returns the machine with its recorded address filled in; `None` if the machine has no `vm` settings.
-    fn located(&self, machine: &Machine) -> Option<Machine> {
+    fn apply_machine_address(&self, machine: &Machine) -> Option<Machine> {
         let vm = machine.vm.as_deref()?;
         let created = self.machines.get(&machine.name);
         let ip =
@@ -175,7 +175,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::input::At;
+    use crate::input::DocumentPart;
     use crate::input::Source;
     use crate::input::load;
 
@@ -192,7 +192,7 @@ mod tests {
         });
         let source = Source {
             name: "nix8s.json".to_owned(),
-            at: At::Document,
+            at: DocumentPart::Document,
             bytes: document.to_string().into_bytes(),
         };
         let fleet = load(&[source]).fleet.expect("the document is in order");
@@ -207,7 +207,7 @@ mod tests {
             ]),
             ..Created::default()
         };
-        let cluster = created.locate(cluster).expect("addresses are new");
+        let cluster = created.apply_addresses(cluster).expect("addresses are new");
         let place = |cluster: &Cluster, name: &str| {
             let machine = &cluster.machines[&name.parse::<MachineName>().unwrap()];
             format!("{} {}:{}", machine.ip.unwrap(), machine.ssh.host.as_deref().unwrap(), machine.ssh.port)
@@ -215,11 +215,11 @@ mod tests {
         assert_eq!(place(&cluster, "c-auto"), "192.0.2.1 192.0.2.1:22");
         assert_eq!(place(&cluster, "c-fixed"), "10.0.0.9 10.0.0.9:22");
         assert_eq!(place(&cluster, "c-aside"), "192.0.2.3 gate:2222");
-        assert!(created.locate(&cluster).is_none(), "nothing is new");
+        assert!(created.apply_addresses(&cluster).is_none(), "nothing is new");
         created.machines.remove(&"c-auto".parse::<MachineName>().unwrap());
         created.reported_addresses =
             BTreeMap::from([("c-auto".parse().unwrap(), "192.0.2.77".parse().unwrap())]);
-        let cluster = created.locate(&cluster).expect("it has reported another address");
+        let cluster = created.apply_addresses(&cluster).expect("it has reported another address");
         assert_eq!(place(&cluster, "c-auto"), "192.0.2.77 192.0.2.77:22");
     }
 }

@@ -22,10 +22,10 @@ enum Fact {
 }
 
 /// A function that reads one fact from a discovered machine.
-type Reads = fn(&Discovered) -> Fact;
+type FactReader = fn(&Discovered) -> Fact;
 
 /// The facts that `discovery.rules[].match` can name.
-const FACTS: &[(&str, Reads)] = &[
+const FACTS: &[(&str, FactReader)] = &[
     ("memoryGb", |it| Fact::Number(it.memory_gb())),
     ("cores", |it| Fact::Number(it.cpu.cores as u64)),
     ("threads", |it| Fact::Number(it.cpu.threads as u64)),
@@ -44,9 +44,9 @@ const FACTS: &[(&str, Reads)] = &[
 
 /// Why a rule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoRule {
+pub enum InvalidRule {
     /// The rule names a fact that nix8s does not know.
-    #[error("{0:?} is not a known property of machines; known properties: {known}", known = names())]
+    #[error("{0:?} is not a known property of machines; known properties: {known}", known = join_fact_names())]
     Unknown(String),
     /// The fact is a number, and the rule compares it with something else.
     #[error("{0}: {1:?} is not a number, or a comparison such as >=4 (with >=, <=, > or <)")]
@@ -56,7 +56,7 @@ pub enum NoRule {
     Truth(String, String),
 }
 
-fn names() -> String {
+fn join_fact_names() -> String {
     FACTS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
 }
 
@@ -67,11 +67,11 @@ fn names() -> String {
 pub fn find_template<'r>(
     rules: &'r [DiscoveryRule],
     machine: &Discovered,
-) -> Result<Option<&'r str>, NoRule> {
+) -> Result<Option<&'r str>, InvalidRule> {
     for rule in rules {
         let mut is_it = true;
         for (name, wanted) in &rule.matches {
-            is_it &= matches(name, wanted, machine)?;
+            is_it &= matches_fact(name, wanted, machine)?;
         }
         if is_it {
             return Ok(Some(&rule.assign));
@@ -80,23 +80,22 @@ pub fn find_template<'r>(
     Ok(None)
 }
 
-fn matches(name: &str, wanted: &str, machine: &Discovered) -> Result<bool, NoRule> {
+fn matches_fact(name: &str, wanted: &str, machine: &Discovered) -> Result<bool, InvalidRule> {
     let fact = FACTS.iter().find(|(known, _)| *known == name).map(|(_, fact)| fact(machine));
-    match fact.ok_or_else(|| NoRule::Unknown(name.to_owned()))? {
-        Fact::Number(is) => {
-            compare(is, wanted).ok_or_else(|| NoRule::Number(name.to_owned(), wanted.to_owned()))
-        }
+    match fact.ok_or_else(|| InvalidRule::Unknown(name.to_owned()))? {
+        Fact::Number(is) => evaluate_comparison(is, wanted)
+            .ok_or_else(|| InvalidRule::Number(name.to_owned(), wanted.to_owned())),
         Fact::Truth(is) => match wanted {
             "true" => Ok(is),
             "false" => Ok(!is),
-            _ => Err(NoRule::Truth(name.to_owned(), wanted.to_owned())),
+            _ => Err(InvalidRule::Truth(name.to_owned(), wanted.to_owned())),
         },
         // Firmware spells vendors in several ways: "Dell Inc." matches `dell`.
         Fact::Text(is) => Ok(is.to_lowercase().contains(&wanted.to_lowercase())),
     }
 }
 
-fn compare(is: u64, wanted: &str) -> Option<bool> {
+fn evaluate_comparison(is: u64, wanted: &str) -> Option<bool> {
     let wanted = wanted.trim();
     let number = |text: &str| text.trim().parse::<u64>().ok();
     for (operator, holds) in [

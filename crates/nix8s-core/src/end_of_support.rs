@@ -12,7 +12,7 @@ use crate::model::Version;
 
 /// The end of life of each minor release of Kubernetes, from <https://kubernetes.io/releases/>. After that day, k3s and k0s no
 /// longer get Kubernetes fixes either.
-const KUBERNETES: [(u32, Date); 4] =
+const KUBERNETES_END_OF_LIFE: [(u32, Date); 4] =
     [(34, date(2026, 10, 27)), (35, date(2027, 2, 28)), (36, date(2027, 6, 28)), (37, date(2027, 10, 28))];
 
 /// Kubernetes has three releases a year, so dates that are missing from the table are estimated with this interval.
@@ -96,7 +96,8 @@ impl Release {
             Self::NixOs { year, month: 5 } => date(year, 12, 31),
             Self::NixOs { year, .. } => date(year + 1, 6, 30),
             Self::Kubernetes { minor } => {
-                let nearest = KUBERNETES.into_iter().min_by_key(|(listed, _)| listed.abs_diff(minor));
+                let nearest =
+                    KUBERNETES_END_OF_LIFE.into_iter().min_by_key(|(listed, _)| listed.abs_diff(minor));
                 let (listed, end) = nearest.expect("the table has rows");
                 let releases = i64::from(minor) - i64::from(listed);
                 end.saturating_add((releases * MONTHS_BETWEEN_KUBERNETES_RELEASES).months())
@@ -105,7 +106,7 @@ impl Release {
     }
 
     fn is_estimated(self) -> bool {
-        matches!(self, Self::Kubernetes { minor } if KUBERNETES.iter().all(|(listed, _)| *listed != minor))
+        matches!(self, Self::Kubernetes { minor } if KUBERNETES_END_OF_LIFE.iter().all(|(listed, _)| *listed != minor))
     }
 
     fn advise_upgrade(self, today: Date) -> String {

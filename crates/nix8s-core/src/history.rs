@@ -114,21 +114,21 @@ impl History {
     }
 
     /// The mutable history of a machine, which is created if it does not exist.
-    pub fn machine(&mut self, name: &MachineName) -> &mut MachineHistory {
+    pub fn machine_mut(&mut self, name: &MachineName) -> &mut MachineHistory {
         self.machines.entry(name.clone()).or_default()
     }
 
-    fn begin(&mut self, effect: &Effect, at: Timestamp) {
-        self.started(effect, at);
-        self.objects_started(effect);
+    fn record_start(&mut self, effect: &Effect, at: Timestamp) {
+        self.apply_step_start(effect, at);
+        self.record_objects_start(effect);
     }
 
     /// Updates the history as if a step had started and succeeded, without needing the step's events.
-    pub(crate) fn expect(&mut self, effect: &Effect, at: Timestamp) {
-        self.begin(effect, at);
-        self.done(effect, at);
-        self.objects_done(effect);
-        self.script_done(effect, None, at);
+    pub(crate) fn assume_success(&mut self, effect: &Effect, at: Timestamp) {
+        self.record_start(effect, at);
+        self.apply_step_success(effect, at);
+        self.record_objects_success(effect);
+        self.record_script_success(effect, None, at);
     }
 
     /// Updates the history with one event.
@@ -162,17 +162,17 @@ impl History {
                 self.destroyed = self.destroyed.filter(|_| self.is_under_way);
                 self.retry_secrets();
             }
-            What::Started { effect } => self.begin(effect, at),
+            What::Started { effect } => self.record_start(effect, at),
             What::Done { effect, note, .. } => {
-                self.done(effect, at);
-                self.objects_done(effect);
-                self.script_done(effect, note.as_deref(), at);
+                self.apply_step_success(effect, at);
+                self.record_objects_success(effect);
+                self.record_script_success(effect, note.as_deref(), at);
             }
-            What::Failed { effect, failure } => self.failed(effect, failure, at),
+            What::Failed { effect, failure } => self.record_failure(effect, failure, at),
             What::Recognised { machine, installation, uuid } => {
                 self.record_installation(machine, installation, at);
                 self.record_reinstallation(machine, installation, &event.run);
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.provisioned =
                     Some(Provisioned { installation: installation.clone(), uuid: Some(uuid.clone()), at });
                 // The machine is installed, so earlier failures no longer matter.
@@ -184,11 +184,11 @@ impl History {
                 self.has_had_data = true;
                 // If the result of the machine's join or init step was lost, record the transition now, exactly once.
                 let began = self.first_server.as_ref() == Some(machine) && self.initialized.is_some();
-                let history = self.machine(machine);
-                if history.joining || (began && history.happened(Transition::Join) == 0) {
-                    self.happens(machine, Transition::Join, at);
+                let history = self.machine_mut(machine);
+                if history.joining || (began && history.count_transitions(Transition::Join) == 0) {
+                    self.record_transition(machine, Transition::Join, at);
                 }
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.joined = Some(Joined { role: *role, uid: Some(uid.clone()), at });
                 history.joining = false;
             }
@@ -199,32 +199,32 @@ impl History {
                 self.api_silent_since.get_or_insert(at);
             }
             What::ApiBack => self.api_silent_since = None,
-            What::LostSight { machine } => self.machine(machine).silent_since = Some(at),
+            What::LostSight { machine } => self.machine_mut(machine).silent_since = Some(at),
             What::Sighted { machine } => self.record_answer(machine),
             What::Reboot { machine, batch } => self.request_reboot(machine, batch.as_deref()),
             What::HoldBegan { hold } => self.hold = Some(Arc::clone(hold)),
             What::HoldEnded => self.hold = None,
-            What::NotReady { machine } => self.machine(machine).not_ready_since = Some(at),
+            What::NotReady { machine } => self.machine_mut(machine).not_ready_since = Some(at),
             What::Ready { machine } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.not_ready_since = None;
                 history.restarts = None;
             }
             What::MarkedDelete { machine, lost, replace } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.delete = true;
                 history.lost = *lost;
                 history.replace = *replace;
             }
             What::Undeleted { machine } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.delete = false;
                 history.lost = false;
                 history.replace = false;
                 history.removed = false;
             }
             What::Retry { machine } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.failures.clear();
                 history.bad.clear();
                 history.power_attempt = None;
@@ -237,20 +237,20 @@ impl History {
             }
             // These events are only for display: no plan depends on them.
             What::Held { .. } | What::WaitBegan { .. } | What::WaitEnded { .. } => {}
-            What::HooksKnown { names } => self.know_hooks(names, at),
+            What::HooksKnown { names } => self.record_hooks(names, at),
             What::Rebuild { machine, action } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.rebuild = true;
                 history.rebuild_by = *action;
                 history.held = None;
             }
             What::Renew { machine } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.renew = true;
                 history.failures.remove(&EffectKind::Restart);
             }
             What::Reinstall { machine, scope } => {
-                self.machine(machine).reinstall = *scope;
+                self.machine_mut(machine).reinstall = *scope;
                 self.done_before.remove(machine);
             }
             What::Migrated { from: _, initialized, first_server, machines } => {
@@ -261,22 +261,22 @@ impl History {
                     self.first_server.clone_from(first_server);
                 }
                 for (name, migrated) in machines {
-                    self.migrated(name, migrated, at);
+                    self.record_migrated_machine(name, migrated, at);
                 }
             }
         }
     }
 
     /// Whether any machine that nix8s has installed or adopted is a member, and therefore uses the cluster's secrets.
-    pub fn has_given_secrets(&self) -> bool {
+    pub fn has_members_with_secrets(&self) -> bool {
         let is_managed =
             |history: &MachineHistory| history.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
         self.machines.values().any(|history| is_managed(history) && history.joined.is_some() && !history.lost)
     }
 
     /// Records a machine that cozystack-bootstrap installed. The machine's identity mark and hardware will be observed later.
-    fn migrated(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
-        let history = self.machine(name);
+    fn record_migrated_machine(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
+        let history = self.machine_mut(name);
         history.installs = history.installs.max(1);
         let installation = format!("migrated-{name}");
         history.provisioned.get_or_insert(Provisioned { installation, uuid: None, at });
@@ -296,7 +296,7 @@ impl History {
     /// that was started. In that case the reinstallation is already done, and the log lacks its events, for example because the
     /// log was restored from a backup. One approval never erases a machine twice.
     fn record_reinstallation(&mut self, name: &MachineName, found: &str, run: &str) {
-        let history = self.machine(name);
+        let history = self.machine_mut(name);
         let known = history.provisioned.as_ref().map(|known| &known.installation).or(history.before.as_ref());
         if known.is_some_and(|known| known != found) && history.reinstall.take().is_some() {
             self.done_before.insert(name.clone(), run.to_owned());
@@ -307,11 +307,11 @@ impl History {
     /// Derives the lost result of an installation from the machine's identity mark. If the mark has the id of that installation,
     /// the installation succeeded. An earlier mark means that nothing was erased, so the approval to erase is not used up.
     fn record_installation(&mut self, name: &MachineName, found: &str, at: Timestamp) {
-        let history = self.machine(name);
+        let history = self.machine_mut(name);
         match history.installing.take() {
             Some(begun) if begun == found => {
                 history.reinstall = None;
-                self.happens(name, Transition::Provision, at);
+                self.record_transition(name, Transition::Provision, at);
             }
             Some(_) => {
                 self.installed.remove(name);
@@ -322,19 +322,25 @@ impl History {
 
     /// Records that virtual machines are created or destroyed. The history of a virtual machine does not apply to its
     /// successor; a machine that still exists is recognised by its mark.
-    fn created(&mut self, new: &BTreeSet<MachineName>, changes: &[ResourceChange], at: Timestamp) {
+    fn record_vm_changes(&mut self, new: &BTreeSet<MachineName>, changes: &[ResourceChange], at: Timestamp) {
         for name in new {
             let mut all = changes.iter().filter(|change| change.machine.as_ref() == Some(name));
             let is_gone = all.all(|change| change.does == ResourceAction::Delete);
-            let history = self.machine(name);
+            let history = self.machine_mut(name);
             let MachineHistory { installs, removed, .. } = *history;
             let created = (!is_gone).then_some(at);
             *history = MachineHistory { installs, removed, created, ..MachineHistory::default() };
         }
     }
 
-    fn provisioned(&mut self, name: &MachineName, id: &str, hardware: Option<&Hardware>, at: Timestamp) {
-        self.machine(name).provisioned =
+    fn record_provisioning(
+        &mut self,
+        name: &MachineName,
+        id: &str,
+        hardware: Option<&Hardware>,
+        at: Timestamp,
+    ) {
+        self.machine_mut(name).provisioned =
             Some(Provisioned { installation: id.to_owned(), uuid: hardware.map(|h| h.uuid.clone()), at });
     }
 

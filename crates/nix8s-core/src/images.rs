@@ -79,7 +79,7 @@ impl ImageName {
     /// The name under which containerd finds the image in a mirror with this URL. A tag keeps the registry's garbage
     /// collection from deleting a pinned image.
     pub fn to_name_in_mirror(&self, mirror: &str) -> String {
-        let ((host, project), (_, rest)) = (split_server(mirror), self.split_registry());
+        let ((host, project), (_, rest)) = (split_mirror_url(mirror), self.split_registry());
         match rest.split_once('@') {
             Some((repository, digest)) => {
                 format!(
@@ -99,7 +99,7 @@ impl ImageName {
 
 /// Splits the URL of a mirror into its host with the port, and its project, which is empty or begins with a slash.
 /// `nix/access/registries.nix` does the same.
-pub fn split_server(url: &str) -> (&str, &str) {
+pub fn split_mirror_url(url: &str) -> (&str, &str) {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest).trim_end_matches('/');
     let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     (
@@ -179,7 +179,7 @@ mod tests {
             pinned.to_name_in_mirror("http://10.0.0.2:5000/v2"),
             "10.0.0.2:5000/cilium/cilium:sha256-ab"
         );
-        assert_eq!(split_server("https://example.com/v2x"), ("example.com", "/v2x"));
+        assert_eq!(split_mirror_url("https://example.com/v2x"), ("example.com", "/v2x"));
     }
 
     #[test]

@@ -56,7 +56,7 @@ use Stage::*;
 
 impl Stage {
     /// How long a machine may stay in this stage before it is reported as stuck. `None` means no limit.
-    pub fn limit(self) -> Option<Duration> {
+    pub fn time_limit(self) -> Option<Duration> {
         let minutes = match self {
             Ready | Gone | Discovered | Error => return None,
             Pending => 60,
@@ -102,7 +102,7 @@ const STALE_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
 /// The stage of a machine, and the system that it should run.
 #[derive(Debug, Clone, Copy)]
-pub struct Life<'a> {
+pub struct MachineStage<'a> {
     /// The machine's name.
     pub machine: &'a MachineName,
     /// The stage that the machine has reached.
@@ -117,7 +117,7 @@ pub fn list_machine_stages<'a>(
     seen: &'a Observed,
     plan: &Plan,
     approval: &'a Approval,
-) -> Vec<Life<'a>> {
+) -> Vec<MachineStage<'a>> {
     let cx = crate::reconcile::build_context(cluster, seen, plan.at, approval);
     let mut kinds: BTreeMap<&MachineName, Vec<EffectKind>> = BTreeMap::new();
     for step in &plan.steps {
@@ -128,18 +128,18 @@ pub fn list_machine_stages<'a>(
     let none = Vec::new();
     let life = |view: &MachineView<'a>| {
         let planned = kinds.get(view.name).unwrap_or(&none);
-        Life { machine: view.name, stage: stage(&cx, view, planned), wanted: view.wanted }
+        MachineStage { machine: view.name, stage: derive_stage(&cx, view, planned), wanted: view.wanted }
     };
     cx.views.values().map(life).collect()
 }
 
-fn gave_up(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
+fn has_failed_permanently(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
     view.history.failures.values().any(is_given_up)
-        || crate::reconcile::assessment::bootstrap::has_failed(cx, view)
+        || crate::reconcile::assessment::bootstrap::has_failed_script(cx, view)
 }
 
-fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -> Stage {
-    if gave_up(cx, view) {
+fn derive_stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -> Stage {
+    if has_failed_permanently(cx, view) {
         return Error;
     }
     match view.situation {
@@ -156,7 +156,7 @@ fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -
         Situation::Skip | Situation::Paused => {
             view.node_seen().map_or(Pending, |n| if n.ready { Ready } else { Joined })
         }
-        Situation::WrongKey | Situation::Silent => silent(cx, view),
+        Situation::WrongKey | Situation::Silent => derive_unreachable_stage(cx, view),
         Situation::NotThereYet => Pending,
         Situation::Provision(_) if planned.contains(&EffectKind::Install) => Provisioning,
         Situation::Provision(_)
@@ -177,7 +177,7 @@ fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -
     }
 }
 
-fn silent(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Stage {
+fn derive_unreachable_stage(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Stage {
     let stale = view.history.silent_since.is_some_and(|since| cx.now >= since + STALE_AFTER);
     match (stale, view.node_seen()) {
         (true, _) if view.was_provisioned() => Stale,

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Role;
-use crate::observed::ApiSeen;
+use crate::observed::ObservedApi;
 
 /// The content of `/var/lib/nix8s/membership.json`, the same on every machine of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ struct Host<'a> {
 
 /// Renders the membership data of a cluster: every configured machine, and every member that has not left yet, each at the address
 /// of its Node. Firewalls block machines that are not listed.
-pub fn render(cluster: &Cluster, api: Option<&ApiSeen>) -> Membership {
+pub fn render_membership(cluster: &Cluster, api: Option<&ObservedApi>) -> Membership {
     let ip = |name, configured| api.and_then(|api| api.nodes.get(name)?.ip).or(configured);
     let configured = cluster.machines.values().map(|m| Host {
         ip: ip(&m.name, m.ip),
@@ -68,7 +68,7 @@ pub fn render(cluster: &Cluster, api: Option<&ApiSeen>) -> Membership {
         vip: cluster.ha.vip,
     };
     let content = serde_json::to_string(&document).expect("names, addresses and numbers");
-    Membership { digest: crate::digest::of(content.as_bytes()), content }
+    Membership { digest: crate::digest::short_sha256(content.as_bytes()), content }
 }
 
 #[cfg(test)]

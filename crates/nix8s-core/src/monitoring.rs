@@ -137,41 +137,49 @@ struct Panel {
     unit: &'static str,
 }
 
-const fn number(title: &'static str, shows: &'static str, unit: &'static str) -> Panel {
+const fn stat_panel(title: &'static str, shows: &'static str, unit: &'static str) -> Panel {
     Panel { title, is_number: true, shows, legend: "{{cluster}}", unit }
 }
 
-const fn history(title: &'static str, shows: &'static str, legend: &'static str) -> Panel {
+const fn time_series_panel(title: &'static str, shows: &'static str, legend: &'static str) -> Panel {
     Panel { title, is_number: false, shows, legend, unit: "short" }
 }
 
 const PANELS: &[Panel] = &[
-    number("As configured", "nix8s_converged{cluster=~\"$cluster\"}", "bool_yes_no"),
-    number("Needs attention", "nix8s_waits_for_a_person{cluster=~\"$cluster\"}", "short"),
-    number("Newest backup", "time() - (nix8s_last_backup_timestamp_seconds{cluster=~\"$cluster\"} > 0)", "s"),
-    number(
+    stat_panel("As configured", "nix8s_converged{cluster=~\"$cluster\"}", "bool_yes_no"),
+    stat_panel("Needs attention", "nix8s_waits_for_a_person{cluster=~\"$cluster\"}", "short"),
+    stat_panel(
+        "Newest backup",
+        "time() - (nix8s_last_backup_timestamp_seconds{cluster=~\"$cluster\"} > 0)",
+        "s",
+    ),
+    stat_panel(
         "Certificates expire in",
         "(nix8s_certificates_end_timestamp_seconds{cluster=~\"$cluster\"} > 0) - time()",
         "s",
     ),
-    history(
+    time_series_panel(
         "Machines by stage",
         "sum by (cluster, stage) (nix8s_machines{cluster=~\"$cluster\"})",
         "{{cluster}} {{stage}}",
     ),
-    history("Blocked by cause", "nix8s_waits{cluster=~\"$cluster\"}", "{{cluster}} {{cause}}"),
-    history(
+    time_series_panel("Blocked by cause", "nix8s_waits{cluster=~\"$cluster\"}", "{{cluster}} {{cause}}"),
+    time_series_panel(
         "Steps per hour",
         "sum by (cluster, result) (increase(nix8s_steps_total{cluster=~\"$cluster\"}[1h]))",
         "{{cluster}} {{result}}",
     ),
-    history("Clusters of the operator by phase", "nico_clusters_by_phase", "{{namespace}} {{phase}}"),
-    history(
+    time_series_panel(
+        "Clusters of the operator by phase",
+        "nico_clusters_by_phase",
+        "{{namespace}} {{phase}}",
+    ),
+    time_series_panel(
         "Ready nodes of the operator's clusters",
         "nico_cluster_control_plane_nodes{status=\"ready\"} + on (namespace, cluster) nico_cluster_worker_nodes{status=\"ready\"}",
         "{{namespace}}/{{cluster}}",
     ),
-    history("Machines of the operator that respond", "nio_machines_discoverable", "{{namespace}}"),
+    time_series_panel("Machines of the operator that respond", "nio_machines_discoverable", "{{namespace}}"),
 ];
 
 /// The alerts, for the Prometheus operator.

@@ -24,7 +24,7 @@ use crate::history::History;
 use crate::model::MachineName;
 use crate::model::StorePath;
 use crate::model::Version;
-use crate::objects::SetSeen;
+use crate::objects::ObservedObjectSet;
 use crate::procedure::ProcedureRecord;
 use crate::secret::Secret;
 pub use crate::system::Foundation;
@@ -32,15 +32,15 @@ pub use crate::system::System;
 pub use etcd::EtcdData;
 pub use etcd::EtcdMember;
 pub use etcd::Outage;
-pub use etcd::compute_majority;
+pub use etcd::compute_quorum;
 pub use etcd::is_healthy_voter;
 pub use etcd::is_needed_for_quorum;
 pub use etcd::list_voters;
 pub use etcd::predict_outage;
-pub use layout::OtherLayout;
+pub use layout::LayoutChange;
 pub use managed::CORDON_ANNOTATION;
 pub use managed::MANAGED_ANNOTATION;
-pub use managed::Managed;
+pub use managed::ManagedMetadata;
 pub use managed::PAUSED_ANNOTATION;
 pub use volume::CopyState;
 pub use volume::Volume;
@@ -57,7 +57,7 @@ pub enum Known<T> {
 
 impl<T> Known<T> {
     /// The fact, if it is known.
-    pub fn known(&self) -> Option<&T> {
+    pub fn as_option(&self) -> Option<&T> {
         match self {
             Self::Unknown => None,
             Self::Known(fact) => Some(fact),
@@ -71,9 +71,9 @@ pub struct Observed {
     /// When the observation began.
     pub at: Timestamp,
     /// Every machine in the configuration, and every machine that nix8s has provisioned and not forgotten.
-    pub machines: BTreeMap<MachineName, MachineSeen>,
+    pub machines: BTreeMap<MachineName, ObservedMachine>,
     /// What the API server reports; unknown if it does not answer.
-    pub api: Known<ApiSeen>,
+    pub api: Known<ObservedApi>,
     /// Systems that machines should run, evaluated at `wanted_version`.
     pub wanted: Known<BTreeMap<MachineName, System>>,
     /// The Kubernetes version that `wanted` was evaluated for: the configured version, or the next minor version on the way there.
@@ -91,7 +91,7 @@ pub struct Observed {
     /// Machines that Terraform or Lima created.
     pub created: Created,
     /// The age of the backups that nix8s knows.
-    pub backup: crate::backup::Times,
+    pub backup: crate::backup::BackupTimes,
     /// The history, read from events.
     pub history: History,
 }
@@ -100,7 +100,7 @@ impl Observed {
     /// Replaces the configured systems by the held systems, if the cluster is held at an earlier run.
     pub fn apply_hold(&mut self) {
         let Some(hold) = &self.history.hold else { return };
-        let mut wanted = self.wanted.known().cloned().unwrap_or_default();
+        let mut wanted = self.wanted.as_option().cloned().unwrap_or_default();
         // A machine that is about to be installed again has lost its earlier systems.
         let is_installed = |name: &MachineName| {
             let probe = self.machines.get(name).and_then(|machine| machine.probe.as_ref());
@@ -125,17 +125,17 @@ impl Observed {
 
 /// One observation of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MachineSeen {
+pub struct ObservedMachine {
     /// The result of the SSH connection.
-    pub reach: Reach,
-    /// The machine's probe. Present only if `reach` is [`Reach::Answered`].
+    pub reach: SshReachability,
+    /// The machine's probe. Present only if `reach` is [`SshReachability::Answered`].
     pub probe: Option<Probe>,
 }
 
 /// How a machine answered over SSH.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Reach {
+pub enum SshReachability {
     /// No connection was attempted, or the address is unknown.
     Unknown,
     /// The connection was refused.
@@ -179,7 +179,7 @@ pub struct Probe {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equipment: Option<Arc<Equipment>>,
     /// The identity mark, read from the ESP or from `/var/lib/nix8s/identity.json`.
-    pub mark: Option<Mark>,
+    pub mark: Option<IdentityMark>,
     /// The running system; only on NixOS.
     pub running: Option<System>,
     /// The system that the next reboot starts; `None` if it is unknown.
@@ -269,12 +269,12 @@ pub struct Probe {
     pub clock: Option<i64>,
     /// The free space at some paths.
     #[serde(default)]
-    pub space: Vec<Space>,
+    pub space: Vec<DiskSpace>,
 }
 
 /// The free space in the file system of a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Space {
+pub struct DiskSpace {
     /// The path that was checked.
     pub path: String,
     /// Free space, in bytes.
@@ -283,7 +283,7 @@ pub struct Space {
     pub size: u64,
 }
 
-impl Space {
+impl DiskSpace {
     /// Whether Kubernetes or etcd stores data at this path.
     pub fn is_for_kubernetes(&self) -> bool {
         self.path.starts_with("/var/lib")
@@ -298,7 +298,7 @@ impl Probe {
     }
 
     /// The probe of a machine about which nothing else is known: no mark, no system, no Kubernetes.
-    pub fn bare(os: Os, hardware: Hardware) -> Self {
+    pub fn new(os: Os, hardware: Hardware) -> Self {
         Self {
             os,
             hardware,
@@ -367,7 +367,7 @@ impl Os {
 
 /// The identity mark that an installation writes to the machine.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Mark {
+pub struct IdentityMark {
     /// The cluster that the machine was installed for.
     pub cluster: String,
     /// The name under which the machine was installed.
@@ -386,9 +386,9 @@ fn has_booted() -> bool {
 
 /// What the API server reports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ApiSeen {
+pub struct ObservedApi {
     /// Node objects by name. Names that are not DNS labels cannot belong to nix8s and are left out.
-    pub nodes: BTreeMap<MachineName, NodeSeen>,
+    pub nodes: BTreeMap<MachineName, ObservedNode>,
     /// Installed releases of platforms, by name.
     pub platforms: BTreeMap<String, String>,
     /// Why the platform is not ready. Before an upgrade, the releases of the platform's tenants are checked as well.
@@ -396,7 +396,7 @@ pub struct ApiSeen {
     pub unready_packages: Option<String>,
     /// The state of object sets, by name: those that are configured, and those that were applied before.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub objects: BTreeMap<String, SetSeen>,
+    pub objects: BTreeMap<String, ObservedObjectSet>,
     /// kubeadm: the version in the ClusterConfiguration. `kubeadm upgrade apply` writes this version when it upgrades the first
     /// control plane, and every other machine is then upgraded to this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -408,7 +408,7 @@ pub struct ApiSeen {
 
 /// A Node object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeSeen {
+pub struct ObservedNode {
     /// `metadata.uid`: another uid means another node.
     pub uid: String,
     /// `status.addresses`: the address for other nodes (InternalIP).
@@ -433,7 +433,7 @@ pub struct NodeSeen {
     pub taints: BTreeSet<String>,
 }
 
-impl NodeSeen {
+impl ObservedNode {
     /// Whether the user has paused the node with `node drain`. The pause is stored on the Node, so every nix8s process sees it.
     pub fn is_paused(&self) -> bool {
         self.cordon == Cordon::Foreign && self.annotations.contains_key(PAUSED_ANNOTATION)

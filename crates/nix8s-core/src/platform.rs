@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::model::Platform;
 use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
-use crate::objects::check_readiness;
+use crate::objects::find_unready_reason;
 
 /// The name of the platform in the configuration.
 pub const NAME: &str = "cozystack";
@@ -20,13 +20,13 @@ pub const NAME: &str = "cozystack";
 pub const PACKAGE: &str = "cozystack.cozystack-platform";
 
 /// The name of the operator's Deployment.
-const OPERATOR: &str = "cozystack-operator";
+const OPERATOR_DEPLOYMENT: &str = "cozystack-operator";
 
 /// The namespace of the operator.
 const NAMESPACE: &str = "cozy-system";
 
 /// The environment variable with the operator's release.
-const VERSION: &str = "COZYSTACK_VERSION";
+const VERSION_VARIABLE: &str = "COZYSTACK_VERSION";
 
 /// A Cozystack release: the operator and the packages that the operator installs, pinned as in Cozystack's own installer.
 #[derive(Debug)]
@@ -90,13 +90,13 @@ pub fn build_installer(release: &Release, api: Option<SocketAddr>) -> Platform {
             "subjects": [account],
             "roleRef": role,
         }),
-        operator(release, api),
+        build_operator_deployment(release, api),
     ];
     Platform { name: NAME.to_owned(), version: release.version.to_owned(), objects }
 }
 
 /// The operator's Deployment. It runs before there is a pod network, so it tolerates nodes that are not Ready.
-fn operator(release: &Release, api: Option<SocketAddr>) -> Value {
+fn build_operator_deployment(release: &Release, api: Option<SocketAddr>) -> Value {
     let labels = json!({ "app": "cozystack-operator" });
     let tolerated = [
         "node.kubernetes.io/not-ready",
@@ -104,7 +104,7 @@ fn operator(release: &Release, api: Option<SocketAddr>) -> Value {
         "node.cilium.io/agent-not-ready",
         "node.cloudprovider.kubernetes.io/uninitialized",
     ];
-    let mut env = vec![json!({ "name": VERSION, "value": format!("v{}", release.version) })];
+    let mut env = vec![json!({ "name": VERSION_VARIABLE, "value": format!("v{}", release.version) })];
     // Without a pod network, the operator cannot use the API's Service.
     if let Some(api) = api {
         env.push(json!({ "name": "KUBERNETES_SERVICE_HOST", "value": api.ip().to_string() }));
@@ -134,7 +134,7 @@ fn operator(release: &Release, api: Option<SocketAddr>) -> Value {
     json!({
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": { "name": OPERATOR, "namespace": NAMESPACE },
+        "metadata": { "name": OPERATOR_DEPLOYMENT, "namespace": NAMESPACE },
         "spec": {
             "replicas": 1,
             "selector": { "matchLabels": labels },
@@ -155,7 +155,7 @@ pub fn build_cilium_node(name: &str, address: IpAddr) -> Value {
 /// Identifies the operator's Deployment.
 pub fn operator_id() -> ObjectId {
     let kind = ObjectKind::new("apps/v1", "Deployment");
-    ObjectId { kind, namespace: Some(NAMESPACE.to_owned()), name: OPERATOR.to_owned() }
+    ObjectId { kind, namespace: Some(NAMESPACE.to_owned()), name: OPERATOR_DEPLOYMENT.to_owned() }
 }
 
 /// Identifies the Package.
@@ -167,7 +167,7 @@ pub fn package_id() -> ObjectId {
 /// The release of an operator, including one that the user installed.
 pub fn read_operator_version(operator: &Value) -> Option<String> {
     let container = &operator["spec"]["template"]["spec"]["containers"][0];
-    let variable = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
+    let variable = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION_VARIABLE)?;
     variable["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
 }
 
@@ -179,7 +179,7 @@ pub fn migrations_id() -> ObjectId {
 
 /// Describes the progress of the migrations to a release, if any are left. Until the migrations begin, all objects are still Ready
 /// from the previous release.
-pub fn check_migrations(version: &str, migrations: &Value) -> Option<String> {
+pub fn describe_pending_migrations(version: &str, migrations: &Value) -> Option<String> {
     let (done, last) =
         (migrations["data"]["version"].as_str()?.parse::<u32>().ok()?, find_release(version)?.migration);
     (done < last).then(|| format!("{done} of {last} migrations have run"))
@@ -200,7 +200,7 @@ pub fn release_kind() -> ObjectKind {
 
 /// Which HelmReleases must be ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Releases {
+pub enum ReleaseScope {
     /// The releases of Cozystack itself.
     OfThePlatform,
     /// The releases of Cozystack and of its tenants, which an upgrade migrates.
@@ -209,14 +209,14 @@ pub enum Releases {
 
 /// If any release is not ready, returns the number of ready releases and the problem of one unready release. Prefers a release
 /// that does not just wait for a dependency.
-pub fn check_releases_ready(releases: &[Value], which: Releases) -> Option<String> {
+pub fn describe_unready_releases(releases: &[Value], which: ReleaseScope) -> Option<String> {
     let matters = |id: &ObjectId| {
-        which == Releases::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))
+        which == ReleaseScope::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))
     };
     let active = releases.iter().filter(|live| live["spec"]["suspend"] != true);
     let all: Vec<_> =
-        active.filter_map(|live| Some((ObjectId::of(live).ok().filter(matters)?, live))).collect();
-    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", check_readiness(id, live)?));
+        active.filter_map(|live| Some((ObjectId::from_object(live).ok().filter(matters)?, live))).collect();
+    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", find_unready_reason(id, live)?));
     let unready: Vec<String> = all.iter().filter_map(why).collect();
     let first = unready.iter().min_by_key(|why| why.contains("dependency '"))?;
     Some(format!("{} of {} releases are ready; {first}", all.len() - unready.len(), all.len()))
@@ -240,16 +240,16 @@ mod tests {
             release("cozy-system", "False", "pre-upgrade hooks failed"),
         ];
         assert_eq!(
-            check_releases_ready(&all, Releases::OfThePlatform).unwrap(),
+            describe_unready_releases(&all, ReleaseScope::OfThePlatform).unwrap(),
             "1 of 3 releases are ready; HelmRelease cozy-system/a: it is not Ready: pre-upgrade hooks failed"
         );
-        assert_eq!(check_releases_ready(&all[..2], Releases::OfThePlatform), None);
-        assert!(check_releases_ready(&all[..2], Releases::All).unwrap().ends_with("no quota"));
+        assert_eq!(describe_unready_releases(&all[..2], ReleaseScope::OfThePlatform), None);
+        assert!(describe_unready_releases(&all[..2], ReleaseScope::All).unwrap().ends_with("no quota"));
     }
 
     #[test]
     fn an_upgrade_is_not_finished_before_its_last_migration() {
-        let left = |done: &str| check_migrations("1.6.2", &json!({ "data": { "version": done } }));
+        let left = |done: &str| describe_pending_migrations("1.6.2", &json!({ "data": { "version": done } }));
         assert_eq!((left("45").as_deref(), left("54")), (Some("45 of 54 migrations have run"), None));
     }
 
@@ -258,7 +258,7 @@ mod tests {
         let api = "10.0.0.9:6443".parse().unwrap();
         let platform = build_installer(&RELEASES[0], Some(api));
         let operator = platform.objects.last().unwrap();
-        assert_eq!(ObjectId::of(operator).unwrap(), operator_id());
+        assert_eq!(ObjectId::from_object(operator).unwrap(), operator_id());
         assert_eq!(read_operator_version(operator), Some(platform.version));
         assert!(operator.to_string().contains(r#"{"name":"KUBERNETES_SERVICE_HOST","value":"10.0.0.9"}"#));
     }

@@ -21,16 +21,16 @@ use crate::model::Machine;
 use crate::tool::nix;
 
 /// The directory of the flake with the project's files that the document names.
-pub const PROJECT: &str = "project";
+pub const PROJECT_DIRECTORY: &str = "project";
 
 /// The flake's directory with the nix8s binary for each architecture, for images that include the binary.
-pub const PROGRAMS: &str = "program";
+pub const BINARIES_DIRECTORY: &str = "program";
 
 /// The name of the lock file in a project. In the generated flake, this file is `flake.lock`.
-pub const LOCK: &str = "nix8s.lock";
+pub const LOCK_FILE: &str = "nix8s.lock";
 
 /// The names which show that a `flake.nix` next to the YAML defines the systems itself, and not only a development shell or CI.
-pub const GIVES_SYSTEMS: [&str; 3] = ["nix8sSystems", "fromDocument", "fromClusterNix"];
+pub const SYSTEM_FLAKE_MARKERS: [&str; 3] = ["nix8sSystems", "fromDocument", "fromClusterNix"];
 
 /// The files of the generated flake, except the Nix files of nix8s, by path. `document` is what systems are
 /// built from.
@@ -49,7 +49,7 @@ pub fn render_files(document: &Json) -> BTreeMap<String, String> {
   outputs = {{ self, nixpkgs, disko }}:
     (import \"${{builtins.path {{ path = ./nix; name = \"nix8s\"; }}}}/lib\" {{
       inherit nixpkgs disko;
-      package = import ./nix/lib/program.nix {{ inherit nixpkgs; folder = ./{PROGRAMS}; }};
+      package = import ./nix/lib/program.nix {{ inherit nixpkgs; folder = ./{BINARIES_DIRECTORY}; }};
     }}).fromGeneratedFiles ./.;
 }}
 "
@@ -59,7 +59,7 @@ pub fn render_files(document: &Json) -> BTreeMap<String, String> {
 
 /// Computes the digests of a generated flake. `flake` has all of its files except for the lock file.
 pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'_>) -> Sources {
-    let prefix = format!("{PROJECT}/");
+    let prefix = format!("{PROJECT_DIRECTORY}/");
     let project: ProjectFiles<'_> = flake
         .iter()
         .filter_map(|(path, bytes)| Some((path.strip_prefix(&prefix)?.to_owned(), *bytes)))
@@ -73,7 +73,7 @@ pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'
         let hardware = machine.hardware.as_deref().filter(|file| has_file(&project, file));
         let visible = known
             .entry(modules.chain(hardware).collect())
-            .or_insert_with_key(|modules| VisibleFiles::of_modules(&project, modules.iter().copied()));
+            .or_insert_with_key(|modules| VisibleFiles::for_modules(&project, modules.iter().copied()));
         machines.insert(machine.name.clone(), visible.clone());
     }
     // The lock file has the release of nixpkgs, so only the rest of flake.nix counts as a file of nix8s.
@@ -90,7 +90,7 @@ pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'
 /// The generated `flake.nix` of a cluster with `systemsFrom`, which adds the outputs for nix8s to the user's flake.
 pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
     let describe = |machine: &Machine| {
-        let is_installed = machine.install && machine.provisioner.is_by_anywhere();
+        let is_installed = machine.install && machine.provisioner.uses_nixos_anywhere();
         json!({ "name": machine.name, "member": machine.member, "role": machine.role, "disks": machine.disks.custom, "isInstalled": is_installed })
     };
     let machines: Json =
@@ -110,14 +110,14 @@ pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
 }
 
 /// The name to which the user's `flake.nix` is moved when nix8s puts a wrapper flake in its place.
-pub const OWN: &str = "nix8s-own-flake.nix";
+pub const USER_FLAKE_FILE: &str = "nix8s-own-flake.nix";
 
 /// The directory with the Nix files of nix8s, next to the wrapper flake.
-pub const SHIPPED: &str = ".nix8s";
+pub const SHIPPED_DIRECTORY: &str = ".nix8s";
 
 /// A system in a user's flake, and the machine that should run it.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted<'a> {
+pub struct WrappedSystem<'a> {
     /// The name under `nixosConfigurations`.
     pub output: &'a str,
     /// The name of the machine's single-member cluster.
@@ -132,18 +132,18 @@ pub struct Wanted<'a> {
 
 /// Renders a `flake.nix` that wraps the user's flake. The wrapper has the same inputs and outputs, and adds the outputs that nix8s
 /// reads.
-pub fn render_wrapper_flake(inputs: &Json, wanted: Wanted<'_>) -> String {
+pub fn render_wrapper_flake(inputs: &Json, wanted: WrappedSystem<'_>) -> String {
     let inputs = crate::export::nix::format_expression(inputs, 1);
     let [output, cluster, machine] = [wanted.output, wanted.cluster, wanted.machine].map(nix::quote_string);
     let [version, provisioner] = [wanted.version, wanted.provisioner].map(nix::quote_string);
     format!(
-        "# Written by nix8s around the repository's own flake, which is in {OWN}. nix8sSystems is what it reads.
+        "# Written by nix8s around the repository's own flake, which is in {USER_FLAKE_FILE}. nix8sSystems is what it reads.
 {{
   inputs = {inputs};
 
   outputs = inputs:
-    let own = (import ./{OWN}).outputs inputs; in
-    own // import ./{SHIPPED}/lib/configuration.nix {{
+    let own = (import ./{USER_FLAKE_FILE}).outputs inputs; in
+    own // import ./{SHIPPED_DIRECTORY}/lib/configuration.nix {{
       nixosConfigurations = own.nixosConfigurations or {{ }};
       name = {output};
       cluster = {cluster};
@@ -182,7 +182,7 @@ pub fn read_locked_branch(lock: &str) -> Option<String> {
     lock["nodes"]["nixpkgs"]["original"]["ref"].as_str().map(str::to_owned)
 }
 
-/// Lists the entries that [`PROJECT`] must contain: the top-level file or directory of every module that the document names,
+/// Lists the entries that [`PROJECT_DIRECTORY`] must contain: the top-level file or directory of every module that the document names,
 /// because modules import files next to them.
 ///
 /// # Errors
@@ -261,7 +261,7 @@ mod tests {
     fn a_flake_around_another_one_has_its_inputs() {
         let inputs =
             json!({ "nixpkgs": { "url": "github:NixOS/nixpkgs" }, "a": { "flake": false, "url": "x" } });
-        let wanted = Wanted {
+        let wanted = WrappedSystem {
             output: "web",
             cluster: "site",
             machine: "m1",

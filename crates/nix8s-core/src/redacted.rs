@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn a_command_is_printed_without_its_secrets() {
-        let mut command = crate::tool::Command::here(["cat"], crate::tool::SHORT).reading("hunter2");
+        let mut command =
+            crate::tool::Command::local(["cat"], crate::tool::SHORT_TIMEOUT).with_stdin("hunter2");
         command.files.insert("key".to_owned(), crate::secret::delivery::File::private("hunter3"));
         assert!(!format!("{command:?}").contains("hunter"), "{command:?}");
     }

@@ -21,7 +21,7 @@ enum Condition {
 /// The error for a malformed selector.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a selector such as label:zone=a, template:gpu or role:worker")]
-pub struct NoSelector(String);
+pub struct InvalidSelector(String);
 
 /// Whether an argument is meant as a selector. No name of a machine has a colon.
 pub fn is_selector(argument: &str) -> bool {
@@ -44,10 +44,10 @@ impl Selector {
 }
 
 impl FromStr for Selector {
-    type Err = NoSelector;
+    type Err = InvalidSelector;
 
-    fn from_str(text: &str) -> Result<Self, NoSelector> {
-        let parse = |part: &str| parse_condition(part).ok_or_else(|| NoSelector(part.to_owned()));
+    fn from_str(text: &str) -> Result<Self, InvalidSelector> {
+        let parse = |part: &str| parse_condition(part).ok_or_else(|| InvalidSelector(part.to_owned()));
         text.split(',').map(parse).collect::<Result<_, _>>().map(Self)
     }
 }
@@ -73,7 +73,10 @@ mod tests {
     #[test]
     fn a_malformed_condition_is_named() {
         for wrong in ["zone=a", "label:", "label:zone!=a", "role:server", "lable:zone=a", ""] {
-            assert_eq!(format!("role:worker,{wrong}").parse::<Selector>(), Err(NoSelector(wrong.to_owned())));
+            assert_eq!(
+                format!("role:worker,{wrong}").parse::<Selector>(),
+                Err(InvalidSelector(wrong.to_owned()))
+            );
         }
     }
 

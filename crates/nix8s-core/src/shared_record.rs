@@ -39,7 +39,7 @@ impl SharedRecord {
     }
 
     /// Creates the empty record that replaces this record when the cluster has been destroyed.
-    pub fn start_again(&self, now: Timestamp) -> Self {
+    pub fn create_successor(&self, now: Timestamp) -> Self {
         let created = now.max(self.created.checked_add(jiff::SignedDuration::from_secs(1)).unwrap_or(now));
         Self { follows_destroy: true, ..Self::new(self.cluster.clone(), created) }
     }
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn a_destruction_voids_earlier_facts_whatever_the_clock_says() {
         let mut old = make_record(&[(1, 1), (1, 2)]);
-        let mut new = old.start_again(Timestamp::MIN);
+        let mut new = old.create_successor(Timestamp::MIN);
         assert_eq!(new.merge(old.clone()), []);
         assert_eq!(old.merge(new), [make_fact((1, 2)).to_empty()]);
     }

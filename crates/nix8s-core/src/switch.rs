@@ -14,7 +14,7 @@ use crate::model::Reboot;
 use crate::model::StorePath;
 
 /// The file on a machine that records the switch that has not been confirmed or rolled back yet.
-pub const UNCONFIRMED: &str = "/var/lib/nix8s/switch/armed.json";
+pub const PENDING_SWITCH_FILE: &str = "/var/lib/nix8s/switch/armed.json";
 
 /// The state on the machine while a switch is unconfirmed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct PendingSwitch {
     /// The previous default for booting.
     pub default: StorePath,
     /// How the system is activated.
-    pub way: Way,
+    pub way: ActivationMethod,
     /// Whether the default for booting stays the same, even after a confirmation.
     #[serde(default)]
     pub test: bool,
@@ -55,16 +55,16 @@ pub struct PendingSwitch {
 /// How long a system that was activated without a reboot waits for its confirmation, in seconds. nix8s tries
 /// to confirm every few seconds; a network switch may need half a minute before a port that was down forwards
 /// again (IEEE 802.1D: twice 15 s).
-pub const CONFIRMED_WITHIN: u64 = 120;
+pub const LIVE_CONFIRM_TIMEOUT_S: u64 = 120;
 
 /// How long a booted system waits for its confirmation, in seconds: services of a large machine may take
 /// minutes to let nix8s in.
-pub const BOOTED_WITHIN: u64 = 600;
+pub const BOOT_CONFIRM_TIMEOUT_S: u64 = 600;
 
 /// How a system is activated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Way {
+pub enum ActivationMethod {
     /// Without a reboot.
     Live,
     /// By a reboot.
@@ -91,19 +91,24 @@ pub struct SwitchResult {
 /// What a system boots with, as links in its store path: `kernel`, `initrd`, `kernel-modules`,
 /// `kernel-params`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Boot {
+pub struct BootFiles {
     /// The target of each link; `None` if there is no such link.
     pub links: Vec<Option<String>>,
 }
 
 /// Chooses how to activate a system. `booted` and `wanted` are the boot files of the booted and the new system, and `is_inhibited`
 /// says whether NixOS refuses to activate the new system without a reboot.
-pub fn choose_activation(reboot: Reboot, booted: &Boot, wanted: &Boot, is_inhibited: bool) -> Way {
+pub fn choose_activation(
+    reboot: Reboot,
+    booted: &BootFiles,
+    wanted: &BootFiles,
+    is_inhibited: bool,
+) -> ActivationMethod {
     match reboot {
-        Reboot::Always => Way::Boot,
-        Reboot::Auto if booted != wanted || is_inhibited => Way::Boot,
-        Reboot::Never if is_inhibited => Way::Later,
-        Reboot::Auto | Reboot::Never => Way::Live,
+        Reboot::Always => ActivationMethod::Boot,
+        Reboot::Auto if booted != wanted || is_inhibited => ActivationMethod::Boot,
+        Reboot::Never if is_inhibited => ActivationMethod::Later,
+        Reboot::Auto | Reboot::Never => ActivationMethod::Live,
     }
 }
 
@@ -119,7 +124,7 @@ pub fn is_inhibited(running: &Inhibitors, wanted: &Inhibitors) -> bool {
 
 /// The result of an activation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Activated {
+pub enum ActivationResult {
     /// The system is running.
     Yes,
     /// The system is running with failed units: the health checks decide whether that matters.
@@ -131,12 +136,12 @@ pub enum Activated {
 }
 
 /// Interprets the exit status of `switch-to-configuration`; `log` is the end of its output.
-pub fn parse_activation_status(status: i32, log: &str) -> Activated {
-    let no = |why: String| Activated::No(if log.is_empty() { why } else { format!("{why}: {log}") });
+pub fn parse_activation_status(status: i32, log: &str) -> ActivationResult {
+    let no = |why: String| ActivationResult::No(if log.is_empty() { why } else { format!("{why}: {log}") });
     match status {
-        0 => Activated::Yes,
-        4 => Activated::WithFailedUnits,
-        100 => Activated::NeedsBoot,
+        0 => ActivationResult::Yes,
+        4 => ActivationResult::WithFailedUnits,
+        100 => ActivationResult::NeedsBoot,
         2 => no("its activation script failed".to_owned()),
         status => no(format!("switch-to-configuration ended with {status}")),
     }
@@ -144,7 +149,7 @@ pub fn parse_activation_status(status: i32, log: &str) -> Activated {
 
 /// The result of a confirmation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Confirmed {
+pub enum ConfirmationResult {
     /// The system is kept.
     Now,
     /// The switch was confirmed earlier.
@@ -165,16 +170,16 @@ pub fn decide_confirmation(
     ended: Option<&SwitchResult>,
     nonce: &str,
     running: &StorePath,
-) -> Confirmed {
+) -> ConfirmationResult {
     if let Some(unconfirmed) = unconfirmed.filter(|unconfirmed| unconfirmed.nonce == nonce) {
-        let runs = unconfirmed.way == Way::Later || unconfirmed.to == *running;
-        return if runs { Confirmed::Now } else { Confirmed::NotYet };
+        let runs = unconfirmed.way == ActivationMethod::Later || unconfirmed.to == *running;
+        return if runs { ConfirmationResult::Now } else { ConfirmationResult::NotYet };
     }
     match ended.filter(|ended| ended.nonce == nonce) {
-        Some(SwitchResult { back: None, .. }) => Confirmed::Already,
-        Some(SwitchResult { back: Some(why), lost: true, .. }) => Confirmed::Lost(why.clone()),
-        Some(SwitchResult { back: Some(why), .. }) => Confirmed::TooLate(why.clone()),
-        None => Confirmed::Unknown,
+        Some(SwitchResult { back: None, .. }) => ConfirmationResult::Already,
+        Some(SwitchResult { back: Some(why), lost: true, .. }) => ConfirmationResult::Lost(why.clone()),
+        Some(SwitchResult { back: Some(why), .. }) => ConfirmationResult::TooLate(why.clone()),
+        None => ConfirmationResult::Unknown,
     }
 }
 
@@ -182,9 +187,9 @@ pub fn decide_confirmation(
 /// switch. If the system is unchanged and only a reboot was wanted, nothing shows whether the reboot has happened.
 pub fn only_lacks_confirmation(unconfirmed: &PendingSwitch, running: &StorePath) -> bool {
     let is_done = match unconfirmed.way {
-        Way::Live => unconfirmed.activated,
-        Way::Boot => unconfirmed.from != unconfirmed.to,
-        Way::Later => false,
+        ActivationMethod::Live => unconfirmed.activated,
+        ActivationMethod::Boot => unconfirmed.from != unconfirmed.to,
+        ActivationMethod::Later => false,
     };
     is_done && unconfirmed.to == *running
 }
@@ -213,13 +218,13 @@ pub fn decide_after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot:
 /// Whether a switch that ended with a reboot was only interrupted, for example by a power failure, and may be retried. A system
 /// that does not boot is not retried, and a system that is lost twice in a row is assumed to crash the machine.
 pub fn is_lost(unconfirmed: &PendingSwitch, before: Option<&SwitchResult>) -> bool {
-    let may_be_good = unconfirmed.way != Way::Boot || unconfirmed.has_booted;
+    let may_be_good = unconfirmed.way != ActivationMethod::Boot || unconfirmed.has_booted;
     may_be_good && !before.is_some_and(|before| before.lost && before.to == unconfirmed.to)
 }
 
 /// How the machine rolls back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Back {
+pub enum RollbackMethod {
     /// The machine activates the previous system.
     Activate,
     /// Nothing was activated: the previous system only becomes the default again.
@@ -229,12 +234,14 @@ pub enum Back {
 }
 
 /// Decides how to roll back.
-pub fn choose_rollback(unconfirmed: &PendingSwitch, running: &StorePath) -> Back {
+pub fn choose_rollback(unconfirmed: &PendingSwitch, running: &StorePath) -> RollbackMethod {
     match unconfirmed.way {
         // `/run/current-system` proves nothing: an activation that was killed halfway may have done anything.
-        Way::Live => Back::Activate,
-        Way::Boot if unconfirmed.to == *running && unconfirmed.from != *running => Back::Reboot,
-        Way::Boot | Way::Later => Back::Nothing,
+        ActivationMethod::Live => RollbackMethod::Activate,
+        ActivationMethod::Boot if unconfirmed.to == *running && unconfirmed.from != *running => {
+            RollbackMethod::Reboot
+        }
+        ActivationMethod::Boot | ActivationMethod::Later => RollbackMethod::Nothing,
     }
 }
 
@@ -246,7 +253,7 @@ mod tests {
         StorePath::new(&format!("/nix/store/{name}-nixos-system"))
     }
 
-    fn pending_switch(way: Way) -> PendingSwitch {
+    fn pending_switch(way: ActivationMethod) -> PendingSwitch {
         let (to, from) = (path("new"), path("old"));
         PendingSwitch {
             nonce: "n".to_owned(),
@@ -270,110 +277,130 @@ mod tests {
 
     #[test]
     fn rule_12_only_the_nonce_of_the_unconfirmed_switch_confirms_it() {
-        let live = pending_switch(Way::Live);
+        let live = pending_switch(ActivationMethod::Live);
         let is =
             |unconfirmed: Option<&PendingSwitch>,
              ended: Option<&SwitchResult>,
              nonce: &str,
              running: &str| { decide_confirmation(unconfirmed, ended, nonce, &path(running)) };
-        assert_eq!(is(Some(&live), None, "n", "new"), Confirmed::Now);
-        assert_eq!(is(Some(&live), None, "x", "new"), Confirmed::Unknown);
-        assert_eq!(is(Some(&live), None, "", "new"), Confirmed::Unknown);
+        assert_eq!(is(Some(&live), None, "n", "new"), ConfirmationResult::Now);
+        assert_eq!(is(Some(&live), None, "x", "new"), ConfirmationResult::Unknown);
+        assert_eq!(is(Some(&live), None, "", "new"), ConfirmationResult::Unknown);
         // A confirmation that is repeated, or is too late.
-        assert_eq!(is(None, Some(&ended(None)), "n", "new"), Confirmed::Already);
-        let late = Confirmed::TooLate("late".to_owned());
+        assert_eq!(is(None, Some(&ended(None)), "n", "new"), ConfirmationResult::Already);
+        let late = ConfirmationResult::TooLate("late".to_owned());
         assert_eq!(is(None, Some(&ended(Some("late"))), "n", "old"), late);
         assert_eq!(
             is(Some(&PendingSwitch { nonce: "m".to_owned(), ..live }), Some(&ended(None)), "n", "new"),
-            Confirmed::Already
+            ConfirmationResult::Already
         );
-        assert_eq!(is(None, None, "n", "new"), Confirmed::Unknown);
+        assert_eq!(is(None, None, "n", "new"), ConfirmationResult::Unknown);
     }
 
     #[test]
     fn rule_12_a_system_that_does_not_run_yet_is_not_confirmed() {
-        let boot = pending_switch(Way::Boot);
+        let boot = pending_switch(ActivationMethod::Boot);
         assert_eq!(
             decide_confirmation(Some(&boot), None, "n", &path("old")),
-            Confirmed::NotYet,
+            ConfirmationResult::NotYet,
             "it has not rebooted yet"
         );
-        assert_eq!(decide_confirmation(Some(&boot), None, "n", &path("new")), Confirmed::Now);
+        assert_eq!(decide_confirmation(Some(&boot), None, "n", &path("new")), ConfirmationResult::Now);
         assert_eq!(
-            decide_confirmation(Some(&pending_switch(Way::Live)), None, "n", &path("old")),
-            Confirmed::NotYet
+            decide_confirmation(Some(&pending_switch(ActivationMethod::Live)), None, "n", &path("old")),
+            ConfirmationResult::NotYet
         );
         assert_eq!(
-            decide_confirmation(Some(&pending_switch(Way::Later)), None, "n", &path("old")),
-            Confirmed::Now
+            decide_confirmation(Some(&pending_switch(ActivationMethod::Later)), None, "n", &path("old")),
+            ConfirmationResult::Now
         );
     }
 
     #[test]
     fn rule_12_a_system_that_came_up_can_be_confirmed_by_another_run() {
-        assert!(only_lacks_confirmation(&pending_switch(Way::Boot), &path("new")));
-        assert!(!only_lacks_confirmation(&pending_switch(Way::Boot), &path("old")), "it is about to");
+        assert!(only_lacks_confirmation(&pending_switch(ActivationMethod::Boot), &path("new")));
         assert!(
-            !only_lacks_confirmation(&pending_switch(Way::Live), &path("new")),
+            !only_lacks_confirmation(&pending_switch(ActivationMethod::Boot), &path("old")),
+            "it is about to"
+        );
+        assert!(
+            !only_lacks_confirmation(&pending_switch(ActivationMethod::Live), &path("new")),
             "it is being activated, or that failed"
         );
         assert!(only_lacks_confirmation(
-            &PendingSwitch { activated: true, ..pending_switch(Way::Live) },
+            &PendingSwitch { activated: true, ..pending_switch(ActivationMethod::Live) },
             &path("new")
         ));
         assert!(!only_lacks_confirmation(
-            &PendingSwitch { from: path("new"), ..pending_switch(Way::Boot) },
+            &PendingSwitch { from: path("new"), ..pending_switch(ActivationMethod::Boot) },
             &path("new")
         ));
     }
 
     #[test]
     fn a_boot_shows_whether_the_machine_rolled_back() {
-        assert_eq!(decide_after_boot(&pending_switch(Way::Boot), &path("new"), "b2"), AfterBoot::Waits);
+        assert_eq!(
+            decide_after_boot(&pending_switch(ActivationMethod::Boot), &path("new"), "b2"),
+            AfterBoot::Waits
+        );
         // This includes a machine that lost power while a system was activated without a reboot.
-        assert_eq!(decide_after_boot(&pending_switch(Way::Live), &path("old"), "b2"), AfterBoot::WentBack);
-        assert_eq!(decide_after_boot(&pending_switch(Way::Live), &path("old"), "b1"), AfterBoot::Nothing);
+        assert_eq!(
+            decide_after_boot(&pending_switch(ActivationMethod::Live), &path("old"), "b2"),
+            AfterBoot::WentBack
+        );
+        assert_eq!(
+            decide_after_boot(&pending_switch(ActivationMethod::Live), &path("old"), "b1"),
+            AfterBoot::Nothing
+        );
     }
 
     /// A power failure before the confirmation does not mark a good system as failed.
     #[test]
     fn a_system_may_be_lost_once() {
-        let up = PendingSwitch { has_booted: true, ..pending_switch(Way::Boot) };
+        let up = PendingSwitch { has_booted: true, ..pending_switch(ActivationMethod::Boot) };
         let lost = SwitchResult { lost: true, ..ended(Some("the power failed")) };
         assert!(is_lost(&up, None) && is_lost(&up, Some(&ended(Some("late")))));
         assert!(!is_lost(&up, Some(&lost)), "twice in a row");
         assert!(is_lost(&up, Some(&SwitchResult { to: path("other"), ..lost.clone() })));
-        assert!(!is_lost(&pending_switch(Way::Boot), None), "it never came up");
-        assert!(is_lost(&pending_switch(Way::Live), None), "in the middle of its activation");
+        assert!(!is_lost(&pending_switch(ActivationMethod::Boot), None), "it never came up");
+        assert!(is_lost(&pending_switch(ActivationMethod::Live), None), "in the middle of its activation");
         let outcome = decide_confirmation(None, Some(&lost), "n", &path("old"));
-        assert_eq!(outcome, Confirmed::Lost("the power failed".to_owned()));
+        assert_eq!(outcome, ConfirmationResult::Lost("the power failed".to_owned()));
     }
 
     #[test]
     fn a_rollback_depends_on_how_the_system_was_activated() {
         let to = |way, running: &str| choose_rollback(&pending_switch(way), &path(running));
-        assert_eq!(to(Way::Live, "new"), Back::Activate);
-        assert_eq!(to(Way::Live, "old"), Back::Activate, "an activation that was broken off");
-        assert_eq!(to(Way::Boot, "new"), Back::Reboot);
-        assert_eq!(to(Way::Boot, "old"), Back::Nothing, "it was never rebooted");
-        assert_eq!(to(Way::Later, "old"), Back::Nothing);
-        let same = PendingSwitch { from: path("new"), ..pending_switch(Way::Boot) };
-        assert_eq!(choose_rollback(&same, &path("new")), Back::Nothing, "the same system, only rebooted");
+        assert_eq!(to(ActivationMethod::Live, "new"), RollbackMethod::Activate);
+        assert_eq!(
+            to(ActivationMethod::Live, "old"),
+            RollbackMethod::Activate,
+            "an activation that was broken off"
+        );
+        assert_eq!(to(ActivationMethod::Boot, "new"), RollbackMethod::Reboot);
+        assert_eq!(to(ActivationMethod::Boot, "old"), RollbackMethod::Nothing, "it was never rebooted");
+        assert_eq!(to(ActivationMethod::Later, "old"), RollbackMethod::Nothing);
+        let same = PendingSwitch { from: path("new"), ..pending_switch(ActivationMethod::Boot) };
+        assert_eq!(
+            choose_rollback(&same, &path("new")),
+            RollbackMethod::Nothing,
+            "the same system, only rebooted"
+        );
     }
 
     #[test]
     fn a_reboot_follows_from_what_is_booted() {
-        let boot = |kernel: &str| Boot { links: vec![Some(kernel.to_owned()), None] };
+        let boot = |kernel: &str| BootFiles { links: vec![Some(kernel.to_owned()), None] };
         let of = |reboot, wanted: &str, is_inhibited| {
             choose_activation(reboot, &boot("a"), &boot(wanted), is_inhibited)
         };
-        assert_eq!(of(Reboot::Auto, "a", false), Way::Live);
-        assert_eq!(of(Reboot::Auto, "b", false), Way::Boot);
-        assert_eq!(of(Reboot::Never, "b", false), Way::Live);
-        assert_eq!(of(Reboot::Always, "a", false), Way::Boot);
+        assert_eq!(of(Reboot::Auto, "a", false), ActivationMethod::Live);
+        assert_eq!(of(Reboot::Auto, "b", false), ActivationMethod::Boot);
+        assert_eq!(of(Reboot::Never, "b", false), ActivationMethod::Live);
+        assert_eq!(of(Reboot::Always, "a", false), ActivationMethod::Boot);
         // A system that NixOS would refuse to activate is booted, and does not count as failed.
-        assert_eq!(of(Reboot::Auto, "a", true), Way::Boot);
-        assert_eq!(of(Reboot::Never, "a", true), Way::Later);
+        assert_eq!(of(Reboot::Auto, "a", true), ActivationMethod::Boot);
+        assert_eq!(of(Reboot::Never, "a", true), ActivationMethod::Later);
     }
 
     #[test]
@@ -391,10 +418,10 @@ mod tests {
     /// Some exit statuses other than 0 do not mean a failed deployment (switch-to-configuration-ng).
     #[test]
     fn exit_statuses_of_an_activation() {
-        assert_eq!(parse_activation_status(0, "starting k3s"), Activated::Yes);
-        assert_eq!(parse_activation_status(4, ""), Activated::WithFailedUnits);
-        assert_eq!(parse_activation_status(100, ""), Activated::NeedsBoot);
-        let no = |why: &str| Activated::No(why.to_owned());
+        assert_eq!(parse_activation_status(0, "starting k3s"), ActivationResult::Yes);
+        assert_eq!(parse_activation_status(4, ""), ActivationResult::WithFailedUnits);
+        assert_eq!(parse_activation_status(100, ""), ActivationResult::NeedsBoot);
+        let no = |why: &str| ActivationResult::No(why.to_owned());
         assert_eq!(
             parse_activation_status(2, "no such user"),
             no("its activation script failed: no such user")

@@ -111,7 +111,7 @@ fn list_protections(cluster: &Cluster) -> Vec<String> {
 
 impl Foundation {
     /// The configured values.
-    pub fn of(cluster: &Cluster) -> Self {
+    pub fn from_cluster(cluster: &Cluster) -> Self {
         Self {
             distribution: cluster.distribution,
             pod_cidr: cluster.network.pod_cidr,
@@ -126,7 +126,7 @@ impl Foundation {
     }
 
     /// The first configuration key whose values differ, with the value in `self` and the value in `other`.
-    pub fn differs(&self, other: &Self) -> Option<(&'static str, String, String)> {
+    pub fn find_difference(&self, other: &Self) -> Option<(&'static str, String, String)> {
         let net = |key, managed: Networks, theirs: Networks| {
             (managed != theirs).then(|| (key, managed.to_string(), theirs.to_string()))
         };

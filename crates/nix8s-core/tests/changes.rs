@@ -1,7 +1,7 @@
 //! Every key of a cluster or a machine either takes effect on a running cluster, or is blocked. A new key fails these tests
 //! until `ROWS` says how the key takes effect.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::input::schema::keys;
@@ -162,14 +162,15 @@ fn load_cluster(distribution: &str, setting: Option<(&str, &str)>) -> Option<Clu
         *place = serde_json::from_str::<Value>(value).expect("the value is JSON");
     }
     let bytes = json!({ "clusters": { "c": cluster } }).to_string().into_bytes();
-    let fleet = load(&[Source { name: "nix8s.json".to_owned(), at: At::Document, bytes }]).fleet?;
+    let fleet = load(&[Source { name: "nix8s.json".to_owned(), at: DocumentPart::Document, bytes }]).fleet?;
     fleet.clusters.into_values().next().map(|cluster| (*cluster).clone())
 }
 
 fn observe_way(before: &Cluster, after: &Cluster) -> Way {
     let [old, new] =
         [before, after].map(|cluster| cluster.machines.values().next().expect("there is a machine"));
-    let is_other_cluster = Foundation::of(after).differs(&Foundation::of(before)).is_some();
+    let is_other_cluster =
+        Foundation::from_cluster(after).find_difference(&Foundation::from_cluster(before)).is_some();
     if is_other_cluster
         || before.network.cni != after.network.cni
         || before.watched.fixed != after.watched.fixed

@@ -12,7 +12,7 @@ use nix8s_core::doctor::*;
 use nix8s_core::hardware::Hardware;
 use nix8s_core::history::History;
 use nix8s_core::input;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
@@ -21,7 +21,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::list_wanted;
 use nix8s_core::tool::reachability::PortState;
 use nix8s_core::tool::reachability::Reachability;
-use nix8s_core::tool::version::Number;
+use nix8s_core::tool::version::ProgramVersion;
 
 const YAML: &str = "\
 nodes: { metal: { install: { disk: /dev/sda } } }
@@ -45,29 +45,29 @@ fn name(text: &str) -> MachineName {
 
 fn cluster(yaml: &str) -> Arc<Cluster> {
     let (name, bytes) = ("nix8s.yaml".to_owned(), yaml.as_bytes().to_vec());
-    let loaded = input::load(&[Source { name, at: At::Document, bytes }]);
+    let loaded = input::load(&[Source { name, at: DocumentPart::Document, bytes }]);
     loaded.fleet.unwrap_or_else(|| panic!("{:?}", loaded.diagnostics)).clusters.into_values().next().unwrap()
 }
 
-fn space(path: &str, free: u64) -> Space {
-    Space { path: path.to_owned(), free, size: 100 << 30 }
+fn space(path: &str, free: u64) -> DiskSpace {
+    DiskSpace { path: path.to_owned(), free, size: 100 << 30 }
 }
 
-fn probed(reach: Reach) -> Probed {
-    let probe = (reach == Reach::Answered).then(|| {
+fn probed(reach: SshReachability) -> ProbeResult {
+    let probe = (reach == SshReachability::Answered).then(|| {
         let hardware = Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks: Vec::new() };
-        let mut probe = Probe::bare(Os::NixOs { release: "26.05".to_owned() }, hardware);
+        let mut probe = Probe::new(Os::NixOs { release: "26.05".to_owned() }, hardware);
         probe.clock = Some(at().as_second());
         probe.space = ["/nix", "/boot", "/tmp", "/var/lib"].map(|path| space(path, 40 << 30)).to_vec();
         probe.kubelet = true;
         probe
     });
-    Probed { seen: MachineSeen { reach, probe }, why: None, between: (at(), at()) }
+    ProbeResult { seen: ObservedMachine { reach, probe }, why: None, between: (at(), at()) }
 }
 
 /// A running cluster without any problem.
 fn well(cluster: &Cluster) -> Facts {
-    let number = |parts: &[u32]| ProgramSeen::There(Some(Number(parts.to_vec())));
+    let number = |parts: &[u32]| ProgramSeen::There(Some(ProgramVersion(parts.to_vec())));
     let knocks = list_endpoints_to_try(cluster);
     Facts {
         needs: Ok(BTreeMap::new()),
@@ -94,7 +94,11 @@ fn well(cluster: &Cluster) -> Facts {
         },
         space: vec![space("/nix", 40 << 30)],
         secrets: Ok(list_wanted(cluster)),
-        machines: cluster.machines.keys().map(|name| (name.clone(), probed(Reach::Answered))).collect(),
+        machines: cluster
+            .machines
+            .keys()
+            .map(|name| (name.clone(), probed(SshReachability::Answered)))
+            .collect(),
         knocked: Ok(Reachability {
             names: knocks.names.iter().map(|n| (n.clone(), ["10.0.0.21".parse().unwrap()].into())).collect(),
             ports: knocks.ports.iter().map(|place| (place.clone(), PortState::Open)).collect(),
@@ -136,7 +140,7 @@ fn a_healthy_cluster_passes_every_check_without_advice() {
 #[test]
 fn a_program_that_is_missing_old_or_broken_is_a_finding() {
     let problems_with_program = |program, seen| wrong(|facts| drop(facts.programs.insert(program, seen)));
-    let number = |parts: &[u32]| ProgramSeen::There(Some(Number(parts.to_vec())));
+    let number = |parts: &[u32]| ProgramSeen::There(Some(ProgramVersion(parts.to_vec())));
     assert_snapshot!(
         [
             problems_with_program(Program::Nix, ProgramSeen::Missing),
@@ -177,18 +181,24 @@ fn a_machine_that_does_not_answer_is_a_finding() {
     let fingerprint = || "SHA256:abc".to_owned();
     assert_snapshot!(
         [
-            problems_with_reach(Reach::Refused),
-            problems_with_reach(Reach::TimedOut),
-            problems_with_reach(Reach::WrongKey { fingerprint: fingerprint() }),
-            problems_with_reach(Reach::UnknownKey { fingerprint: fingerprint() }),
-            problems_with_reach(Reach::Denied { message: "Permission denied (publickey).".to_owned() }),
-            problems_with_reach(Reach::Denied { message: "sudo: a password is required".to_owned() }),
-            problems_with_reach(Reach::Unknown),
+            problems_with_reach(SshReachability::Refused),
+            problems_with_reach(SshReachability::TimedOut),
+            problems_with_reach(SshReachability::WrongKey { fingerprint: fingerprint() }),
+            problems_with_reach(SshReachability::UnknownKey { fingerprint: fingerprint() }),
+            problems_with_reach(SshReachability::Denied {
+                message: "Permission denied (publickey).".to_owned()
+            }),
+            problems_with_reach(SshReachability::Denied {
+                message: "sudo: a password is required".to_owned()
+            }),
+            problems_with_reach(SshReachability::Unknown),
         ]
         .join("\n")
     );
     // It is no longer in the configuration, and it is unknown whether it still exists.
-    assert_snapshot!(wrong(|facts| drop(facts.machines.insert(name("prod-w9"), probed(Reach::TimedOut)))));
+    assert_snapshot!(wrong(|facts| drop(
+        facts.machines.insert(name("prod-w9"), probed(SshReachability::TimedOut))
+    )));
 }
 
 #[test]
@@ -321,7 +331,7 @@ fn an_api_server_that_cannot_be_reached_is_a_finding() {
         facts.kubeconfig = Ok(KubeconfigSeen::Missing);
     };
     let silent = |facts: &mut Facts| {
-        facts.machines.insert(name("prod-cp1"), probed(Reach::TimedOut));
+        facts.machines.insert(name("prod-cp1"), probed(SshReachability::TimedOut));
         facts.kubeconfig = Err("the API server does not answer".to_owned());
     };
     assert_snapshot!(
@@ -348,15 +358,15 @@ fn an_api_server_that_cannot_be_reached_is_a_finding() {
 
 #[test]
 fn a_host_name_that_does_not_resolve_is_a_finding() {
-    let nowhere = |reach: Reach| {
+    let nowhere = |reach: SshReachability| {
         wrong(|facts| {
             let Ok(knocked) = &mut facts.knocked else { panic!() };
             knocked.names = BTreeMap::from([("w1.lan".to_owned(), Default::default())]);
             facts.machines.insert(name("prod-w1"), probed(reach));
         })
     };
-    assert_snapshot!(nowhere(Reach::Unknown));
-    assert_eq!(nowhere(Reach::Answered), "", "your own configuration of OpenSSH knows it");
+    assert_snapshot!(nowhere(SshReachability::Unknown));
+    assert_eq!(nowhere(SshReachability::Answered), "", "your own configuration of OpenSSH knows it");
     let jumping = YAML.replace("host: w1.lan", "host: w1.lan, jump: 'me@gate.lan:2222'");
     assert_eq!(
         list_endpoints_to_try(&cluster(&jumping)).names,

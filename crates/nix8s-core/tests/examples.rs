@@ -2,7 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Loaded;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
@@ -17,7 +17,7 @@ use nix8s_core::syntax::report::Report;
 fn example(name: &str) -> Loaded {
     let path = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
-    load(&[Source { name: name.to_owned(), at: At::Document, bytes }])
+    load(&[Source { name: name.to_owned(), at: DocumentPart::Document, bytes }])
 }
 
 fn show(diagnostics: &[Diagnostic]) -> String {
@@ -65,7 +65,7 @@ const ELSEWHERE: &[&str] = &["provisioning.terraform.dir", "clusters.*.pki.caCer
 fn every_key_that_is_known_is_in_the_example_of_every_key() {
     let path = format!("{}/../../examples/every-key.yaml", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(path).expect("the example is there");
-    let mut report = Report::on(vec![Some("every-key.yaml".to_owned())]);
+    let mut report = Report::for_files(vec![Some("every-key.yaml".to_owned())]);
     let tree = parse_source(0, &bytes, &mut report).expect("the example is YAML");
     let used = list_used_paths(&tree, &DOCUMENT);
     let known = list_known_paths(&DOCUMENT);

@@ -4,9 +4,9 @@
 
 use nix8s_core::export::cluster_nix;
 use nix8s_core::export::colmena;
-use nix8s_core::import::Design;
+use nix8s_core::import::SourceFormat;
 use nix8s_core::import::import_document;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::input::load_resolved_document;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use serde_json::json;
 
 fn source(name: &str, bytes: Vec<u8>) -> [Source; 1] {
-    [Source { name: name.to_owned(), at: At::Document, bytes }]
+    [Source { name: name.to_owned(), at: DocumentPart::Document, bytes }]
 }
 
 fn example(name: &str) -> [Source; 1] {
@@ -133,7 +133,7 @@ fn a_cluster_is_written_as_cluster_nix() {
 fn the_written_cluster_nix_is_an_attribute_set_and_comes_back_the_same() {
     let path = format!("{}/tests/import/cluster-nix/ha.json", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(path).expect("the fixture is there");
-    let imported = import_document(Design::ClusterNix, "cluster.nix", &bytes).expect("it is JSON");
+    let imported = import_document(SourceFormat::ClusterNix, "cluster.nix", &bytes).expect("it is JSON");
     let document = source("x.json", imported.document.to_string().into_bytes());
     let (resolved, written) = both(&document);
     let name = "production-cluster";

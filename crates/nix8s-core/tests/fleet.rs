@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::input::load_resolved_document;
@@ -21,12 +21,12 @@ use nix8s_core::tool::nix;
 use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::nixos_anywhere::System;
 use nix8s_core::tool::ssh;
-use nix8s_core::tool::ssh::Asks;
+use nix8s_core::tool::ssh::Prompting;
 use nix8s_core::tool::ssh::SshFiles;
 use serde_json::json;
 
 fn source(text: &str) -> Vec<Source> {
-    vec![Source { name: "x.yaml".to_owned(), at: At::Document, bytes: text.as_bytes().to_vec() }]
+    vec![Source { name: "x.yaml".to_owned(), at: DocumentPart::Document, bytes: text.as_bytes().to_vec() }]
 }
 
 fn fleet(text: &str) -> Fleet {
@@ -373,7 +373,8 @@ fn every_program_reaches_a_machine_as_the_configuration_says() {
     let w1 = machine(&cluster, "prod-w1");
     let system = StorePath::new("/nix/store/x");
     let kept = SshFiles { known_hosts: "known_hosts".to_owned(), is_all: false, sockets: None };
-    let observations = ssh::build_argv(&w1.ssh, "w1.example", &kept, Asks::Never, Connection::New).join(" ");
+    let observations =
+        ssh::build_argv(&w1.ssh, "w1.example", &kept, Prompting::Never, Connection::New).join(" ");
     let copies = nix::copy_system(&w1, &system).argv.join(" ");
     let here = System::Here { disko: &system, path: &system };
     let installs = nixos_anywhere::boot_installer(&w1, &cluster, here);

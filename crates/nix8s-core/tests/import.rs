@@ -3,24 +3,24 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
 use nix8s_core::import::Note;
+use nix8s_core::import::SourceFormat;
 use nix8s_core::import::Why;
 use nix8s_core::import::import_document;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use serde_json::Value;
 use serde_json::json;
 
-fn fixture(design: Design, name: &str) -> Value {
+fn fixture(design: SourceFormat, name: &str) -> Value {
     let path = format!("{}/tests/import/{}/{name}.json", env!("CARGO_MANIFEST_DIR"), design.as_str());
     let bytes = std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
     serde_json::from_slice(&bytes).expect("the fixture is JSON")
 }
 
-fn imported(design: Design, document: &Value) -> Imported {
+fn imported(design: SourceFormat, document: &Value) -> Imported {
     import_document(design, "earlier.json", document.to_string().as_bytes())
         .expect("the document can be read")
 }
@@ -30,15 +30,15 @@ fn show(notes: &[Note]) -> String {
     notes.iter().map(line).collect()
 }
 
-const FIXTURES: &[(Design, &str)] = &[
-    (Design::ClusterConfig, "minimal"),
-    (Design::ClusterConfig, "full"),
-    (Design::ClusterConfig, "hybrid"),
-    (Design::ClusterConfig, "every-key"),
-    (Design::ClusterNix, "ha"),
-    (Design::ClusterNix, "function"),
-    (Design::Hive, "hive"),
-    (Design::Hive, "folder"),
+const FIXTURES: &[(SourceFormat, &str)] = &[
+    (SourceFormat::ClusterConfig, "minimal"),
+    (SourceFormat::ClusterConfig, "full"),
+    (SourceFormat::ClusterConfig, "hybrid"),
+    (SourceFormat::ClusterConfig, "every-key"),
+    (SourceFormat::ClusterNix, "ha"),
+    (SourceFormat::ClusterNix, "function"),
+    (SourceFormat::Hive, "hive"),
+    (SourceFormat::Hive, "folder"),
 ];
 
 #[test]
@@ -225,8 +225,8 @@ fn maps(value: &Value, at: &Place, all: &mut Vec<Place>) {
 
 #[test]
 fn no_secret_is_imported() {
-    let document = fixture(Design::ClusterConfig, "every-key");
-    let imported = imported(Design::ClusterConfig, &document);
+    let document = fixture(SourceFormat::ClusterConfig, "every-key");
+    let imported = imported(SourceFormat::ClusterConfig, &document);
     let text = imported.document.to_string();
     assert!(!text.contains("not-a-real-secret") && !text.contains("$6$"), "{text}");
     let secrets = imported.notes.iter().filter(|note| note.why == Why::Secret);
@@ -248,30 +248,30 @@ fn note_at<'n>(imported: &'n Imported, end: &str) -> &'n Note {
 
 #[test]
 fn cluster_nix_as_a_function_without_vip_has_its_machines() {
-    let imported = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
+    let imported = imported(SourceFormat::ClusterNix, &fixture(SourceFormat::ClusterNix, "function"));
     assert_eq!(imported.document["clusters"]["home"]["members"]["cp-01"]["ip"], "10.0.0.11");
     assert_eq!(note_at(&imported, "vip").why, Why::Missing);
 }
 
 #[test]
 fn the_ssh_key_has_the_file_name_that_the_flake_reads() {
-    let imported = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "ha"));
+    let imported = imported(SourceFormat::ClusterNix, &fixture(SourceFormat::ClusterNix, "ha"));
     let ssh = &imported.document["provisioning"]["nixos-anywhere"]["ssh"];
     assert_eq!(ssh["keyFile"], "./machine-ssh-private-key");
 }
 
 #[test]
 fn the_vrrp_router_of_a_running_cluster_is_kept_and_its_token_is_not() {
-    let ha = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "ha"));
+    let ha = imported(SourceFormat::ClusterNix, &fixture(SourceFormat::ClusterNix, "ha"));
     assert_eq!(ha.document["clusters"]["production-cluster"]["ha"]["vrrpId"], 51);
-    let function = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
+    let function = imported(SourceFormat::ClusterNix, &fixture(SourceFormat::ClusterNix, "function"));
     assert_eq!(note_at(&function, "clusterToken").why, Why::Secret);
     assert!(!function.document.to_string().contains("not-a-real-token"));
 }
 
 #[test]
 fn kexec_and_building_are_settings_and_no_flags() {
-    let full = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "full"));
+    let full = imported(SourceFormat::ClusterConfig, &fixture(SourceFormat::ClusterConfig, "full"));
     let kind = &full.document["provisioning"]["nixos-anywhere"];
     assert_eq!((&kind["kexec"], &kind["buildOnRemote"]), (&json!(true), &json!(true)));
     assert_eq!(kind.get("extraFlags"), None);
@@ -279,7 +279,7 @@ fn kexec_and_building_are_settings_and_no_flags() {
 
 #[test]
 fn scripts_do_not_wait_for_steps_that_are_not_there() {
-    let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
+    let every = imported(SourceFormat::ClusterConfig, &fixture(SourceFormat::ClusterConfig, "every-key"));
     let script = &every.document["bootstrap"]["phases"]["custom-setup"]["activationScripts"]["setup-storage"];
     assert_eq!(script["deps"], json!(["check-network"]));
     assert_eq!(note_at(&every, "setup-storage.deps[1]").why, Why::Left);
@@ -287,7 +287,7 @@ fn scripts_do_not_wait_for_steps_that_are_not_there() {
 
 #[test]
 fn swap_and_mount_options_that_cannot_work_are_named() {
-    let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
+    let every = imported(SourceFormat::ClusterConfig, &fixture(SourceFormat::ClusterConfig, "every-key"));
     assert_eq!(every.document["nodes"]["worker"]["install"]["filesystem"]["options"], json!(["noatime"]));
     assert_eq!(every.document["nodes"]["worker"]["install"].get("swapSize"), None);
     assert_eq!(note_at(&every, "nodeConfigurations.worker.disko.partitions.swap").why, Why::Changed);
@@ -296,7 +296,7 @@ fn swap_and_mount_options_that_cannot_work_are_named() {
 
 #[test]
 fn an_invalid_address_has_a_note() {
-    let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
+    let every = imported(SourceFormat::ClusterConfig, &fixture(SourceFormat::ClusterConfig, "every-key"));
     let note = note_at(&every, "networking.interfaces.kubernetes.ipv4.addresses[0]");
     assert_eq!((note.why, note.message.as_str()), (Why::Left, "10.0.300.10 is not an IP address"));
     assert!(!every.document.to_string().contains("10.0.300.10"));
@@ -305,7 +305,7 @@ fn an_invalid_address_has_a_note() {
 /// Found by a fuzzer.
 #[test]
 fn an_empty_document_is_refused() {
-    for design in Design::ALL {
+    for design in SourceFormat::ALL {
         let problems = import_document(design, "earlier.json", b"{}").expect_err("there is nothing in it");
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert_eq!(problems[0].message, "holds nothing to import");
@@ -314,13 +314,13 @@ fn an_empty_document_is_refused() {
 
 #[test]
 fn conditions_that_are_not_a_map_have_a_note() {
-    let mut document = fixture(Design::ClusterConfig, "minimal");
+    let mut document = fixture(SourceFormat::ClusterConfig, "minimal");
     let found = json!({ "hardware": "large", "gpu": true });
     let rules = json!([{ "match": found, "assign": "worker" }]);
     document["clusterConfig"]["nodeConfigurations"]["worker"] = json!({});
     document["clusterConfig"]["provisioners"]["pxe"] = json!({});
     document["clusterConfig"]["reconciler"]["discovery"]["autoConfiguration"]["rules"] = rules;
-    let imported = imported(Design::ClusterConfig, &document);
+    let imported = imported(SourceFormat::ClusterConfig, &document);
     assert_eq!(note_at(&imported, "rules[0].match.hardware").why, Why::Left);
     let rule = &imported.document["provisioning"]["pxe"]["discovery"]["rules"][0];
     assert_eq!(rule["match"], json!({ "gpu": true }));
@@ -328,20 +328,20 @@ fn conditions_that_are_not_a_map_have_a_note() {
 
 #[test]
 fn a_private_key_inside_a_document_is_not_imported() {
-    let mut document = fixture(Design::ClusterConfig, "minimal");
+    let mut document = fixture(SourceFormat::ClusterConfig, "minimal");
     let key = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3Blbn\n-----END OPENSSH PRIVATE KEY-----\n";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(key);
-    let imported = imported(Design::ClusterConfig, &document);
+    let imported = imported(SourceFormat::ClusterConfig, &document);
     assert_eq!(note_at(&imported, "defaults.ssh.keyFile").why, Why::Secret);
     assert!(!imported.document.to_string().contains("PRIVATE KEY"));
 }
 
 #[test]
 fn a_private_key_in_the_nix_store_has_a_note() {
-    let mut document = fixture(Design::ClusterConfig, "minimal");
+    let mut document = fixture(SourceFormat::ClusterConfig, "minimal");
     let stored = "/nix/store/4wm5rgmx1vgrqmvjb8j0xnjrnzllbk8q-deploy";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(stored);
-    let imported = imported(Design::ClusterConfig, &document);
+    let imported = imported(SourceFormat::ClusterConfig, &document);
     let note = note_at(&imported, "defaults.ssh.keyFile");
     assert!(note.message.contains("every user of that computer can read"), "{}", note.message);
     assert!(!imported.document.to_string().contains("/nix/store"));
@@ -350,9 +350,9 @@ fn a_private_key_in_the_nix_store_has_a_note() {
 #[test]
 fn machines_keep_the_names_that_a_running_cluster_knows_them_by() {
     for (design, name, cluster, machine) in [
-        (Design::ClusterConfig, "full", "prod-cluster", "worker-gpu-01"),
-        (Design::ClusterNix, "ha", "production-cluster", "cp-02"),
-        (Design::Hive, "hive", "hive", "beta"),
+        (SourceFormat::ClusterConfig, "full", "prod-cluster", "worker-gpu-01"),
+        (SourceFormat::ClusterNix, "ha", "production-cluster", "cp-02"),
+        (SourceFormat::Hive, "hive", "hive", "beta"),
     ] {
         let imported = imported(design, &fixture(design, name));
         let member = &imported.document["clusters"][cluster]["members"][machine];
@@ -364,7 +364,8 @@ fn machines_keep_the_names_that_a_running_cluster_knows_them_by() {
 #[test]
 fn every_imported_key_is_used_or_reported() {
     for name in ["full", "minimal", "hybrid", "every-key"] {
-        let document = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, name)).document;
+        let document =
+            imported(SourceFormat::ClusterConfig, &fixture(SourceFormat::ClusterConfig, name)).document;
         let whole = meaning(&document);
         let mut all = Vec::new();
         leaves(&document, &Vec::new(), &mut all);
@@ -393,7 +394,7 @@ fn is_of_unused_provisioner(document: &Value, place: &[Result<String, usize>]) -
 /// The meaning of a document.
 fn meaning(document: &Value) -> String {
     let bytes = document.to_string().into_bytes();
-    let source = Source { name: "nix8s.json".to_owned(), at: At::Document, bytes };
+    let source = Source { name: "nix8s.json".to_owned(), at: DocumentPart::Document, bytes };
     let loaded = load(&[source]);
     let problems: Vec<_> = loaded.diagnostics.iter().map(|problem| (problem.code, &problem.path)).collect();
     format!("{:?} {problems:?}", loaded.fleet)
@@ -413,7 +414,7 @@ fn settings_of_one_machine_in_a_hive_stay_with_that_machine() {
         "cyd": { "deployment": { "targetHost": "198.51.100.21" }, "services": { "k3s": {
             "enable": true, "role": "agent", "extraFlags": ["--node-ip 10.8.0.21", "--kubelet-arg max-pods=50"] } } },
     });
-    let imported = imported(Design::Hive, &hive);
+    let imported = imported(SourceFormat::Hive, &hive);
     assert_eq!(imported.problems, []);
     let cluster = &imported.document["clusters"]["hive"];
     assert_eq!(cluster["k3s"]["extraArgs"]["control-plane"], json!(["--v=2"]));
@@ -440,7 +441,7 @@ fn machines_of_every_provisioner_are_imported_or_have_a_note() {
         "lima": { "nodes": { "cp1": { "configuration": "cp", "cpus": 2, "memory": "4GiB" } } },
         "libvirt": { "nodes": { "w1": { "configuration": "cp" } } },
     } });
-    let imported = imported(Design::ClusterConfig, &document);
+    let imported = imported(SourceFormat::ClusterConfig, &document);
     let members = &imported.document["clusters"]["lab"]["members"];
     assert_eq!(members["cp1"]["lima"], json!({ "cpus": 2, "memory": "4GiB" }));
     let notes = show(&imported.notes);

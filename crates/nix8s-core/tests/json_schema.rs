@@ -10,7 +10,7 @@ use nix8s_core::syntax::report::Report;
 use serde_json::Value;
 
 fn read(name: &str, bytes: &[u8]) -> Value {
-    let mut report = Report::on(vec![Some(name.to_owned())]);
+    let mut report = Report::for_files(vec![Some(name.to_owned())]);
     let tree = parse_source(0, bytes, &mut report).unwrap_or_else(|| panic!("{name} is no YAML"));
     json::convert_without_nulls(&tree)
 }

@@ -1,16 +1,16 @@
 //! Malicious and broken sources: each results in a clear error, never in a panic or a hang.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 
-fn source(name: &str, at: At, bytes: impl Into<Vec<u8>>) -> Source {
+fn source(name: &str, at: DocumentPart, bytes: impl Into<Vec<u8>>) -> Source {
     Source { name: name.to_owned(), at, bytes: bytes.into() }
 }
 
 /// The problems of one source: `line:column code message`.
 fn problems(bytes: impl Into<Vec<u8>>) -> Vec<String> {
-    problems_of(&[source("x.yaml", At::Document, bytes)])
+    problems_of(&[source("x.yaml", DocumentPart::Document, bytes)])
 }
 
 fn problems_of(sources: &[Source]) -> Vec<String> {
@@ -29,7 +29,7 @@ fn a_file_of_100_mb_is_refused_at_once() {
 
 #[test]
 fn more_sources_than_can_be_numbered_are_refused_and_none_is_ignored() {
-    let many = vec![source("x.yaml", At::Document, "nodes: {}\n"); 65_536];
+    let many = vec![source("x.yaml", DocumentPart::Document, "nodes: {}\n"); 65_536];
     assert_eq!(problems_of(&many)[0], "N8S-0003 there are 65536 sources; the limit is 65535");
 }
 
@@ -153,15 +153,15 @@ fn a_chain_of_10_000_templates_is_resolved_without_recursion() {
 #[test]
 fn a_key_in_two_sources_is_refused_and_both_places_are_named() {
     let sources = [
-        source("nodes/a.yaml", At::Node("a".to_owned()), "role: worker\n"),
-        source("clusters/c.yaml", At::Cluster("c".to_owned()), "version: '1.34'\nmembers: {}\n"),
+        source("nodes/a.yaml", DocumentPart::Node("a".to_owned()), "role: worker\n"),
+        source("clusters/c.yaml", DocumentPart::Cluster("c".to_owned()), "version: '1.34'\nmembers: {}\n"),
         source(
             "nix8s.d/more.yaml",
-            At::Document,
+            DocumentPart::Document,
             "nodes:\n  a: { role: none }\n  b: { role: none }\nclusters: { c: { members: { x: { node: b, ip: 10.0.0.1, provisioner: manual } } } }\n",
         ),
-        source("policy.yaml", At::Key("policy".to_owned()), "erase: false\n"),
-        source("nix8s.d/policy.yaml", At::Document, "policy: { erase: false, remove: true }\n"),
+        source("policy.yaml", DocumentPart::Key("policy".to_owned()), "erase: false\n"),
+        source("nix8s.d/policy.yaml", DocumentPart::Document, "policy: { erase: false, remove: true }\n"),
     ];
     insta::assert_snapshot!(problems_of(&sources).join("\n"), @r#"
     nix8s.d/more.yaml:2:3 N8S-0011 "a" is given here and at nodes/a.yaml:1:1
@@ -172,18 +172,18 @@ fn a_key_in_two_sources_is_refused_and_both_places_are_named() {
 #[test]
 fn a_directory_of_sources_is_one_document() {
     let sources = [
-        source("nodes/a.yaml", At::Node("a".to_owned()), "role: control-plane\n"),
+        source("nodes/a.yaml", DocumentPart::Node("a".to_owned()), "role: control-plane\n"),
         source(
             "clusters/c.yaml",
-            At::Cluster("c".to_owned()),
+            DocumentPart::Cluster("c".to_owned()),
             "version: '1.34'\nmembers: { cp: { node: a, ip: 10.0.0.1 } }\n",
         ),
         source(
             "nix8s.d/more.yaml",
-            At::Document,
+            DocumentPart::Document,
             "clusters: { c: { members: { w: { node: a, role: worker, ip: 10.0.0.2 } } } }\n",
         ),
-        source("provisioning.yaml", At::Key("provisioning".to_owned()), "manual: {}\n"),
+        source("provisioning.yaml", DocumentPart::Key("provisioning".to_owned()), "manual: {}\n"),
     ];
     let loaded = load(&sources);
     assert_eq!(loaded.diagnostics, []);

@@ -12,7 +12,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::history::History;
 use nix8s_core::input;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Role;
@@ -25,7 +25,7 @@ use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::describe;
 use nix8s_core::operator::describe::Destination;
-use nix8s_core::operator::describe::Unfit;
+use nix8s_core::operator::describe::NotConvertible;
 use nix8s_core::operator::standalone;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -64,7 +64,7 @@ fn converted(
 
 fn fleet(document: &Value) -> Fleet {
     let bytes = document.to_string().into_bytes();
-    let loaded = input::load(&[Source { name: "x".to_owned(), at: At::Document, bytes }]);
+    let loaded = input::load(&[Source { name: "x".to_owned(), at: DocumentPart::Document, bytes }]);
     loaded.fleet.unwrap_or_else(|| panic!("{:#?}", loaded.diagnostics))
 }
 
@@ -184,7 +184,7 @@ clusters:
       cp1: { node: metal, role: control-plane, ip: 10.0.0.11, network: { interface: eno1 } }
       w1: { node: metal, role: worker, ip: 10.0.0.21, kubernetes: { labels: { a: b } }, ssh: { user: ops, sudo: passwordless, port: 2222, keyFile: ./key } }
 ";
-    let sources = [Source { name: "x".to_owned(), at: At::Document, bytes: text.into() }];
+    let sources = [Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into() }];
     let before = input::load(&sources).fleet.unwrap();
     let cluster = before.clusters.values().next().unwrap();
     let document = input::load_written_document(&sources).0.unwrap().document;
@@ -211,9 +211,9 @@ clusters:
             describe::build_resources(&document, &cluster, &Destination { repository, ..to }).err()
         })
     };
-    let files = Unfit::Files(vec!["clusters.prod.members.w1.nixosModules".to_owned()]);
+    let files = NotConvertible::Files(vec!["clusters.prod.members.w1.nixosModules".to_owned()]);
     assert_eq!(with("nixosModules", json!(["./a.nix"])), [Some(files), None]);
-    let left_out = Unfit::Differs(vec![
+    let left_out = NotConvertible::Differs(vec![
         "prod-w1 would be left out: it is neither a control plane nor a worker".to_owned(),
     ]);
     assert_eq!(with("role", json!("none")), [Some(left_out.clone()), Some(left_out)]);
@@ -318,9 +318,10 @@ clusters:
       cp: { node: metal, role: control-plane, ip: 10.0.0.1 }
       w1: { node: metal, role: worker, ip: 10.0.0.2 }
 "#;
-    let fleet = input::load(&[Source { name: "a.yaml".to_owned(), at: At::Document, bytes: text.into() }])
-        .fleet
-        .unwrap();
+    let fleet =
+        input::load(&[Source { name: "a.yaml".to_owned(), at: DocumentPart::Document, bytes: text.into() }])
+            .fleet
+            .unwrap();
     let cluster = fleet.clusters.values().next().unwrap();
     let (used, unused) = ("a-cp".parse().unwrap(), ["a-w1".parse().unwrap()].into());
     let mut approval =
@@ -328,6 +329,6 @@ clusters:
     annotation::grant_unattended(&mut approval, cluster, &History::default(), &unused);
     assert_eq!(approval.affected_max(cluster), 1);
     assert!(approval.allows_on(&used, Risk::Removes) && !approval.allows_on(&used, Risk::Erases));
-    assert!(!approval.allows_another_role(&used));
+    assert!(!approval.allows_role_change(&used));
     assert!(approval.erase.keys().eq(&unused));
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::syntax::Diagnostic;
@@ -21,7 +21,7 @@ fn directory() -> PathBuf {
 
 fn diagnosed(document: &str) -> (String, Vec<Diagnostic>) {
     let bytes = document.as_bytes().to_vec();
-    let loaded = load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
+    let loaded = load(&[Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes }]);
     let has_errors = loaded.diagnostics.iter().any(|d| d.severity == Severity::Error);
     assert_eq!(loaded.fleet.is_none(), has_errors, "there is a fleet exactly when there is no error");
     let line = |d: &Diagnostic| {

@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_resolved_members;
 use nix8s_core::syntax::Severity;
@@ -21,7 +21,7 @@ fn cases() -> Vec<PathBuf> {
 
 fn run(case: &Value) -> Result<(), String> {
     let bytes = serde_json::to_vec(&case["document"]).expect("it was JSON");
-    let source = Source { name: "case.json".to_owned(), at: At::Document, bytes };
+    let source = Source { name: "case.json".to_owned(), at: DocumentPart::Document, bytes };
     let (resolved, diagnostics) = load_resolved_members(&[source]);
     let errors: Vec<Value> = diagnostics
         .iter()

@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use futures_util::future::join3;
 use futures_util::stream;
 use nix8s_core::doctor::Facts;
-use nix8s_core::doctor::Probed;
+use nix8s_core::doctor::ProbeResult;
 use nix8s_core::doctor::Program;
 use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::doctor::StateSeen;
@@ -17,7 +17,7 @@ use nix8s_core::doctor::node_program::NodePrograms;
 use nix8s_core::hardware::Needs;
 use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Space;
+use nix8s_core::observed::DiskSpace;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::df;
 use nix8s_core::tool::nix;
@@ -29,15 +29,15 @@ use nix8s_core::tool::version;
 
 use crate::kubeconfig;
 use crate::observe::build_platforms;
+use crate::observe::list_observed_machines;
 use crate::observe::machine::inspect_with_cause;
-use crate::observe::observed_machines;
 use crate::port::ExecError;
 use crate::state::layout;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
 
 /// Facts about this computer that the command line has collected itself.
-pub struct Here {
+pub struct LocalFacts {
     /// The programs that the configuration needs.
     pub programs: BTreeSet<Program>,
     /// The programs that nix8s can copy to machines; `None` if the machines are simulated.
@@ -54,8 +54,8 @@ pub struct Here {
 
 /// Checks everything except the systems' hardware requirements, which [`evaluate_needs`] adds. A failed check is returned as a
 /// fact, not as an error.
-pub async fn gather_facts(world: &World, history: History, here: Here) -> Facts {
-    let Here { programs, node_programs, nixpkgs, download_failure, state, directories } = here;
+pub async fn gather_facts(world: &World, history: History, here: LocalFacts) -> Facts {
+    let LocalFacts { programs, node_programs, nixpkgs, download_failure, state, directories } = here;
     let name = &world.cluster.name;
     let ((programs, machines, space), (knocked, secrets, works), build_platforms) = join3(
         join3(
@@ -132,7 +132,7 @@ async fn query_each<T: Ord + Copy, R, F: Future<Output = R>>(
 }
 
 async fn inspect_program(world: &World, program: Program) -> ProgramSeen {
-    match world.exec(&version::print_version(program.argv())).await {
+    match world.exec(&version::print_version(program.version_command())).await {
         Err(ExecError::Missing { .. }) => ProgramSeen::Missing,
         Err(error) => ProgramSeen::Failed(error.to_string()),
         Ok(output) if output.status == 0 => ProgramSeen::There(version::parse_version(&output)),
@@ -142,24 +142,24 @@ async fn inspect_program(world: &World, program: Program) -> ProgramSeen {
     }
 }
 
-async fn probe_machines(world: &World, history: &History) -> BTreeMap<MachineName, Probed> {
+async fn probe_machines(world: &World, history: &History) -> BTreeMap<MachineName, ProbeResult> {
     let at_once = world.cluster.concurrency().observe.max(1);
     let now = || world.ports.clock.now();
     // Removed machines are not expected to answer.
     let names =
-        observed_machines(&world.cluster, history).into_iter().filter(|name| !history.is_removed(name));
+        list_observed_machines(&world.cluster, history).into_iter().filter(|name| !history.is_removed(name));
     stream::iter(names)
         .map(|name| async move {
             let asked = now();
             let (seen, why) = inspect_with_cause(world, name).await;
-            (name.clone(), Probed { seen, why, between: (asked, now()) })
+            (name.clone(), ProbeResult { seen, why, between: (asked, now()) })
         })
         .buffer_unordered(at_once)
         .collect()
         .await
 }
 
-async fn measure_free_space(world: &World, directories: Vec<String>) -> Vec<Space> {
+async fn measure_free_space(world: &World, directories: Vec<String>) -> Vec<DiskSpace> {
     let asked = directories.into_iter().map(|directory| async move {
         let output = world.exec(&df::measure_space(&directory)).await.ok()?;
         df::parse_space(&directory, &output.stdout)

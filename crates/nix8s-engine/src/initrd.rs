@@ -10,7 +10,7 @@ use crate::world::World;
 
 /// Decrypts the keys that unlock a machine.
 pub async fn load_keys(world: &World, machine: &Machine) -> Result<UnlockKeys, String> {
-    let command = secrets::ask_unlock_keys(&world.cluster.name, &machine.name);
+    let command = secrets::request_unlock_keys(&world.cluster.name, &machine.name);
     let output = world.exec(&command).await.map_err(|error| error.to_string())?;
     if output.status != 0 {
         return Err(format!("the disk keys could not be decrypted: {}", output.stderr.trim()));
@@ -20,7 +20,7 @@ pub async fn load_keys(world: &World, machine: &Machine) -> Result<UnlockKeys, S
 
 /// Whether the machine's initrd shows the pinned host key, and asks for a disk key.
 pub async fn is_locked(world: &World, machine: &Machine) -> bool {
-    if machine.unlock() != Some(&Unlock::Ssh) {
+    if machine.unlock_method() != Some(&Unlock::Ssh) {
         return false;
     }
     let keys = load_keys(world, machine).await.ok();

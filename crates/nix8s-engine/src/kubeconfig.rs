@@ -14,7 +14,7 @@ use serde_json::json;
 
 /// Why a string cannot be used as a kubeconfig.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NotUsable {
+pub enum KubeconfigError {
     /// The text is not YAML, or not a kubeconfig.
     #[error("it is not a kubeconfig: {0}")]
     NotAKubeconfig(String),
@@ -31,7 +31,7 @@ pub enum NotUsable {
 pub fn choose_server_url(cluster: &Cluster, via: &Machine) -> Option<String> {
     match cluster.ha.public_ip.or(cluster.ha.vip) {
         Some(vip) => Some(format!("https://{}", SocketAddr::new(vip, cluster.ha.port))),
-        None => via.api_from_here(),
+        None => via.external_api_url(),
     }
 }
 
@@ -46,7 +46,7 @@ pub fn list_server_urls(cluster: &Cluster) -> BTreeSet<String> {
 pub fn list_api_urls(cluster: &Cluster) -> BTreeSet<String> {
     list_server_urls(cluster)
         .into_iter()
-        .chain(cluster.managed_control_planes().filter_map(Machine::api_from_here))
+        .chain(cluster.managed_control_planes().filter_map(Machine::external_api_url))
         .collect()
 }
 
@@ -55,18 +55,20 @@ pub fn list_api_urls(cluster: &Cluster) -> BTreeSet<String> {
 ///
 /// # Errors
 /// When the text is not a kubeconfig, or a field is missing.
-pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<String, NotUsable> {
-    let found = read(fetched)?;
-    let context = found["current-context"].as_str().ok_or(NotUsable::Lacks("current-context"))?;
-    let context = &entry(&found, "contexts", context).ok_or(NotUsable::Lacks("entry for its current context"))?["context"];
+pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<String, KubeconfigError> {
+    let found = parse_kubeconfig(fetched)?;
+    let context = found["current-context"].as_str().ok_or(KubeconfigError::Lacks("current-context"))?;
+    let context = &find_entry(&found, "contexts", context)
+        .ok_or(KubeconfigError::Lacks("entry for its current context"))?["context"];
     let part = |list: &str, key: &str| -> Option<Value> {
         let name = context[key].as_str()?;
-        entry(&found, list, name).map(|entry| entry[key].clone()).filter(Value::is_object)
+        find_entry(&found, list, name).map(|entry| entry[key].clone()).filter(Value::is_object)
     };
-    let mut cluster = part("clusters", "cluster").ok_or(NotUsable::Lacks("cluster for its current context"))?;
-    let user = part("users", "user").ok_or(NotUsable::Lacks("user for its current context"))?;
+    let mut cluster =
+        part("clusters", "cluster").ok_or(KubeconfigError::Lacks("cluster for its current context"))?;
+    let user = part("users", "user").ok_or(KubeconfigError::Lacks("user for its current context"))?;
     cluster["server"] = json!(server);
-    write(&json!({
+    serialize_kubeconfig(&json!({
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{ "cluster": cluster, "name": name }],
@@ -80,14 +82,17 @@ pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<Str
 ///
 /// # Errors
 /// When `admin` is not a kubeconfig.
-pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, NotUsable> {
-    let mut found = read(admin)?;
-    let cluster = found["clusters"][0]["name"].as_str().ok_or(NotUsable::Lacks("cluster for its current context"))?.to_owned();
+pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, KubeconfigError> {
+    let mut found = parse_kubeconfig(admin)?;
+    let cluster = found["clusters"][0]["name"]
+        .as_str()
+        .ok_or(KubeconfigError::Lacks("cluster for its current context"))?
+        .to_owned();
     let context = format!("{name}@{cluster}");
     found["users"] = json!([{ "name": context, "user": login }]);
     found["contexts"] = json!([{ "name": context, "context": { "cluster": cluster, "user": context } }]);
     found["current-context"] = context.into();
-    write(&found)
+    serialize_kubeconfig(&found)
 }
 
 /// Merges the entries of `managed` into the user's kubeconfig: they replace entries of the same names, or are appended. The user's
@@ -95,16 +100,16 @@ pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, No
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something.
-pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, NotUsable> {
-    let (mut all, managed) = (read(theirs)?, read(managed)?);
+pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, KubeconfigError> {
+    let (mut all, managed) = (parse_kubeconfig(theirs)?, parse_kubeconfig(managed)?);
     if all.is_null() {
-        return write(&managed);
+        return serialize_kubeconfig(&managed);
     }
     for list in ["clusters", "contexts", "users"] {
         let mut entries = match &all[list] {
             Value::Null => Vec::new(),
             Value::Array(entries) => entries.clone(),
-            _ => return Err(NotUsable::NotAKubeconfig(format!("{list} is not a list"))),
+            _ => return Err(KubeconfigError::NotAKubeconfig(format!("{list} is not a list"))),
         };
         for entry in managed[list].as_array().into_iter().flatten() {
             match entries.iter_mut().find(|there| there["name"] == entry["name"]) {
@@ -122,7 +127,7 @@ pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, NotUsable> {
             all[key] = managed[key].clone();
         }
     }
-    write(&all)
+    serialize_kubeconfig(&all)
 }
 
 /// Removes the entries of `managed` from the user's kubeconfig. Returns `None` unless all of them are there unchanged: an entry
@@ -130,8 +135,8 @@ pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, NotUsable> {
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something else.
-pub fn remove_entries(theirs: &str, managed: &str) -> Result<Option<String>, NotUsable> {
-    let (mut all, managed) = (read(theirs)?, read(managed)?);
+pub fn remove_entries(theirs: &str, managed: &str) -> Result<Option<String>, KubeconfigError> {
+    let (mut all, managed) = (parse_kubeconfig(theirs)?, parse_kubeconfig(managed)?);
     let mut changed = Vec::new();
     for list in ["clusters", "contexts", "users"] {
         let (Some(entries), Some(same)) = (all[list].as_array(), managed[list].as_array()) else {
@@ -149,22 +154,23 @@ pub fn remove_entries(theirs: &str, managed: &str) -> Result<Option<String>, Not
     if all["current-context"] == managed["current-context"] {
         all["current-context"] = json!("");
     }
-    write(&all).map(Some)
+    serialize_kubeconfig(&all).map(Some)
 }
 
 /// Whether merging would replace entries of another cluster with the same name. Entries belong to this cluster if they have one of
 /// its addresses, or are in `kept`, the kubeconfig that was fetched before.
 pub fn would_replace_another(theirs: &str, cluster: &Cluster, kept: &str) -> bool {
-    let Ok(all) = read(theirs) else { return false };
+    let Ok(all) = parse_kubeconfig(theirs) else { return false };
     let name = cluster.name.as_str();
-    let is_taken = ["clusters", "contexts", "users"].iter().any(|list| entry(&all, list, name).is_some());
+    let is_taken =
+        ["clusters", "contexts", "users"].iter().any(|list| find_entry(&all, list, name).is_some());
     is_taken && !has_cluster(theirs, cluster) && !matches!(remove_entries(theirs, kept), Ok(Some(_)))
 }
 
 /// Whether the user's kubeconfig has a cluster of this name at one of its addresses.
 pub fn has_cluster(theirs: &str, cluster: &Cluster) -> bool {
-    let Ok(theirs) = read(theirs) else { return false };
-    let entry = entry(&theirs, "clusters", cluster.name.as_str());
+    let Ok(theirs) = parse_kubeconfig(theirs) else { return false };
+    let entry = find_entry(&theirs, "clusters", cluster.name.as_str());
     let server = entry.and_then(|entry| entry["cluster"]["server"].as_str());
     server.is_some_and(|server| list_api_urls(cluster).contains(server))
 }
@@ -173,33 +179,34 @@ pub fn has_cluster(theirs: &str, cluster: &Cluster) -> bool {
 ///
 /// # Errors
 /// When the text is not a kubeconfig, or has no address.
-pub fn server_in(text: &str) -> Result<String, NotUsable> {
-    let found = read(text)?;
-    let lacks = || NotUsable::Lacks("server");
+pub fn read_server_url(text: &str) -> Result<String, KubeconfigError> {
+    let found = parse_kubeconfig(text)?;
+    let lacks = || KubeconfigError::Lacks("server");
     let context = found["current-context"].as_str().ok_or_else(lacks)?;
-    let cluster = entry(&found, "contexts", context).and_then(|entry| entry["context"]["cluster"].as_str());
-    let cluster = cluster.and_then(|name| entry(&found, "clusters", name)).ok_or_else(lacks)?;
+    let cluster =
+        find_entry(&found, "contexts", context).and_then(|entry| entry["context"]["cluster"].as_str());
+    let cluster = cluster.and_then(|name| find_entry(&found, "clusters", name)).ok_or_else(lacks)?;
     cluster["cluster"]["server"].as_str().map(str::to_owned).ok_or_else(lacks)
 }
 
 /// When the client certificate in a kubeconfig expires; `None` if there is none, or it cannot be read.
 pub fn read_certificate_expiry(text: &str) -> Option<Timestamp> {
-    let found = read(text).ok()?;
-    let context = entry(&found, "contexts", found["current-context"].as_str()?)?;
-    let user = entry(&found, "users", context["context"]["user"].as_str()?)?;
+    let found = parse_kubeconfig(text).ok()?;
+    let context = find_entry(&found, "contexts", found["current-context"].as_str()?)?;
+    let user = find_entry(&found, "users", context["context"]["user"].as_str()?)?;
     let pem = BASE64_STANDARD.decode(user["user"]["client-certificate-data"].as_str()?).ok()?;
     certificate::parse_expiry(&String::from_utf8(pem).ok()?)
 }
 
-fn entry<'a>(all: &'a Value, list: &str, name: &str) -> Option<&'a Value> {
+fn find_entry<'a>(all: &'a Value, list: &str, name: &str) -> Option<&'a Value> {
     all[list].as_array()?.iter().find(|entry| entry["name"] == name)
 }
 
-fn read(text: &str) -> Result<Value, NotUsable> {
+fn parse_kubeconfig(text: &str) -> Result<Value, KubeconfigError> {
     if text.trim().is_empty() {
         return Ok(Value::Null);
     }
-    let wrong = |why: String| NotUsable::NotAKubeconfig(why);
+    let wrong = |why: String| KubeconfigError::NotAKubeconfig(why);
     let value: Value = serde_saphyr::from_str(text).map_err(|why| wrong(first_line(&why.to_string())))?;
     if value.is_object() || value.is_null() { Ok(value) } else { Err(wrong("it is not a map".to_owned())) }
 }
@@ -210,10 +217,11 @@ fn first_line(message: &str) -> String {
 }
 
 /// Serialises a kubeconfig. Keys and certificates stay on one line, as kubectl writes them, because scripts extract them by line.
-fn write(value: &Value) -> Result<String, NotUsable> {
+fn serialize_kubeconfig(value: &Value) -> Result<String, KubeconfigError> {
     let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
-    let text = serde_saphyr::to_string_with_options(value, options).map_err(|_| NotUsable::NotTheSame)?;
-    if read(&text)? == *value { Ok(text) } else { Err(NotUsable::NotTheSame) }
+    let text =
+        serde_saphyr::to_string_with_options(value, options).map_err(|_| KubeconfigError::NotTheSame)?;
+    if parse_kubeconfig(&text)? == *value { Ok(text) } else { Err(KubeconfigError::NotTheSame) }
 }
 
 #[cfg(test)]
@@ -230,13 +238,13 @@ mod tests {
     #[test]
     fn the_kubeconfig_points_to_the_address_that_works_from_here() {
         let there = rewrite_for_client(K3S, "https://10.0.0.1:8443", "prod").unwrap();
-        assert_eq!(server_in(&there).unwrap(), "https://10.0.0.1:8443");
+        assert_eq!(read_server_url(&there).unwrap(), "https://10.0.0.1:8443");
         assert!(!there.contains("127.0.0.1") && !there.contains("default"), "{there}");
         let expected = "apiVersion: v1\nclusters:\n- cluster:\n    certificate-authority-data: QUJD\n    \
             server: https://10.0.0.1:8443\n  name: prod\ncontexts:\n- context:\n    cluster: prod\n    user: prod\n  \
             name: prod\ncurrent-context: prod\nkind: Config\nusers:\n- name: prod\n  user:\n    \
             client-certificate-data: REVG\n    client-key-data: R0hJ\n";
-        assert_eq!(read(&there).unwrap(), read(expected).unwrap());
+        assert_eq!(parse_kubeconfig(&there).unwrap(), parse_kubeconfig(expected).unwrap());
     }
 
     #[test]
@@ -262,10 +270,10 @@ mod tests {
         let without = K3S.replace("user: default", "user: other");
         assert_eq!(
             rewrite_for_client(&without, "https://a:6443", "prod"),
-            Err(NotUsable::Lacks("user for its current context"))
+            Err(KubeconfigError::Lacks("user for its current context"))
         );
-        assert!(matches!(merge_entries("a: [", K3S), Err(NotUsable::NotAKubeconfig(_))));
-        assert!(matches!(merge_entries("users: x", K3S), Err(NotUsable::NotAKubeconfig(_))));
+        assert!(matches!(merge_entries("a: [", K3S), Err(KubeconfigError::NotAKubeconfig(_))));
+        assert!(matches!(merge_entries("users: x", K3S), Err(KubeconfigError::NotAKubeconfig(_))));
     }
 
     #[test]
@@ -277,7 +285,7 @@ mod tests {
             users:\n- { name: me, user: { exec: { apiVersion: v1, command: login, args: ['true', '1e3'] } } }\n";
         let managed = rewrite_for_client(K3S, "https://10.0.0.1:6443", "prod").unwrap();
         let once = merge_entries(theirs, &managed).unwrap();
-        let (before, after) = (read(theirs).unwrap(), read(&once).unwrap());
+        let (before, after) = (parse_kubeconfig(theirs).unwrap(), parse_kubeconfig(&once).unwrap());
         let names = |list: &str| -> Vec<String> {
             let entries = after[list].as_array().unwrap().iter();
             entries.map(|entry| entry["name"].as_str().unwrap().to_owned()).collect()
@@ -304,12 +312,12 @@ mod tests {
             users:\n- { name: me, user: { token: '0123' } }\n";
         let both = merge_entries(theirs, &managed).unwrap();
         let left = remove_entries(&both, &managed).unwrap().unwrap();
-        assert_eq!(read(&left).unwrap(), read(theirs).unwrap());
+        assert_eq!(parse_kubeconfig(&left).unwrap(), parse_kubeconfig(theirs).unwrap());
         assert_eq!(remove_entries(&left, &managed), Ok(None));
         // Another cluster of the same name.
         let other = rewrite_for_client(K3S, "https://10.9.9.9:6443", "prod").unwrap();
         assert_eq!(remove_entries(&merge_entries(theirs, &other).unwrap(), &managed), Ok(None));
-        let own = read(&remove_entries(&managed, &managed).unwrap().unwrap()).unwrap();
+        let own = parse_kubeconfig(&remove_entries(&managed, &managed).unwrap().unwrap()).unwrap();
         assert_eq!((&own["current-context"], &own["users"]), (&json!(""), &json!([])));
     }
 
@@ -336,7 +344,10 @@ mod tests {
         assert_eq!(merge_entries("", &managed).unwrap(), managed);
         // An empty kubeconfig, as kubectl writes it.
         let empty = "apiVersion: v1\nclusters: null\ncontexts: null\ncurrent-context: \"\"\nkind: Config\nusers: null\n";
-        assert_eq!(read(&merge_entries(empty, &managed).unwrap()).unwrap(), read(&managed).unwrap());
+        assert_eq!(
+            parse_kubeconfig(&merge_entries(empty, &managed).unwrap()).unwrap(),
+            parse_kubeconfig(&managed).unwrap()
+        );
     }
 
     /// Self-signed, by `openssl req -x509 -newkey ed25519 -days 3650`.

@@ -128,7 +128,7 @@ impl StepPhase {
     }
 
     /// Runs a step, whose calls of [`Self::enter`] then change this phase.
-    pub(crate) fn follow<F: Future>(self, step: F) -> impl Future<Output = F::Output> {
+    pub(crate) fn attach_to<F: Future>(self, step: F) -> impl Future<Output = F::Output> {
         PHASE.scope(self, step)
     }
 
@@ -166,19 +166,19 @@ pub enum Activity {
 /// Receives the progress messages of a run.
 pub trait Observer: Send {
     /// Receives one message. Must not block for long: the run waits.
-    fn hear(&mut self, progress: &Progress);
+    fn on_progress(&mut self, progress: &Progress);
 }
 
 /// Ignores all messages.
 #[derive(Debug)]
-pub struct Silent;
+pub struct SilentObserver;
 
-impl Observer for Silent {
-    fn hear(&mut self, _progress: &Progress) {}
+impl Observer for SilentObserver {
+    fn on_progress(&mut self, _progress: &Progress) {}
 }
 
 impl<F: FnMut(&Progress) + Send> Observer for F {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         self(progress);
     }
 }

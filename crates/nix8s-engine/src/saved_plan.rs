@@ -31,13 +31,13 @@ pub async fn digest_new_sources(world: &World, seen: &Observed) -> Result<Object
     };
     let inventories = read_inventories(world, seen).await?;
     let mut applied = inventories.values().flat_map(|inventory| &inventory.objects);
-    let had_secrets = applied.any(|applied| applied.has_secrets || applied.id.kind.is("", "Secret"));
+    let had_secrets = applied.any(|applied| applied.has_secrets || applied.id.kind.is_kind("", "Secret"));
     let is_salted = saved_plan::has_salt(seen) && (had_secrets || sets.iter().any(has_secrets));
     digest_sets(world, &sets, &inventories, is_salted).await
 }
 
 async fn read_inventories(world: &World, seen: &Observed) -> Result<BTreeMap<String, Inventory>, String> {
-    if seen.api.known().is_none_or(|api| api.objects.is_empty()) {
+    if seen.api.as_option().is_none_or(|api| api.objects.is_empty()) {
         return Ok(BTreeMap::new());
     }
     objects::read_inventories(world).await.map_err(|error| error.to_string())

@@ -29,7 +29,7 @@ pub fn channel() -> (Stopper, Stop) {
 
 impl Stopper {
     /// Asks the run to stop after its running steps. A second call asks the run to stop immediately.
-    pub fn ask(&self) {
+    pub fn request_stop(&self) {
         self.0.send_modify(|level| {
             *level = if *level == Level::Go { Level::AfterRunning } else { Level::Now };
         });
@@ -53,7 +53,7 @@ impl Stop {
     }
 
     /// Waits until the request reaches this level; forever if the sender is gone. Cancel-safe.
-    pub async fn reaches(&mut self, level: Level) {
+    pub async fn wait_for_level(&mut self, level: Level) {
         if self.0.wait_for(|now| *now >= level).await.is_err() {
             std::future::pending::<()>().await;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nix8s_core::backup::Manifest;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
-use nix8s_core::secret::Publics;
+use nix8s_core::secret::PublicKeys;
 
 /// The secret inputs of a procedure. Other runs have no supplies.
 #[derive(Clone, Default)]
@@ -36,7 +36,7 @@ pub struct DecryptedSecrets {
     /// The values, as they were when the procedure began.
     pub values: ClusterSecrets,
     /// The public keys of the values that are key pairs.
-    pub publics: Publics,
+    pub publics: PublicKeys,
     /// The file that the values came from.
     pub file: Box<dyn SecretsFile>,
 }

@@ -17,11 +17,11 @@ use nix8s_core::effect::Effect;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::hardware::Hardware;
 use nix8s_core::model::*;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::EtcdMember;
-use nix8s_core::observed::Mark;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::IdentityMark;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedNode;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::plan::Plan;
@@ -51,10 +51,10 @@ pub fn system(text: &str) -> StorePath {
 pub fn machine(text: &str, role: Role) -> Arc<Machine> {
     Arc::new(Machine {
         ip: Some("10.0.0.1".parse().unwrap()),
-        ssh: Ssh::root_at(Some(format!("{text}.test"))),
+        ssh: Ssh::for_root(Some(format!("{text}.test"))),
         disks: Arc::new(Disks { main: Some("/dev/vda".to_owned()), ..Disks::default() }),
-        parts: Arc::new(Parts::each(|_| "0".to_owned())),
-        ..Machine::bare(name(text), text.parse().unwrap(), role)
+        parts: Arc::new(Parts::from_fn(|_| "0".to_owned())),
+        ..Machine::with_defaults(name(text), text.parse().unwrap(), role)
     })
 }
 
@@ -64,23 +64,23 @@ pub fn cluster(distribution: Distribution, workers: &[&str]) -> Cluster {
     let workers = workers.iter().map(|worker| machine(worker, Role::Worker));
     let machines = workers.chain([cp]).map(|machine| (machine.name.clone(), machine)).collect();
     Cluster {
-        secrets: SecretSettings::of(&"prod".parse().unwrap()),
+        secrets: SecretSettings::for_cluster(&"prod".parse().unwrap()),
         distribution,
         version: "v1.34.1".parse().unwrap(),
-        ..Cluster::bare("c", machines)
+        ..Cluster::with_defaults("c", machines)
     }
 }
 
 /// What a machine of cluster `c` reports when it runs NixOS.
 pub fn probe(machine: &str) -> Probe {
-    let mark = Mark {
+    let mark = IdentityMark {
         cluster: "c".to_owned(),
         machine: machine.to_owned(),
         installation: "i1".to_owned(),
         booted: true,
     };
     let os = Os::NixOs { release: "26.05".to_owned() };
-    Probe { mark: Some(mark), kubelet: true, ..Probe::bare(os, hardware(machine)) }
+    Probe { mark: Some(mark), kubelet: true, ..Probe::new(os, hardware(machine)) }
 }
 
 /// The hardware of a machine.
@@ -94,8 +94,8 @@ pub fn member(machine: &str, healthy: bool) -> EtcdMember {
 }
 
 /// A Ready Node.
-pub fn node(uid: &str) -> NodeSeen {
-    NodeSeen {
+pub fn node(uid: &str) -> ObservedNode {
+    ObservedNode {
         uid: uid.to_owned(),
         ready: true,
         ip: None,
@@ -144,18 +144,18 @@ pub enum Reply {
 }
 
 /// Succeeds with this output.
-pub fn says(stdout: impl Into<String>) -> Reply {
+pub fn succeed_with(stdout: impl Into<String>) -> Reply {
     Reply::Ends(0, stdout.into(), String::new())
 }
 
 /// Fails with this status and message.
-pub fn fails(status: i32, stderr: &str) -> Reply {
+pub fn fail_with(status: i32, stderr: &str) -> Reply {
     Reply::Ends(status, String::new(), stderr.to_owned())
 }
 
 /// Answers commands that contain a string, in order, repeating the last answer; every other command succeeds.
 #[derive(Default)]
-pub struct Script {
+pub struct ScriptedExec {
     replies: Mutex<Vec<(String, VecDeque<Reply>)>>,
     /// The commands that ran: `machine: argv` or `here: argv`.
     pub ran: Mutex<Vec<String>>,
@@ -163,20 +163,20 @@ pub struct Script {
     pub reached: Mutex<Vec<Ssh>>,
 }
 
-impl Script {
+impl ScriptedExec {
     /// Sets the replies to commands that contain `text` (as `machine: argv`).
     pub fn on(&self, text: &str, replies: impl IntoIterator<Item = Reply>) {
         self.replies.lock().unwrap().push((text.to_owned(), replies.into_iter().collect()));
     }
 
     /// The commands that ran and contain a string.
-    pub fn ran(&self, text: &str) -> Vec<String> {
+    pub fn list_commands_with(&self, text: &str) -> Vec<String> {
         self.ran.lock().unwrap().iter().filter(|line| line.contains(text)).cloned().collect()
     }
 }
 
 #[async_trait]
-impl Exec for Script {
+impl Exec for ScriptedExec {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
         let on = match &command.on {
             Host::Here => "here".to_owned(),
@@ -193,7 +193,7 @@ impl Exec for Script {
             )
         };
         // A machine always has a secrets file, even if it is empty.
-        let usual = || says(if line.contains("secrets files") { "{}" } else { "" });
+        let usual = || succeed_with(if line.contains("secrets files") { "{}" } else { "" });
         match reply.unwrap_or_else(usual) {
             Reply::Ends(status, stdout, stderr) => Ok(Output { status, stdout, stderr }),
             Reply::Error(error) => Err(error),
@@ -210,7 +210,7 @@ impl Exec for Script {
 #[derive(Default)]
 pub struct Api {
     /// The nodes and other facts that the API server returns.
-    pub seen: Mutex<ApiSeen>,
+    pub seen: Mutex<ObservedApi>,
     /// Pods by node.
     pub pods: Mutex<BTreeMap<MachineName, Vec<Pod>>>,
     /// How many more evictions a disruption budget refuses, by the pod's name.
@@ -226,12 +226,12 @@ pub struct Api {
 }
 
 impl Api {
-    fn here(&self) -> Result<(), KubeError> {
+    fn ensure_reachable(&self) -> Result<(), KubeError> {
         if *self.is_away.lock().unwrap() { Err(KubeError::Unreachable) } else { Ok(()) }
     }
 
     /// Adds or changes a node.
-    pub fn set(&self, machine: &str, node: NodeSeen) {
+    pub fn set_node(&self, machine: &str, node: ObservedNode) {
         self.seen.lock().unwrap().nodes.insert(name(machine), node);
     }
 
@@ -243,8 +243,8 @@ impl Api {
 
 #[async_trait]
 impl Kube for Api {
-    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
-        self.here()?;
+    async fn inspect(&self) -> Result<ObservedApi, KubeError> {
+        self.ensure_reachable()?;
         let mut seen = self.seen.lock().unwrap();
         self.finalizers.lock().unwrap().retain(|node, left| {
             *left = left.saturating_sub(1);
@@ -256,14 +256,14 @@ impl Kube for Api {
         Ok(seen.clone())
     }
 
-    async fn volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
+    async fn count_volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
         let mut volumes = self.volumes.lock().unwrap();
         *volumes = volumes.saturating_sub(1);
         Ok(*volumes)
     }
 
     async fn cordon(&self, node: &MachineName, _owner: &str) -> Result<(), KubeError> {
-        self.here()?;
+        self.ensure_reachable()?;
         let mut seen = self.seen.lock().unwrap();
         let found = seen.nodes.get_mut(node).ok_or_else(|| KubeError::NotFound { what: node.to_string() })?;
         if found.cordon == Cordon::None {
@@ -273,7 +273,7 @@ impl Kube for Api {
     }
 
     async fn uncordon(&self, node: &MachineName) -> Result<(), KubeError> {
-        self.here()?;
+        self.ensure_reachable()?;
         let mut seen = self.seen.lock().unwrap();
         let found = seen.nodes.get_mut(node).ok_or_else(|| KubeError::NotFound { what: node.to_string() })?;
         if found.cordon == Cordon::Managed {
@@ -283,25 +283,25 @@ impl Kube for Api {
     }
 
     async fn set_paused(&self, node: &MachineName, paused: bool) -> Result<(), KubeError> {
-        self.here()?;
+        self.ensure_reachable()?;
         let mut seen = self.seen.lock().unwrap();
         let found = seen.nodes.get_mut(node).ok_or_else(|| KubeError::NotFound { what: node.to_string() })?;
         found.cordon = if paused { Cordon::Foreign } else { Cordon::None };
         Ok(())
     }
 
-    async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
-        self.here()?;
+    async fn list_pods_to_evict(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
+        self.ensure_reachable()?;
         Ok(self.pods.lock().unwrap().get(node).cloned().unwrap_or_default())
     }
 
-    async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError> {
-        self.here()?;
+    async fn evict(&self, pod: &Pod) -> Result<EvictionOutcome, KubeError> {
+        self.ensure_reachable()?;
         self.evictions.lock().unwrap().push(pod.name.clone());
         if let Some(left) = self.held.lock().unwrap().get_mut(&pod.name).filter(|left| **left > 0) {
             *left -= 1;
             let app = pod.name.split('-').next().unwrap();
-            return Ok(Evicted::Held { budget: format!("{app}-budget") });
+            return Ok(EvictionOutcome::Held { budget: format!("{app}-budget") });
         }
         for pods in self.pods.lock().unwrap().values_mut() {
             let before = pods.len();
@@ -310,11 +310,11 @@ impl Kube for Api {
                 pods.push(Pod { uid: format!("{}, again", pod.uid), ..pod.clone() });
             }
         }
-        Ok(Evicted::Going)
+        Ok(EvictionOutcome::Going)
     }
 
     async fn delete_node(&self, node: &MachineName, uid: &str) -> Result<(), KubeError> {
-        self.here()?;
+        self.ensure_reachable()?;
         let mut seen = self.seen.lock().unwrap();
         let is_kept = self.finalizers.lock().unwrap().contains_key(node);
         if !is_kept && seen.nodes.get(node).is_some_and(|found| found.uid == uid) {
@@ -324,11 +324,11 @@ impl Kube for Api {
     }
 
     async fn set_metadata(&self, _node: &MachineName, _patch: &MetadataPatch) -> Result<(), KubeError> {
-        self.here()
+        self.ensure_reachable()
     }
 
     async fn remove_etcd_member(&self, _node: &MachineName) -> Result<(), KubeError> {
-        self.here()
+        self.ensure_reachable()
     }
 
     fn objects(&self) -> &dyn Objects {
@@ -341,7 +341,7 @@ impl Kube for Api {
 pub struct Counter(Mutex<u64>);
 
 impl Rng for Counter {
-    fn next(&self) -> u64 {
+    fn next_u64(&self) -> u64 {
         let mut last = self.0.lock().unwrap();
         *last += 1;
         *last
@@ -351,7 +351,7 @@ impl Rng for Counter {
 /// Fakes for all ports, which tests can inspect.
 pub struct Fakes {
     /// Runs the commands.
-    pub exec: Arc<Script>,
+    pub exec: Arc<ScriptedExec>,
     /// The API server.
     pub api: Arc<Api>,
     /// The state directory.
@@ -398,10 +398,10 @@ pub fn plan(effects: &[(Effect, &[usize])]) -> Plan {
 
 /// An observer that records each progress message as one line.
 #[derive(Default)]
-pub struct Heard(pub Vec<String>);
+pub struct RecordingObserver(pub Vec<String>);
 
-impl Observer for Heard {
-    fn hear(&mut self, progress: &Progress) {
+impl Observer for RecordingObserver {
+    fn on_progress(&mut self, progress: &Progress) {
         self.0.push(match progress {
             Progress::CycleBegan { cycle, plan } => format!("cycle {cycle}: {} steps", plan.steps.len()),
             Progress::StepStarted { step, .. } => format!("started {}", step.id),

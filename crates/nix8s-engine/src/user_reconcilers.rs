@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use nix8s_core::model::EXTENSION;
+use nix8s_core::model::EXTENSION_RECONCILER;
 use nix8s_core::model::UserReconciler;
 use nix8s_core::reconcile::RECONCILERS;
 use nix8s_core::tool::Command;
@@ -33,10 +33,10 @@ use crate::world::World;
 use nix8s_core::tool::last_lines;
 
 /// How long a one-shot reconciler may run. Without a limit, a reconciler that hangs would never be started again.
-pub const ONE_SHOT: Duration = Duration::from_secs(3600);
+pub const ONE_SHOT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How many messages of reconcilers can be queued: more than they send between two observations.
-pub const MESSAGES: usize = 64;
+pub const QUEUED_MESSAGES_MAX: usize = 64;
 
 /// The pause after the first failure; it doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
@@ -45,12 +45,12 @@ const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// A reconciler that ran this long before it ended was healthy, and restarts with the shortest pause.
-const WELL_AFTER: Duration = Duration::from_secs(600);
+const HEALTHY_AFTER: Duration = Duration::from_secs(600);
 
 /// Names of nix8s's own reconcilers that have no step in a plan.
 pub fn list_settled_reconcilers(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
     let busy: BTreeSet<&str> = plan.steps.iter().map(|step| step.by).collect();
-    let names = RECONCILERS.iter().map(|reconciler| reconciler.name).chain([EXTENSION]);
+    let names = RECONCILERS.iter().map(|reconciler| reconciler.name).chain([EXTENSION_RECONCILER]);
     names.filter(|name| !busy.contains(name)).map(str::to_owned).collect()
 }
 
@@ -62,7 +62,7 @@ pub async fn supervise_reconcilers(
     touches: watch::Receiver<Touches>,
     tell: mpsc::Sender<String>,
 ) {
-    forget_former(world, &tell);
+    remove_obsolete_statuses(world, &tell);
     let ready = watch::Sender::new(BTreeSet::new());
     let enabled = world.cluster.bootstrap.reconcilers.iter().filter(|(_, reconciler)| reconciler.enable);
     let all: FuturesUnordered<_> = enabled
@@ -77,7 +77,7 @@ pub async fn supervise_reconcilers(
 /// Runs every enabled one-shot reconciler once, in dependency order, at the end of `apply`. Long-running reconcilers are started
 /// only by the loop.
 pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerStatus> {
-    forget_former(world, tell);
+    remove_obsolete_statuses(world, tell);
     let reconcilers = &world.cluster.bootstrap.reconcilers;
     let is_meant = |reconciler: &UserReconciler| reconciler.enable && !reconciler.is_long_running();
     let mut left: Vec<&String> =
@@ -89,7 +89,7 @@ pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<Re
         let at = left.iter().position(|name| !waits(name)).unwrap_or(0);
         let name = left.remove(at);
         let mut one = Supervised::new(world, name, &reconcilers[name], tell.clone());
-        one.start();
+        one.record_start();
         let ended = one.run(Box::pin(std::future::pending())).await;
         one.record_end(ended.expect("it is never asked to stop"));
         one.save_status();
@@ -99,7 +99,7 @@ pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<Re
 }
 
 /// Removes the status of reconcilers that are no longer configured, because they are never started again.
-fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
+fn remove_obsolete_statuses(world: &World, tell: &mpsc::Sender<String>) {
     let store = &world.ports.store;
     let forget = || {
         for outcome in read_statuses(&**store)? {
@@ -116,7 +116,9 @@ fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
         io::Result::Ok(())
     };
     if let Err(error) = forget() {
-        let _ = tell.try_send(format!("could not remove the status of reconcilers that are no longer configured: {error}"));
+        let _ = tell.try_send(format!(
+            "could not remove the status of reconcilers that are no longer configured: {error}"
+        ));
     }
 }
 
@@ -159,23 +161,23 @@ impl<'a> Supervised<'a> {
         self.save_status();
         tokio::select! {
             biased;
-            () = end(settled.clone()) => return self.record_stop(),
+            () = wait_for_loop_end(settled.clone()) => return self.record_stop(),
             () = wait_for_dependencies(&self.reconciler.after, settled.clone(), ready.subscribe()) => {}
         }
         loop {
             let touched = touches.borrow().get(&self.outcome.name).copied();
-            self.start();
+            self.record_start();
             if self.reconciler.is_long_running() {
-                is_ready(ready, &self.outcome.name);
+                mark_ready(ready, &self.outcome.name);
             }
             self.save_status();
-            let Some(result) = self.run(Box::pin(end(settled.clone()))).await else {
+            let Some(result) = self.run(Box::pin(wait_for_loop_end(settled.clone()))).await else {
                 return self.record_stop();
             };
             if self.record_end(result) {
-                is_ready(ready, &self.outcome.name);
+                mark_ready(ready, &self.outcome.name);
             }
-            let pause = self.pause();
+            let pause = self.compute_restart_delay();
             self.outcome.next = pause.and_then(|pause| self.world.ports.clock.now().checked_add(pause).ok());
             self.save_status();
             let name = self.outcome.name.clone();
@@ -188,14 +190,14 @@ impl<'a> Supervised<'a> {
             };
             tokio::select! {
                 biased;
-                () = end(settled.clone()) => return self.record_stop(),
+                () = wait_for_loop_end(settled.clone()) => return self.record_stop(),
                 Ok(_) = touch => {}
                 () = sleep => {}
             }
         }
     }
 
-    fn start(&mut self) {
+    fn record_start(&mut self) {
         self.outcome.state = State::Running;
         self.outcome.starts += 1;
         self.outcome.began = Some(self.world.ports.clock.now());
@@ -211,7 +213,7 @@ impl<'a> Supervised<'a> {
         tokio::select! {
             biased;
             ended = run => ended,
-            () = self.world.sleep(ONE_SHOT) => Some(Err(ExecError::TimedOut)),
+            () = self.world.sleep(ONE_SHOT_TIMEOUT) => Some(Err(ExecError::TimedOut)),
         }
     }
 
@@ -222,12 +224,12 @@ impl<'a> Supervised<'a> {
         let ran = self.outcome.began.map_or(Duration::ZERO, |began| now.duration_since(began).unsigned_abs());
         let (status, message) = match result {
             Ok(output) => (Some(output.status), last_lines(&output.stderr)),
-            Err(ExecError::TimedOut) => (None, format!("timed out after {} s", ONE_SHOT.as_secs())),
+            Err(ExecError::TimedOut) => (None, format!("timed out after {} s", ONE_SHOT_TIMEOUT.as_secs())),
             Err(error) => (None, error.to_string()),
         };
         let well = status == Some(0) && !long;
         self.outcome.state = if well { State::Done } else { State::Failed };
-        let before = if well || (long && ran >= WELL_AFTER) { 0 } else { self.outcome.failures };
+        let before = if well || (long && ran >= HEALTHY_AFTER) { 0 } else { self.outcome.failures };
         self.outcome.failures = if well { 0 } else { before + 1 };
         self.outcome.ended = Some(now);
         self.outcome.status = status;
@@ -244,7 +246,7 @@ impl<'a> Supervised<'a> {
     }
 
     /// How long to wait before the reconciler's next start; `None`: until something that the reconciler watches changes.
-    fn pause(&self) -> Option<Duration> {
+    fn compute_restart_delay(&self) -> Option<Duration> {
         let backoff = || {
             BACKOFF_MIN.saturating_mul(1 << self.outcome.failures.saturating_sub(1).min(20)).min(BACKOFF_MAX)
         };
@@ -279,12 +281,12 @@ impl<'a> Supervised<'a> {
     }
 }
 
-fn is_ready(ready: &watch::Sender<BTreeSet<String>>, name: &str) {
+fn mark_ready(ready: &watch::Sender<BTreeSet<String>>, name: &str) {
     ready.send_if_modified(|ready| ready.insert(name.to_owned()));
 }
 
 /// Waits for the end of the loop. Cancel-safe.
-async fn end(mut settled: watch::Receiver<BTreeSet<String>>) {
+async fn wait_for_loop_end(mut settled: watch::Receiver<BTreeSet<String>>) {
     while settled.changed().await.is_ok() {}
 }
 
@@ -314,13 +316,13 @@ pub struct ForwardingObserver<'a> {
 }
 
 impl Observer for ForwardingObserver<'_> {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         while let Ok(text) = self.messages.try_recv() {
-            self.hear.hear(&Progress::Warning { text });
+            self.hear.on_progress(&Progress::Warning { text });
         }
         if let (Some(sender), Progress::CycleBegan { plan, .. }) = (&self.settled, progress) {
             sender.send_replace(list_settled_reconcilers(plan));
         }
-        self.hear.hear(progress);
+        self.hear.on_progress(progress);
     }
 }

@@ -14,7 +14,7 @@ use crate::world::World;
 /// Decrypts the user's secrets. Nothing is cached, so `nix8s run` notices a changed secret.
 pub async fn load_values(world: &World) -> Result<UserValues, String> {
     let output = world
-        .exec(&secrets::ask_user_values(&world.cluster.name))
+        .exec(&secrets::request_user_values(&world.cluster.name))
         .await
         .map_err(|error| error.to_string())?;
     if output.status != 0 {

@@ -15,12 +15,12 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::digest_selection;
-use nix8s_core::objects::drop_fields_of_kubernetes;
+use nix8s_core::objects::drop_autoscaled_replicas;
+use nix8s_core::objects::drop_server_filled_fields;
 use nix8s_core::objects::keep_filled_placeholders;
 use nix8s_core::objects::keep_generated;
 use nix8s_core::objects::keep_ignored_fields;
 use nix8s_core::objects::keep_injected_bundles;
-use nix8s_core::objects::leave_to_autoscaler;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::redacted::redactor::redact_strings_of;
@@ -127,7 +127,7 @@ pub struct WantedObject {
 impl WantedObject {
     /// Redacts a message of the API server about this object. Such messages quote invalid values.
     pub fn redact_message(&self, message: &str) -> String {
-        if self.was_encrypted || self.id.kind.is("", "Secret") {
+        if self.was_encrypted || self.id.kind.is_kind("", "Secret") {
             redact_strings_of(&self.object, message)
         } else {
             redact(message).into_owned()
@@ -139,23 +139,23 @@ impl WantedObject {
         for at in &self.generated {
             lasting.pointer_mut(at).into_iter().for_each(|value| *value = Value::Null);
         }
-        self.digest = digest::of((lasting.to_string() + &self.ignored.join("\n")).as_bytes());
+        self.digest = digest::short_sha256((lasting.to_string() + &self.ignored.join("\n")).as_bytes());
     }
 
     /// The object to apply over the live object, without undoing what other controllers may set.
-    pub fn fit_to(&self, live: Option<&Value>) -> Value {
+    pub fn merge_with_live(&self, live: Option<&Value>) -> Value {
         let mut object = self.object.clone();
-        drop_fields_of_kubernetes(&mut object);
+        drop_server_filled_fields(&mut object);
         if let Some(live) = live {
             keep_generated(&mut object, live, &self.generated);
             keep_ignored_fields(&mut object, live, &self.ignored);
             keep_filled_placeholders(&mut object, live);
-            leave_to_autoscaler(&mut object, live);
+            drop_autoscaled_replicas(&mut object, live);
         }
         keep_injected_bundles(&mut object, live);
         // A failed Job that is deleted at once would look like a Job that has succeeded.
         if let Some(seconds) =
-            object.pointer_mut("/spec/ttlSecondsAfterFinished").filter(|_| Hook::is(&self.object))
+            object.pointer_mut("/spec/ttlSecondsAfterFinished").filter(|_| Hook::is_hook(&self.object))
         {
             *seconds = seconds.as_u64().map(|seconds| seconds.max(60)).into();
         }
@@ -165,7 +165,7 @@ impl WantedObject {
 
 impl WantedSet {
     /// The objects of the set, by their identity.
-    pub fn by_key(&self) -> BTreeMap<ObjectKey<'_>, &WantedObject> {
+    pub fn index_by_key(&self) -> BTreeMap<ObjectKey<'_>, &WantedObject> {
         self.objects.iter().map(|wanted| (wanted.id.key(), wanted)).collect()
     }
 
@@ -194,7 +194,7 @@ impl WantedSet {
     /// The outline that a chart has once this set is applied; `None` if some of the chart's objects are unknown.
     pub fn outline_chart(&self, settings: &ObjectSet) -> Option<ChartOutline> {
         let release = self.release.as_ref().filter(|_| self.is_complete())?;
-        let objects = self.by_key();
+        let objects = self.index_by_key();
         let is_outside = |id: &&ObjectId| objects.get(&id.key()).is_none_or(|wanted| !wanted.is_in_release);
         Some(ChartOutline {
             input: release.input.digest.clone(),
@@ -230,12 +230,12 @@ impl WantedSet {
 
 impl Wanted {
     /// The set with this name.
-    pub fn set(&self, name: &str) -> Option<&WantedSet> {
+    pub fn find_set(&self, name: &str) -> Option<&WantedSet> {
         self.sets.iter().find(|set| set.name == name)
     }
 
     /// Whether a set contains this object.
-    pub fn has(&self, id: &ObjectId) -> bool {
+    pub fn contains_object(&self, id: &ObjectId) -> bool {
         self.owners.contains_key(&format_unversioned_name(id))
     }
 }

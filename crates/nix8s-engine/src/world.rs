@@ -18,7 +18,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::ApiSeen;
+use nix8s_core::observed::ObservedApi;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
@@ -34,7 +34,7 @@ use crate::supplies::Supplies;
 use crate::wanted::Wanted;
 
 /// How long one request to the API server may take: the server's own limit for requests that do not watch.
-pub const REQUEST: Duration = Duration::from_secs(60);
+pub const API_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One cluster and its ports. Clones share what was observed last.
 #[derive(Clone)]
@@ -65,9 +65,9 @@ impl World {
     /// # Errors
     /// When the state directory could not be read.
     pub fn new(cluster: Arc<Cluster>, ports: Ports, flake: String, approval: Approval) -> io::Result<Self> {
-        let run = format!("{:016x}", ports.rng.next());
+        let run = format!("{:016x}", ports.rng.next_u64());
         let former = Arc::new(export::read_former_machines(&*ports.store, &cluster)?);
-        let membership = Arc::new(Mutex::new(Arc::new(membership::render(&cluster, None))));
+        let membership = Arc::new(Mutex::new(Arc::new(membership::render_membership(&cluster, None))));
         let objects = Arc::default();
         Ok(Self {
             cluster,
@@ -87,11 +87,11 @@ impl World {
     ///
     /// # Errors
     /// When the state directory cannot be read.
-    pub fn relocated(&self) -> io::Result<Self> {
+    pub fn with_created_addresses(&self) -> io::Result<Self> {
         if self.cluster.machines.values().all(|machine| machine.vm.is_none()) {
             return Ok(self.clone());
         }
-        let located = created::read(&*self.ports.store)?.locate(&self.cluster);
+        let located = created::read(&*self.ports.store)?.apply_addresses(&self.cluster);
         let cluster = located.map_or_else(|| Arc::clone(&self.cluster), Arc::new);
         Ok(Self { cluster, ..self.clone() })
     }
@@ -107,8 +107,8 @@ impl World {
     }
 
     /// Updates the membership data from an observation.
-    pub fn know_members(&self, api: Option<&ApiSeen>) {
-        let membership = Arc::new(membership::render(&self.cluster, api));
+    pub fn update_membership(&self, api: Option<&ObservedApi>) {
+        let membership = Arc::new(membership::render_membership(&self.cluster, api));
         *self.membership.lock().unwrap_or_else(PoisonError::into_inner) = membership;
     }
 
@@ -118,7 +118,7 @@ impl World {
     }
 
     /// Replaces the objects that the cluster should contain.
-    pub(crate) fn know_objects(&self, wanted: Arc<Wanted>) {
+    pub(crate) fn set_objects(&self, wanted: Arc<Wanted>) {
         *self.objects.lock().unwrap_or_else(PoisonError::into_inner) = wanted;
     }
 
@@ -151,7 +151,7 @@ impl World {
     ///
     /// # Errors
     /// When the API server did not answer, or refused the request.
-    pub async fn kube<T>(
+    pub async fn call_api<T>(
         &self,
         timeout: Duration,
         call: impl Future<Output = Result<T, KubeError>>,
@@ -169,7 +169,7 @@ impl World {
     }
 
     /// Whether the API server is reached through forwarded ports on this computer.
-    pub(crate) fn is_forwarded(&self) -> bool {
+    pub(crate) fn is_api_forwarded(&self) -> bool {
         self.forwarded_ports().next().is_some()
     }
 

@@ -23,16 +23,16 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::input;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ApiSeen;
+use nix8s_core::observed::ObservedApi;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Step;
 use nix8s_engine::execute;
 use nix8s_engine::execute::Limits;
-use nix8s_engine::port::Evicted;
+use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;
 use nix8s_engine::port::Objects;
@@ -71,7 +71,7 @@ struct Counted {
 
 #[async_trait]
 impl Kube for Counted {
-    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ObservedApi, KubeError> {
         self.api.inspect().await
     }
 
@@ -87,18 +87,18 @@ impl Kube for Counted {
         self.api.set_paused(node, paused).await
     }
 
-    async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
-        self.api.pods(node).await
+    async fn list_pods_to_evict(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
+        self.api.list_pods_to_evict(node).await
     }
 
-    async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError> {
+    async fn evict(&self, pod: &Pod) -> Result<EvictionOutcome, KubeError> {
         let answer = self.api.evict(pod).await;
         let word = match &answer {
             // No request was sent, because the pod was ending.
-            Ok(Evicted::Gone) if pod.ending => return answer,
-            Ok(Evicted::Going) => "going",
-            Ok(Evicted::Gone) => "gone",
-            Ok(Evicted::Held { .. }) => "held",
+            Ok(EvictionOutcome::Gone) if pod.ending => return answer,
+            Ok(EvictionOutcome::Going) => "going",
+            Ok(EvictionOutcome::Gone) => "gone",
+            Ok(EvictionOutcome::Held { .. }) => "held",
             Err(error) => {
                 eprintln!("{error}");
                 "failed"
@@ -213,7 +213,7 @@ const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
 struct Ignore;
 
 impl Observer for Ignore {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         match progress {
             Progress::StepHeld { why, .. } => eprintln!("held: {why}"),
             Progress::StepFailed { failure, .. } => eprintln!("failed: {failure:?}"),
@@ -242,8 +242,11 @@ async fn drained(kubeconfig: &str) {
     let yaml = format!(
         "nodes:\n  metal: {{ install: {{ disk: /dev/sda }} }}\nprovisioning:\n  nixos-anywhere: {{}}\nclusters:\n  c:\n    version: v1.34.2+k3s1\n    distribution: k3s\n    members:\n      cp: {{ node: metal, role: control-plane, ip: 10.0.0.1 }}\n{members}"
     );
-    let loaded =
-        input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: yaml.into_bytes() }]);
+    let loaded = input::load(&[Source {
+        name: "nix8s.yaml".to_owned(),
+        at: DocumentPart::Document,
+        bytes: yaml.into_bytes(),
+    }]);
     let fleet = loaded.fleet.unwrap_or_else(|| panic!("{:?}", loaded.diagnostics));
     let cluster = Arc::clone(fleet.clusters.values().next().unwrap());
     let store: Arc<dyn Store> = Arc::new(Memory::new());

@@ -53,10 +53,10 @@ impl Cluster<'_> {
 
     fn node(&self, name: &str) {
         let node = format!(r#"{{ "apiVersion": "v1", "kind": "Node", "metadata": {{ "name": "{name}" }} }}"#);
-        self.server.ask("POST", NODES, &node).unwrap();
+        self.server.send_request("POST", NODES, &node).unwrap();
         let status = r#"{ "status": { "nodeInfo": { "kubeletVersion": "v1.34.2+k3s1" },
             "capacity": { "pods": "110" }, "allocatable": { "pods": "110" } } }"#;
-        self.server.ask("PATCH", &format!("{NODES}/{name}/status"), status).unwrap();
+        self.server.send_request("PATCH", &format!("{NODES}/{name}/status"), status).unwrap();
     }
 
     /// Creates a Ready pod on w1, with further metadata and spec.
@@ -65,7 +65,7 @@ impl Cluster<'_> {
             r#"{{ "apiVersion": "v1", "kind": "Pod", "metadata": {{ "name": "{name}" {metadata} }},
                 "spec": {{ "nodeName": "w1", "containers": [{{ "name": "a", "image": "a" }}] {spec} }} }}"#
         );
-        self.server.ask("POST", PODS, &pod).unwrap();
+        self.server.send_request("POST", PODS, &pod).unwrap();
         self.phase(name, "Running");
     }
 
@@ -73,11 +73,11 @@ impl Cluster<'_> {
         let status = format!(
             r#"{{ "status": {{ "phase": "{phase}", "conditions": [{{ "type": "Ready", "status": "True" }}] }} }}"#
         );
-        self.server.ask("PATCH", &format!("{PODS}/{name}/status"), &status).unwrap();
+        self.server.send_request("PATCH", &format!("{PODS}/{name}/status"), &status).unwrap();
     }
 
     fn get(&self, path: &str) -> serde_json::Value {
-        serde_json::from_str(&self.server.ask("GET", path, "").unwrap()).unwrap()
+        serde_json::from_str(&self.server.send_request("GET", path, "").unwrap()).unwrap()
     }
 
     fn uid(&self, path: &str) -> String {
@@ -93,7 +93,7 @@ fn in_the_lab() {
     let store = Arc::new(Memory::new());
     store.write(KUBECONFIG, std::env::var("KUBECONFIG_TEXT").unwrap().as_bytes()).unwrap();
     let servers = std::env::var("SERVERS").unwrap_or_default();
-    let api = Api::new(store).or_at(servers.split_whitespace().map(str::to_owned).collect());
+    let api = Api::new(store).with_fallback_servers(servers.split_whitespace().map(str::to_owned).collect());
     let words: Vec<&str> = call.split(' ').collect();
     let node = || words[1].parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -104,13 +104,13 @@ fn in_the_lab() {
             }
             "node" => format!(
                 "{:?}",
-                api.node(&node()).await.map(|seen| seen.map(|seen| (seen.ready, seen.cordon)))
+                api.get_node(&node()).await.map(|seen| seen.map(|seen| (seen.ready, seen.cordon)))
             ),
-            "taints" => format!("{:?}", api.node(&node()).await.map(|seen| seen.map(|seen| seen.taints))),
+            "taints" => format!("{:?}", api.get_node(&node()).await.map(|seen| seen.map(|seen| seen.taints))),
             "cordon" => format!("{:?}", api.cordon(&node(), words[2]).await),
             "uncordon" => format!("{:?}", api.uncordon(&node()).await),
             "pods" => {
-                let pods = api.pods(&node()).await.unwrap().into_iter();
+                let pods = api.list_pods_to_evict(&node()).await.unwrap().into_iter();
                 let mark = |yes: bool, word: &'static str| if yes { word } else { "" };
                 let pods = pods.map(|pod| {
                     let Pod { name, ending, bare, empty_dir, .. } = pod;
@@ -136,8 +136,8 @@ fn in_the_lab() {
                 let patch: MetadataPatch = serde_json::from_str(words[2]).unwrap();
                 format!("{:?}", api.set_metadata(&node(), &patch).await)
             }
-            "claim" => format!("{:?}", api.claim(words[1], words.get(2).copied()).await),
-            "release" => format!("{:?}", api.release(words[1]).await),
+            "claim" => format!("{:?}", api.acquire_lease(words[1], words.get(2).copied()).await),
+            "release" => format!("{:?}", api.release_lease(words[1]).await),
             "leave" => format!("{:?}", api.remove_etcd_member(&node()).await),
             other => panic!("{other}?"),
         }
@@ -165,7 +165,7 @@ fn a_cordon_belongs_to_the_user_who_made_it() {
     assert_eq!(node["spec"]["unschedulable"], serde_json::Value::Null);
 
     let theirs = r#"{ "spec": { "unschedulable": true } }"#;
-    at.server.ask("PATCH", &format!("{NODES}/w1"), theirs).unwrap();
+    at.server.send_request("PATCH", &format!("{NODES}/w1"), theirs).unwrap();
     assert_eq!(at.port("cordon w1 run-2"), "Ok(())");
     assert_eq!(at.port("uncordon w1"), "Ok(())");
     assert_eq!(at.port("node w1"), "Ok(Some((false, Foreign)))");
@@ -234,14 +234,16 @@ fn a_drain_lists_its_pods_and_a_budget_blocks_an_eviction() {
     let at = Cluster { lab: &lab, server };
     at.node("w1");
     // There is no scheduler that could place its pods elsewhere, and this node is cordoned.
-    at.server.ask("PATCH", &format!("{NODES}/w1"), r#"{ "spec": { "unschedulable": true } }"#).unwrap();
+    at.server
+        .send_request("PATCH", &format!("{NODES}/w1"), r#"{ "spec": { "unschedulable": true } }"#)
+        .unwrap();
     let set = r#"{ "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": { "name": "agent" }, "spec": {
         "selector": { "matchLabels": { "app": "agent" } }, "template": { "metadata": { "labels": { "app": "agent" } },
         "spec": { "tolerations": [{ "operator": "Exists" }], "containers": [{ "name": "a", "image": "a" }] } } } }"#;
-    at.server.ask("POST", "/apis/apps/v1/namespaces/default/daemonsets", set).unwrap();
+    at.server.send_request("POST", "/apis/apps/v1/namespaces/default/daemonsets", set).unwrap();
     let budget = r#"{ "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": { "name": "web" },
         "spec": { "minAvailable": 2, "selector": { "matchLabels": { "app": "web" } } } }"#;
-    at.server.ask("POST", BUDGETS, budget).unwrap();
+    at.server.send_request("POST", BUDGETS, budget).unwrap();
 
     at.pod("debug", "", "");
     at.pod("mirror", r#", "annotations": { "kubernetes.io/config.mirror": "1" }"#, "");
@@ -259,7 +261,9 @@ fn a_drain_lists_its_pods_and_a_budget_blocks_an_eviction() {
     let uid = at.uid(&format!("{PODS}/web-1"));
     // 1.20 does not have policy/v1, and still accepts the request.
     assert_eq!(at.port(&format!("evict web-1 {uid}")), r#"Ok(Held { budget: "web" })"#);
-    at.server.ask("PATCH", &format!("{BUDGETS}/web"), r#"{ "spec": { "minAvailable": 1 } }"#).unwrap();
+    at.server
+        .send_request("PATCH", &format!("{BUDGETS}/web"), r#"{ "spec": { "minAvailable": 1 } }"#)
+        .unwrap();
     at.server.wait_until(&format!("{BUDGETS}/web"), ".status.disruptionsAllowed == 1");
     // A new pod with the same name stays.
     let other = "00000000-0000-0000-0000-000000000000";
@@ -278,7 +282,7 @@ fn metadata_is_set_kept_and_removed() {
     at.node("w1");
     let path = format!("{NODES}/w1");
     let theirs = r#"{ "metadata": { "labels": { "theirs": "x" } } }"#;
-    at.server.ask("PATCH", &path, theirs).unwrap();
+    at.server.send_request("PATCH", &path, theirs).unwrap();
     let set = |labels: &[(&str, Option<&str>)], managed: &str, add: &[&str], remove: &[&str]| {
         let text = |text: &&str| (*text).to_owned();
         let patch = MetadataPatch {
@@ -302,7 +306,7 @@ fn metadata_is_set_kept_and_removed() {
     assert_eq!(at.port("taints w1"), r#"Ok(Some({"gpu=yes:NoSchedule"}))"#);
 
     // A value of nix8s that a user changed is set back. Values of other users stay.
-    at.server.ask("PATCH", &path, r#"{ "metadata": { "labels": { "tier": "wrong" } } }"#).unwrap();
+    at.server.send_request("PATCH", &path, r#"{ "metadata": { "labels": { "tier": "wrong" } } }"#).unwrap();
     assert_eq!(set(&[("tier", Some("a"))], first, &[], &[]), "Ok(())");
     assert_eq!(at.get(&path)["metadata"]["labels"]["tier"], "a");
     let refused = set(&[("theirs", Some("ours"))], first, &[], &[]);
@@ -340,7 +344,7 @@ fn the_server_and_the_credentials_are_verified() {
     let user = good.lines().find(|line| line.contains("client-certificate-data")).unwrap();
     let why = at.port_with("look", &good.replace(user, "  user: { token: nobody }"));
     assert_eq!(why, r#"Err(NotAccepted { message: "Unauthorized" })"#);
-    at.server.cut();
+    at.server.disconnect();
     let why = at.port("look");
     assert!(why.starts_with("Err(NotReached {"), "{why}");
 }
@@ -355,7 +359,7 @@ fn k3s_removes_a_member_on_request_and_confirms_it() {
     // The member was removed before, and has joined again as another member.
     let member = r#"{ "metadata": { "annotations": { "etcd.k3s.cattle.io/node-name": "cp1-1a2b",
         "etcd.k3s.cattle.io/removed-node-name": "cp1-0f0f" } } }"#;
-    at.server.ask("PATCH", &path, member).unwrap();
+    at.server.send_request("PATCH", &path, member).unwrap();
     // This test does the work of k3s.
     std::thread::scope(|scope| {
         let left = scope.spawn(|| at.port("leave cp1"));
@@ -366,7 +370,7 @@ fn k3s_removes_a_member_on_request_and_confirms_it() {
         assert!(!left.is_finished(), "it waits");
         let removed =
             r#"{ "metadata": { "annotations": { "etcd.k3s.cattle.io/removed-node-name": "cp1-1a2b" } } }"#;
-        at.server.ask("PATCH", &path, removed).unwrap();
+        at.server.send_request("PATCH", &path, removed).unwrap();
         assert_eq!(left.join().unwrap(), "Ok(())");
     });
 }

@@ -25,7 +25,7 @@ fn more_files_are_written_together_than_may_be_open() {
         (0..10 * OPEN_MAX).map(|n| (format!("nodes/w{n}/state.json"), n.to_string().into_bytes())).collect();
     for kind in [StateKind::Real, StateKind::Simulated] {
         let base = tempfile::tempdir().unwrap();
-        let access = Access::Plan(Holder::this("apply", Timestamp::UNIX_EPOCH));
+        let access = Access::Plan(Holder::for_this_process("apply", Timestamp::UNIX_EPOCH));
         let state = StateDir::open(base.path(), &"c".parse().unwrap(), kind, access).unwrap();
         state.write_all(&files).unwrap();
         let written = files.iter().filter(|(path, bytes)| state.read(path).unwrap().as_ref() == Some(bytes));

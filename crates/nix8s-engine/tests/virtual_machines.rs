@@ -19,8 +19,8 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::lima;
 use nix8s_core::tool::terraform;
-use nix8s_core::tool::terraform::At;
-use nix8s_core::tool::terraform::CHANGES;
+use nix8s_core::tool::terraform::EXIT_CODE_CHANGES;
+use nix8s_core::tool::terraform::TerraformWorkdir;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Processes;
@@ -55,9 +55,9 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     std::fs::write(place.path().join("main.tf"), OWN).unwrap();
     std::fs::write(place.path().join("contract.tf"), CONTRACT).unwrap();
     let dir = place.path().display().to_string();
-    let at = At { program, plan: format!("{dir}/plan"), dir };
+    let at = TerraformWorkdir { program, plan: format!("{dir}/plan"), dir };
     let Some(ready) = run(place.path(), &at.init()).await else {
-        return nix8s_lab::skipped(&format!("{} is not installed", program.as_str()));
+        return nix8s_lab::report_skipped(&format!("{} is not installed", program.as_str()));
     };
     assert_eq!(ready.status, 0, "{}", ready.stderr);
     let machine = |ip: &str, size: u32| {
@@ -70,7 +70,7 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     let plan = async |machines: &BTreeMap<MachineName, VmSettings>| {
         let command = at.plan(&"c".parse().unwrap(), machines, &user_data(machines));
         let planned = run(place.path(), &command).await.unwrap();
-        if planned.status != CHANGES {
+        if planned.status != EXIT_CODE_CHANGES {
             assert_eq!(planned.status, 0, "{}", planned.stderr);
             return Vec::new();
         }
@@ -173,10 +173,10 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
     let place = tempfile::tempdir().unwrap();
     std::fs::set_permissions(place.path(), Permissions::from_mode(0o777)).unwrap();
     if install_lima(place.path()).is_none() {
-        return nix8s_lab::skipped("limactl is not installed");
+        return nix8s_lab::report_skipped("limactl is not installed");
     }
     if std::process::Command::new("qemu-img").arg("--version").output().is_err() {
-        return nix8s_lab::skipped("qemu-img is not installed (Debian: qemu-utils)");
+        return nix8s_lab::report_skipped("qemu-img is not installed (Debian: qemu-utils)");
     }
     let image = place.path().join("image");
     std::fs::write(&image, [0; 4096]).unwrap();
@@ -191,7 +191,7 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
     {
         let of = |key: &str, value| (key.to_owned(), value);
         let settings = VmSettings::from_iter([of("image", json!(image)), of(setting, value)]);
-        let ports = lima::Ports::free(&machine, |_| false);
+        let ports = lima::Ports::find_free(&machine, |_| false);
         let create = lima::create_vm(&machine, lima::render_instance(&machine, &settings, ports, &key));
         let created = lima(place.path(), create).await;
         assert_eq!(created.status, 0, "{settings:?}: {}", created.stderr);
@@ -208,7 +208,7 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
     let settings = VmSettings::from_iter([("image".to_owned(), json!(image))]);
     let mut create = lima::create_vm(
         &machine,
-        lima::render_instance(&machine, &settings, lima::Ports::free(&machine, |_| false), &key),
+        lima::render_instance(&machine, &settings, lima::Ports::find_free(&machine, |_| false), &key),
     );
     let file = create.files.get_mut(lima::INSTANCE).unwrap();
     file.text = file.text.expose().replace("\"2.0.0\"", "\"99.0.0\"").into();

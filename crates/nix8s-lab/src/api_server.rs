@@ -30,24 +30,28 @@ impl Lab {
     ///
     /// # Errors
     /// [`LabError::Missing`] if the API server is not built yet and cannot be built.
-    pub fn api_server(&self) -> Result<ApiServer<'_>, LabError> {
-        let programs = programs::api()?;
-        let address = self.plug("without-nodes", WITHOUT_NODES)?;
+    pub fn start_api_server(&self) -> Result<ApiServer<'_>, LabError> {
+        let programs = programs::build_api_server()?;
+        let address = self.add_network_namespace("without-nodes", WITHOUT_NODES)?;
         let home = self.home().to_string_lossy().into_owned();
         for (_, directory) in &programs.directories {
             let script = "mkdir -p \"/run/lab/operator/root/opt/kubernetes/$2\"
                 mount --bind \"$1\" \"/run/lab/operator/root/opt/kubernetes/$2\"";
             let name = directory.file_name().unwrap_or_default();
             let arguments = [directory.to_string_lossy(), name.to_string_lossy()];
-            self.space().script("show the API server's programs", script, &[&arguments[0], &arguments[1]])?;
+            self.space().run_script(
+                "show the API server's programs",
+                script,
+                &[&arguments[0], &arguments[1]],
+            )?;
         }
         let mut prepare = Command::new("sh");
         prepare.args(["-c", include_str!("script/api.sh"), "api", &home, &address]);
-        base::made("make the API server's certificates", self.operator(&prepare))?;
+        base::run_build_command("make the API server's certificates", self.operator(&prepare))?;
 
         let mut command = Command::new("bash");
         command.args(["-c", include_str!("script/api-server.sh"), "api-server", &home, &address]);
-        let mut command = operator::enter(self.space(), "without-nodes", self.home(), &command);
+        let mut command = operator::wrap_command(self.space(), "without-nodes", self.home(), &command);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let started = command.spawn();
         let mut running =
@@ -63,12 +67,12 @@ impl Lab {
         Err(LabError::Failed { what: "start the API server".to_owned(), output })
     }
 
-    /// Like [`Lab::api_server`], but reports the test as skipped if this computer cannot run an API server.
+    /// Like [`Lab::start_api_server`], but reports the test as skipped if this computer cannot run an API server.
     ///
     /// # Panics
     /// If the API server fails to start for any other reason.
     pub fn api_server_or_skip(&self) -> Option<ApiServer<'_>> {
-        Self::or_skip(self.api_server())
+        Self::or_skip(self.start_api_server())
     }
 }
 
@@ -87,7 +91,7 @@ impl ApiServer<'_> {
     ///
     /// # Errors
     /// curl's error message, followed by the response body.
-    pub fn ask(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
+    pub fn send_request(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
         const CURL: &str = r#"cd /var/lib/kubernetes; exec curl --silent --show-error --fail-with-body --max-time 20 \
             --cacert ca.crt --cert admin.crt --key admin.key --header "Content-Type: $4" \
             --request "$1" --data-binary "$3" "https://$5:6443$2""#;
@@ -148,11 +152,11 @@ impl ApiServer<'_> {
     ///
     /// # Panics
     /// If that fails.
-    pub fn cut(&self) {
+    pub fn disconnect(&self) {
         let script = "ip link set \"$1\" down";
         let link = format!("host{WITHOUT_NODES}");
-        if let Err(why) = self.lab.space().script("change the API server's network", script, &[&link]) {
-            panic!("{}", why.chain());
+        if let Err(why) = self.lab.space().run_script("change the API server's network", script, &[&link]) {
+            panic!("{}", why.format_chain());
         }
     }
 }

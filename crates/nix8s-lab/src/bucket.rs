@@ -49,7 +49,8 @@ impl Bucket {
     /// If the server ends before it listens.
     pub fn in_lab_or_skip(lab: &Lab) -> Option<Self> {
         let directory = TempDir::new_in(lab.home()).expect("the operator has a home");
-        lab.has_program_or_skip("rclone").then(|| Self::start(directory, |rclone| lab.operator(&rclone)))?
+        lab.provide_program_or_skip("rclone")
+            .then(|| Self::start(directory, |rclone| lab.operator(&rclone)))?
     }
 
     fn start(directory: TempDir, placed: impl FnOnce(Command) -> Command) -> Option<Self> {
@@ -59,7 +60,7 @@ impl Bucket {
         rclone.args(["serve", "s3", "--config=", "--addr=127.0.0.1:0", "--dir-cache-time=0"]);
         rclone.arg(format!("--auth-key={},{}", Self::KEY, Self::SECRET)).arg(directory.path());
         let Ok(server) = placed(rclone).stdin(Stdio::null()).stderr(Stdio::piped()).spawn() else {
-            crate::skipped("rclone 1.65 or later is not on the PATH: no S3 server is tested");
+            crate::report_skipped("rclone 1.65 or later is not on the PATH: no S3 server is tested");
             return None;
         };
         let mut bucket = Self { endpoint: String::new(), server, directory };

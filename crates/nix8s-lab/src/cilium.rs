@@ -26,17 +26,21 @@ impl Lab {
 /// The agent compiles its BPF programs with clang when it starts.
 fn build_root() -> Result<PathBuf, LabError> {
     let packages = format!("{} bpftool clang ipset", nixos::PACKAGES);
-    base::debian("cilium", &packages, &[nixos::PROGRAMS, include_str!("cilium/link.sh")].concat())
+    base::build_extended_root(
+        "cilium",
+        &packages,
+        &[nixos::PROGRAMS, include_str!("cilium/link.sh")].concat(),
+    )
 }
 
 fn build_programs() -> Result<Programs, LabError> {
     const SCRIPT: &str = include_str!("cilium/image.sh");
-    let Programs { mut directories, images } = programs::cluster(&[programs::FIRST])?;
+    let Programs { mut directories, images } = programs::build_cluster_programs(&[programs::FIRST])?;
     directories.push(programs::build_go_part("cilium")?);
-    let images = base::kept("cilium-images", &[SCRIPT, &images.to_string_lossy()], |target| {
+    let images = base::build_cached("cilium-images", &[SCRIPT, &images.to_string_lossy()], |target| {
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "image"]).args([target, &images]);
-        base::made("write Cilium's image", command)
+        base::run_build_command("write Cilium's image", command)
     })?;
     Ok(Programs { directories, images })
 }

@@ -7,10 +7,10 @@ use crate::host::Host;
 use crate::lab::Lab;
 
 /// How long a change in a cluster may take. Hosts share few processors.
-const PATIENCE: Duration = Duration::from_secs(300);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The exit status of curl if a server returns an error.
-const REFUSED: i32 = 22;
+const CURL_HTTP_ERROR: i32 = 22;
 
 /// Sends a request to this host's API server with administrator rights: METHOD PATH BODY TYPE
 const CURL: &str = r#"
@@ -50,16 +50,16 @@ impl Cluster<'_> {
     ///
     /// # Errors
     /// curl's error message, followed by the response body.
-    pub fn ask(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
+    pub fn send_request(&self, method: &str, path: &str, body: &str) -> Result<String, String> {
         let kind = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
         let mut last = "no host is a control plane".to_owned();
         for host in self.control_planes() {
             let ran = host.try_run(&["sh", "-c", CURL, "curl", method, path, body, kind]);
             match ran {
                 Ok(ran) if ran.code == 0 => return Ok(ran.stdout),
-                Ok(ran) if ran.code == REFUSED => return Err(ran.stderr + &ran.stdout),
+                Ok(ran) if ran.code == CURL_HTTP_ERROR => return Err(ran.stderr + &ran.stdout),
                 Ok(ran) => last = ran.stderr,
-                Err(why) => last = why.chain(),
+                Err(why) => last = why.format_chain(),
             }
         }
         Err(last)
@@ -73,9 +73,9 @@ impl Cluster<'_> {
     pub fn wait_until(&self, path: &str, filter: &str) {
         let begun = Instant::now();
         let mut last = String::new();
-        while begun.elapsed() < PATIENCE {
-            match self.ask("GET", path, "") {
-                Ok(answer) if self.is_so(&answer, filter) => return,
+        while begun.elapsed() < CHANGE_TIMEOUT {
+            match self.send_request("GET", path, "") {
+                Ok(answer) if self.matches_filter(&answer, filter) => return,
                 Ok(answer) | Err(answer) => last = answer,
             }
             std::thread::sleep(Duration::from_millis(300));
@@ -84,7 +84,7 @@ impl Cluster<'_> {
     }
 
     /// Whether a string matches a jq filter.
-    fn is_so(&self, text: &str, filter: &str) -> bool {
+    fn matches_filter(&self, text: &str, filter: &str) -> bool {
         let mut jq = std::process::Command::new("jq");
         let mut jq = self.lab.operator(jq.args(["--exit-status", filter]));
         let running = jq

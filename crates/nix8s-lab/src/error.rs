@@ -48,7 +48,7 @@ pub enum LabError {
 
 impl LabError {
     /// Formats the error with its chain of causes.
-    pub fn chain(&self) -> String {
+    pub fn format_chain(&self) -> String {
         let mut text = self.to_string();
         let mut cause = std::error::Error::source(self);
         while let Some(error) = cause {
@@ -61,6 +61,9 @@ impl LabError {
 }
 
 /// Adds a description of the failed operation to an I/O error.
-pub(crate) fn file<T>(what: impl FnOnce() -> String, result: io::Result<T>) -> Result<T, LabError> {
+pub(crate) fn with_io_context<T>(
+    what: impl FnOnce() -> String,
+    result: io::Result<T>,
+) -> Result<T, LabError> {
     result.map_err(|cause| LabError::File { what: what(), cause })
 }

@@ -13,12 +13,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crate::error::LabError;
-use crate::error::file;
-use crate::space::Space;
+use crate::error::with_io_context;
+use crate::space::Namespaces;
 
 /// How long a host may take to boot. It takes a second, but longer on a computer that is busy with other
 /// tests.
-const BOOT: Duration = Duration::from_secs(180);
+const BOOT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The script that selects the system to boot, in any root file system.
 pub const LOADER: &str = include_str!("script/loader.sh");
@@ -29,13 +29,13 @@ const END: &[u8] = b"END";
 /// A host of a lab.
 #[derive(Debug, Clone, Copy)]
 pub struct Host<'lab> {
-    pub(crate) space: &'lab Space,
+    pub(crate) space: &'lab Namespaces,
     pub(crate) machine: &'lab Machine,
 }
 
 /// The result of a command on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ran {
+pub struct CommandOutput {
     /// The command's exit status.
     pub code: i32,
     /// The command's standard output.
@@ -64,22 +64,22 @@ impl Host<'_> {
     ///
     /// # Panics
     /// If nsenter cannot be started.
-    pub fn run(&self, argv: &[&str]) -> Ran {
-        must(self.try_run(argv))
+    pub fn run(&self, argv: &[&str]) -> CommandOutput {
+        unwrap_or_panic(self.try_run(argv))
     }
 
     /// Runs a command on a host that may be powered off.
     ///
     /// # Errors
     /// If nsenter cannot be started. A host that is powered off yields a non-zero exit status instead.
-    pub fn try_run(&self, argv: &[&str]) -> Result<Ran, LabError> {
+    pub fn try_run(&self, argv: &[&str]) -> Result<CommandOutput, LabError> {
         const ENTER: &str = r#"read -r leader < "$1/payload/init.scope/cgroup.procs"; shift
             exec nsenter --target "$leader" --mount --uts --ipc --net --pid -- \
               env --ignore-environment PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root "$@""#;
         let mut command = self.space.command("sh");
         command.args(["-c", ENTER, "sh", &self.machine.cgroup]).args(argv);
-        let output = self.space.output(&mut command)?;
-        Ok(Ran {
+        let output = self.space.run_to_completion(&mut command)?;
+        Ok(CommandOutput {
             code: output.status.code().unwrap_or(-1),
             stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -107,30 +107,30 @@ impl Host<'_> {
     ///
     /// # Panics
     /// If that fails.
-    pub fn put(&self, from: &Path, to: &str) {
+    pub fn copy_executable(&self, from: &Path, to: &str) {
         let script = "install -D --mode=755 \"$1\" \"/run/lab/$2/root$3\"";
         let arguments = [&from.to_string_lossy(), self.name(), to];
-        must(self.space.script(&format!("put {to} on {}", self.name()), script, &arguments));
+        unwrap_or_panic(self.space.run_script(&format!("put {to} on {}", self.name()), script, &arguments));
     }
 
     /// Disconnects the host's network cable.
-    pub fn cut(&self) {
-        self.outside("cut the network of", "ip link set \"$2\" down");
+    pub fn disconnect(&self) {
+        self.run_outside("cut the network of", "ip link set \"$2\" down");
     }
 
     /// Connects the cable again.
     pub fn reconnect(&self) {
-        self.outside("reconnect the network of", "ip link set \"$2\" up");
+        self.run_outside("reconnect the network of", "ip link set \"$2\" up");
     }
 
     /// Freezes all processes on the host. The kernel still accepts connections, as on a host that hangs.
     pub fn freeze(&self) {
-        self.outside("freeze", "echo 1 > \"$1/payload/cgroup.freeze\"");
+        self.run_outside("freeze", "echo 1 > \"$1/payload/cgroup.freeze\"");
     }
 
     /// Resumes all processes.
     pub fn thaw(&self) {
-        self.outside("thaw", "echo 0 > \"$1/payload/cgroup.freeze\"");
+        self.run_outside("thaw", "echo 0 > \"$1/payload/cgroup.freeze\"");
     }
 
     /// Reboots the host cleanly, and waits until it is up.
@@ -151,34 +151,34 @@ impl Host<'_> {
         // then also kill what a later boot starts in the same group.
         const KILL: &str = "read -r leader < \"$1/payload/init.scope/cgroup.procs\"; kill -KILL \"$leader\"
             echo 0 > \"$1/payload/cgroup.freeze\"";
-        self.outside("take the power from", KILL);
-        self.machine.ended();
+        self.run_outside("take the power from", KILL);
+        self.machine.wait_for_exit();
     }
 
     /// Waits until the host turns itself off because it could not boot the selected system.
-    pub fn wait_for_end(&self) {
-        self.machine.ended();
+    pub fn wait_for_power_off(&self) {
+        self.machine.wait_for_exit();
     }
 
     /// Powers the host on, and waits until it is up.
     pub fn power_on(&self) {
-        must(self.machine.run(self.space));
+        unwrap_or_panic(self.machine.start_container(self.space));
         self.wait_for_boot();
     }
 
     /// Waits for the next boot that was not waited for yet.
     pub fn wait_for_boot(&self) {
-        must(self.machine.wait_for_boot());
+        unwrap_or_panic(self.machine.wait_for_boot());
     }
 
     /// Replaces the SSH host key, so that the host looks like an impostor at its address.
-    pub fn lie(&self) {
+    pub fn replace_host_key(&self) {
         self.sh("cd /etc/ssh; mkdir -p honest; mv ssh_host_* honest/
             ssh-keygen -q -t ed25519 -N '' -C '' -f ssh_host_ed25519_key; systemctl try-restart ssh sshd");
     }
 
     /// Restores the original SSH host key.
-    pub fn be_honest(&self) {
+    pub fn restore_host_key(&self) {
         self.sh("cd /etc/ssh; mv honest/* .; rmdir honest; systemctl try-restart ssh sshd");
     }
 
@@ -198,9 +198,9 @@ impl Host<'_> {
     }
 
     /// Runs a script of the lab outside the host, with the host's control group and network link.
-    fn outside(&self, what: &str, script: &str) {
+    fn run_outside(&self, what: &str, script: &str) {
         let what = format!("{what} {}", self.name());
-        must(self.space.script(&what, script, &[&self.machine.cgroup, &self.machine.link]));
+        unwrap_or_panic(self.space.run_script(&what, script, &[&self.machine.cgroup, &self.machine.link]));
     }
 }
 
@@ -223,7 +223,7 @@ pub struct Machine {
 impl Machine {
     /// Starts a host whose disk and network exist already.
     pub fn start(
-        space: &Space,
+        space: &Namespaces,
         directory: &Path,
         name: &str,
         address: String,
@@ -241,28 +241,28 @@ impl Machine {
             running: Mutex::new(None),
             boots: Mutex::new(boots),
             listener: None,
-            ears: file(|| "make a socket".to_owned(), ears)?,
+            ears: with_io_context(|| "make a socket".to_owned(), ears)?,
             address,
             public_key,
         };
-        let path = machine.notify();
-        let socket = file(|| format!("listen on {}", path.display()), UnixDatagram::bind(&path))?;
-        file(|| format!("connect to {}", path.display()), machine.ears.connect(&path))?;
-        machine.listener = Some(std::thread::spawn(move || listen(&socket, &boot)));
-        machine.run(space)?;
+        let path = machine.notify_socket_path();
+        let socket = with_io_context(|| format!("listen on {}", path.display()), UnixDatagram::bind(&path))?;
+        with_io_context(|| format!("connect to {}", path.display()), machine.ears.connect(&path))?;
+        machine.listener = Some(std::thread::spawn(move || listen_for_boots(&socket, &boot)));
+        machine.start_container(space)?;
         Ok(machine)
     }
 
     /// Starts the container.
-    fn run(&self, space: &Space) -> Result<(), LabError> {
+    fn start_container(&self, space: &Namespaces) -> Result<(), LabError> {
         let lab = self.directory.file_name().unwrap_or_default();
-        let path = self.console();
+        let path = self.console_path();
         let open = || File::options().create(true).append(true).open(&path);
-        let console = file(|| format!("open {}", path.display()), open())?;
-        let errors = file(|| format!("open {}", path.display()), console.try_clone())?;
+        let console = with_io_context(|| format!("open {}", path.display()), open())?;
+        let errors = with_io_context(|| format!("open {}", path.display()), console.try_clone())?;
         let mut command = space.command("sh");
         command.args(["-c", include_str!("script/run.sh"), "run"]).arg(lab).arg(&self.name).arg(LOADER);
-        command.env("NOTIFY_SOCKET", self.notify()).stdout(console).stderr(errors);
+        command.env("NOTIFY_SOCKET", self.notify_socket_path()).stdout(console).stderr(errors);
         let child =
             command.spawn().map_err(|cause| LabError::Program { program: "nsenter".to_owned(), cause })?;
         *self.running.lock().unwrap_or_else(PoisonError::into_inner) = Some(child);
@@ -270,7 +270,7 @@ impl Machine {
     }
 
     /// Waits until the container has stopped.
-    fn ended(&self) {
+    fn wait_for_exit(&self) {
         if let Some(mut child) = self.running.lock().unwrap_or_else(PoisonError::into_inner).take() {
             let _ = child.wait();
         }
@@ -279,29 +279,29 @@ impl Machine {
     /// Waits until the host has booted.
     pub fn wait_for_boot(&self) -> Result<(), LabError> {
         let boots = self.boots.lock().unwrap_or_else(PoisonError::into_inner);
-        boots.recv_timeout(BOOT).map_err(|_| LabError::NotUp {
+        boots.recv_timeout(BOOT_TIMEOUT).map_err(|_| LabError::NotUp {
             host: self.name.clone(),
-            seconds: BOOT.as_secs(),
+            seconds: BOOT_TIMEOUT.as_secs(),
             console: self.console_text(),
         })
     }
 
-    fn notify(&self) -> PathBuf {
+    fn notify_socket_path(&self) -> PathBuf {
         self.directory.join(format!("{}.notify", self.name))
     }
 
-    fn console(&self) -> PathBuf {
+    fn console_path(&self) -> PathBuf {
         self.directory.join(format!("{}.console", self.name))
     }
 
     fn console_text(&self) -> String {
-        String::from_utf8_lossy(&fs::read(self.console()).unwrap_or_default()).into_owned()
+        String::from_utf8_lossy(&fs::read(self.console_path()).unwrap_or_default()).into_owned()
     }
 }
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        self.ended();
+        self.wait_for_exit();
         // By now the file of the socket was deleted with the lab's directory; the connection still works.
         let _ = self.ears.send(END);
         if let Some(listener) = self.listener.take() {
@@ -311,7 +311,7 @@ impl Drop for Machine {
 }
 
 /// Reports each boot of a host, until it receives [`END`].
-fn listen(socket: &UnixDatagram, boot: &mpsc::Sender<()>) {
+fn listen_for_boots(socket: &UnixDatagram, boot: &mpsc::Sender<()>) {
     let mut message = [0; 4096];
     // systemd reports that it is ready after each reload as well; only the first report after the container's
     // start is a boot.
@@ -333,6 +333,6 @@ fn listen(socket: &UnixDatagram, boot: &mpsc::Sender<()>) {
 
 /// Turns an error into a panic: an operation that a test asks for succeeds, or the test fails.
 #[track_caller]
-fn must<T>(result: Result<T, LabError>) -> T {
-    result.unwrap_or_else(|why| panic!("{}", why.chain()))
+fn unwrap_or_panic<T>(result: Result<T, LabError>) -> T {
+    result.unwrap_or_else(|why| panic!("{}", why.format_chain()))
 }

@@ -12,7 +12,7 @@ use std::process::Stdio;
 
 use crate::base;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::lab::Lab;
 use crate::nixos;
 use crate::nixos::Sources;
@@ -24,11 +24,11 @@ const PACKAGES: &str = "dosfstools faketime fdisk gdisk grub-common grub-efi-amd
     efibootmgr grub-pc-bin grub2-common kexec-tools libfile-copy-recursive-perl liblist-compare-perl libxml-libxml-perl";
 
 /// The root of an operator who builds images. It contains the second disk of the virtual machines.
-pub fn root() -> Result<PathBuf, LabError> {
+pub fn build_root() -> Result<PathBuf, LabError> {
     make_root("image", PACKAGES)
 }
 
-/// Makes the root of [`root`] with further packages.
+/// Makes the root of [`build_root`] with further packages.
 pub fn extend_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
     make_root(name, &format!("{PACKAGES} {packages}"))
 }
@@ -38,16 +38,16 @@ fn make_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
         return Err(LabError::Missing("its virtual machines are x86-64 only".to_owned()));
     }
     let script = [nixos::PROGRAMS, include_str!("image/prepare.sh")].concat();
-    base::debian(name, &format!("{} {packages}", nixos::PACKAGES), &script)
+    base::build_extended_root(name, &format!("{} {packages}", nixos::PACKAGES), &script)
 }
 
 /// Writes the operator's project, whose machines accept the operator's SSH key.
-pub fn project(lab: &Lab, sources: &Sources) -> Result<(), LabError> {
+pub fn write_project(lab: &Lab, sources: &Sources) -> Result<(), LabError> {
     let key = lab.home().join(".ssh/id_ed25519.pub");
-    let key = file(|| format!("read {}", key.display()), fs::read_to_string(&key))?;
+    let key = with_io_context(|| format!("read {}", key.display()), fs::read_to_string(&key))?;
     let configuration = include_str!("image/nix8s.yaml").replace("KEY", key.trim());
     let files = [("machine.nix", include_str!("image/machine.nix")), ("nix8s.yaml", &configuration)];
-    nixos::project(lab, sources, &files)
+    nixos::write_project(lab, sources, &files)
 }
 
 /// How a virtual machine boots.
@@ -81,14 +81,14 @@ impl Lab {
             .arg(number.to_string())
             .arg(if firmware == Firmware::Uefi { "uefi" } else { "bios" })
             .args(stick);
-        self.console(&machine)
+        self.start_with_console(&machine)
     }
 
     /// Starts a virtual machine with this command of the operator.
     ///
     /// # Panics
     /// If the command does not start.
-    pub fn console(&self, machine: &Command) -> Console {
+    pub fn start_with_console(&self, machine: &Command) -> Console {
         let mut machine = self.operator(machine);
         let started = machine.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn();
         let mut machine = started.expect("nsenter runs");
@@ -104,7 +104,7 @@ impl Console {
     /// # Panics
     /// If the machine stops before it shows the words.
     #[track_caller]
-    pub fn until(&mut self, words: &str) -> String {
+    pub fn read_until(&mut self, words: &str) -> String {
         let mut bytes = [0; 4096];
         loop {
             if let Some(at) = self.unread_output.find(words) {
@@ -123,7 +123,7 @@ impl Console {
     ///
     /// # Panics
     /// If the machine has ended.
-    pub fn enter(&mut self, line: &str) {
+    pub fn type_line(&mut self, line: &str) {
         self.typed.write_all(format!("{line}\r").as_bytes()).expect("the machine is running");
     }
 }

@@ -23,11 +23,11 @@ impl Lab {
     /// # Panics
     /// If the lab could have been started and did not start.
     pub fn with_installers_or_skip(names: &[&str]) -> Option<Self> {
-        Self::or_skip(nixos::sources().and_then(|sources| {
+        Self::or_skip(nixos::find_sources().and_then(|sources| {
             find_nixos_anywhere()?;
-            let lab = Self::over(nixos::root, names, Some(&[NEXT]))?;
+            let lab = Self::start_on_root(nixos::build_root, names, Some(&[NEXT]))?;
             lab.add_real_installer(&sources, names)?;
-            nixos::project(&lab, &sources, &[(LAB_MODULE, nixos::HOST.1)])?;
+            nixos::write_project(&lab, &sources, &[(LAB_MODULE, nixos::HOST.1)])?;
             Ok(lab)
         }))
     }
@@ -37,9 +37,9 @@ impl Lab {
         const COPY: &str = r#"bin=/run/lab/operator/root/usr/local/bin
             install "$1/src/nixos-anywhere.sh" $bin/nixos-anywhere; install "$1/src/get-facts.sh" $bin/"#;
         let checkout = find_nixos_anywhere()?;
-        self.space().script("give the operator nixos-anywhere", COPY, &[&checkout.to_string_lossy()])?;
+        self.space().run_script("give the operator nixos-anywhere", COPY, &[&checkout.to_string_lossy()])?;
         for name in roots {
-            self.space().script(
+            self.space().run_script(
                 &format!("give {name} nixos-install"),
                 include_str!("nixos/installer.sh"),
                 &[&format!("/run/lab/{name}/root"), &sources.nixpkgs.to_string_lossy()],

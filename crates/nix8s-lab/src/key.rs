@@ -5,16 +5,16 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::base::made;
+use crate::base::run_build_command;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 
 /// Generates a key pair and returns the public key, without a comment.
-pub fn make(path: &Path) -> Result<String, LabError> {
+pub fn generate_key_pair(path: &Path) -> Result<String, LabError> {
     let mut command = Command::new("ssh-keygen");
     command.args(["-q", "-t", "ed25519", "-N", "", "-C", "", "-f"]).arg(path);
-    made("make an SSH key", command)?;
+    run_build_command("make an SSH key", command)?;
     let public = PathBuf::from(format!("{}.pub", path.display()));
-    let text = file(|| format!("read {}", public.display()), fs::read_to_string(&public))?;
+    let text = with_io_context(|| format!("read {}", public.display()), fs::read_to_string(&public))?;
     Ok(text.trim().to_owned())
 }

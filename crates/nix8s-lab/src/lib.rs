@@ -35,22 +35,22 @@ pub use bucket::S3Server;
 pub use cilium::CILIUM_CHART;
 pub use cluster::Cluster;
 pub use error::LabError;
+pub use host::CommandOutput;
 pub use host::Host;
-pub use host::Ran;
 pub use image::Console;
 pub use image::Firmware;
 pub use installer::LAB_MODULE;
 pub use lab::Lab;
-pub use missing::skipped;
+pub use missing::report_skipped;
 pub use programs::CHARTS;
 pub use programs::FIRST;
 pub use programs::NEXT;
 pub use programs::PREVIOUS;
 pub use programs::VERSIONS;
+pub use programs::build_flux_applier;
 pub use programs::build_flux_controllers;
 pub use programs::build_kubeadm;
-pub use programs::flux;
-pub use programs::k0s;
+pub use programs::find_k0s;
 pub use server::LiveSystem;
 pub use server::Server;
 pub use toy::Distribution;
@@ -65,10 +65,10 @@ pub const FLANNEL: &str = include_str!("kubernetes/flannel.yaml");
 ///
 /// # Errors
 /// [`LabError::Missing`] if this computer cannot run a lab.
-pub fn make(versions: &[&str]) -> Result<(), LabError> {
-    if let Some(missing) = missing::what() {
+pub fn build_prerequisites(versions: &[&str]) -> Result<(), LabError> {
+    if let Some(missing) = missing::find_missing_prerequisite() {
         return Err(LabError::Missing(missing));
     }
-    base::root()?;
-    if versions.is_empty() { Ok(()) } else { programs::cluster(versions).map(|_| ()) }
+    base::build_root()?;
+    if versions.is_empty() { Ok(()) } else { programs::build_cluster_programs(versions).map(|_| ()) }
 }

@@ -15,7 +15,7 @@ type Fault = (&'static str, fn(&Host<'_>), &'static str);
 
 /// All faults.
 const FAULTS: &[Fault] = &[
-    ("cut", |host| host.cut(), "pull the network cable"),
+    ("cut", |host| host.disconnect(), "pull the network cable"),
     ("reconnect", |host| host.reconnect(), "put it back"),
     ("freeze", |host| host.freeze(), "everything on it is suspended"),
     ("thaw", |host| host.thaw(), "and goes on"),
@@ -23,8 +23,8 @@ const FAULTS: &[Fault] = &[
     ("crash", |host| host.crash(), "the power goes, and comes back"),
     ("power-off", |host| host.power_off(), "cut the power"),
     ("power-on", |host| host.power_on(), "and comes back"),
-    ("lie", |host| host.lie(), "show another host key"),
-    ("be-honest", |host| host.be_honest(), "restore the original host key"),
+    ("lie", |host| host.replace_host_key(), "show another host key"),
+    ("be-honest", |host| host.restore_host_key(), "restore the original host key"),
     ("fill-disk", |host| host.fill_disk(), "leave no room on its disk"),
     ("free-disk", |host| host.free_disk(), "make room again"),
 ];
@@ -47,22 +47,22 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match arguments.as_slice() {
-        ["--make"] => nix8s_lab::make(&[nix8s_lab::PREVIOUS, FIRST]),
-        ["--make", "hosts"] => nix8s_lab::make(&[]),
-        ["--make", "all"] => nix8s_lab::make(&VERSIONS),
+        ["--make"] => nix8s_lab::build_prerequisites(&[nix8s_lab::PREVIOUS, FIRST]),
+        ["--make", "hosts"] => nix8s_lab::build_prerequisites(&[]),
+        ["--make", "all"] => nix8s_lab::build_prerequisites(&VERSIONS),
         ["--make", releases @ ..] if releases.iter().all(|release| VERSIONS.contains(release)) => {
-            nix8s_lab::make(releases)
+            nix8s_lab::build_prerequisites(releases)
         }
         ["--help"] | [] => {
             print!("{USAGE}");
             Ok(())
         }
-        ["--nixos", names @ ..] => Lab::with_nixos(names).and_then(|lab| keep(&lab, "project")),
+        ["--nixos", names @ ..] => Lab::with_nixos(names).and_then(|lab| run_interactively(&lab, "project")),
         [kind @ ("--k3s" | "--kubeadm"), "--from", release, names @ ..] if VERSIONS.contains(release) => {
-            cluster(distribution(kind), release, names)
+            run_cluster_lab(parse_distribution(kind), release, names)
         }
         [kind @ ("--k3s" | "--kubeadm"), names @ ..] if !names.contains(&"--from") => {
-            cluster(distribution(kind), FIRST, names)
+            run_cluster_lab(parse_distribution(kind), FIRST, names)
         }
         [word, ..] if word.starts_with('-') => {
             eprint!(
@@ -73,42 +73,42 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
         names => Lab::start(names).and_then(|lab| {
-            lab.cluster(&[]);
-            keep(&lab, "flake")
+            lab.write_k3s_cluster(&[]);
+            run_interactively(&lab, "flake")
         }),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("error: {}", why.chain());
+            eprintln!("error: {}", why.format_chain());
             ExitCode::from(if matches!(why, LabError::Missing(_)) { 5 } else { 1 })
         }
     }
 }
 
-fn distribution(option: &str) -> Distribution {
+fn parse_distribution(option: &str) -> Distribution {
     if option == "--k3s" { Distribution::K3s } else { Distribution::Kubeadm }
 }
 
 /// Starts hosts that can run the given Kubernetes release and [`FIRST`].
-fn cluster(distribution: Distribution, release: &str, names: &[&str]) -> Result<(), LabError> {
+fn run_cluster_lab(distribution: Distribution, release: &str, names: &[&str]) -> Result<(), LabError> {
     let releases: Vec<&str> = VERSIONS.into_iter().filter(|known| [release, FIRST].contains(known)).collect();
     let lab = Lab::with_kubernetes(&releases, names)?;
-    lab.cluster_of(distribution, release, &[]);
+    lab.write_cluster(distribution, release, &[]);
     if distribution == Distribution::Kubeadm {
         let file = lab.home().join(POD_NETWORK);
         std::fs::write(&file, nix8s_lab::FLANNEL)
             .map_err(|cause| LabError::File { what: format!("write {}", file.display()), cause })?;
     }
-    keep(&lab, "flake")
+    run_interactively(&lab, "flake")
 }
 
 /// Keeps a lab running until this program ends. The project is a directory in the operator's home.
-fn keep(lab: &Lab, project: &str) -> Result<(), LabError> {
-    print!("{}", welcome(lab, project));
+fn run_interactively(lab: &Lab, project: &str) -> Result<(), LabError> {
+    print!("{}", render_welcome(lab, project));
     for line in std::io::stdin().lock().lines().map_while(Result::ok) {
         let words: Vec<&str> = line.split_whitespace().collect();
-        if let Err(why) = obey(lab, &words) {
+        if let Err(why) = run_typed_command(lab, &words) {
             eprintln!("error: {why}");
         }
     }
@@ -119,8 +119,8 @@ fn keep(lab: &Lab, project: &str) -> Result<(), LabError> {
 }
 
 /// Describes the lab, and what to try.
-fn welcome(lab: &Lab, project: &str) -> String {
-    let (init, home) = (lab.init(), lab.home().display());
+fn render_welcome(lab: &Lab, project: &str) -> String {
+    let (init, home) = (lab.init_pid(), lab.home().display());
     let mut text = format!("The lab is up, as process {init}, with its files in {home}.\n\n");
     let mut say = |line: String| {
         text.push_str(&line);
@@ -154,7 +154,7 @@ fn welcome(lab: &Lab, project: &str) -> String {
 }
 
 /// Runs a command that was typed.
-fn obey(lab: &Lab, words: &[&str]) -> Result<(), String> {
+fn run_typed_command(lab: &Lab, words: &[&str]) -> Result<(), String> {
     let host = |name: &str| {
         lab.hosts().find(|host| host.name() == name).ok_or_else(|| format!("there is no host {name}"))
     };
@@ -168,7 +168,8 @@ fn obey(lab: &Lab, words: &[&str]) -> Result<(), String> {
         }
         [fault, name] => {
             let fault = FAULTS.iter().find(|(known, ..)| known == fault);
-            let (verb, act, _) = fault.ok_or_else(|| "unknown command; use one of the commands listed above".to_owned())?;
+            let (verb, act, _) =
+                fault.ok_or_else(|| "unknown command; use one of the commands listed above".to_owned())?;
             act(&host(name)?);
             println!("{name}: {verb}: done");
             Ok(())

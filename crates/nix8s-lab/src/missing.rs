@@ -23,7 +23,7 @@ const SWITCHED_OFF: &str =
     "the lab is switched off (NIX8S_LAB=off): make test-hosts and test-clusters run this";
 
 /// What is missing on this computer, as a sentence.
-pub fn what() -> Option<String> {
+pub fn find_missing_prerequisite() -> Option<String> {
     if std::env::var_os("NIX8S_LAB").is_some_and(|value| value == "off") {
         return Some(SWITCHED_OFF.to_owned());
     }
@@ -32,7 +32,7 @@ pub fn what() -> Option<String> {
         return Some("only root can make namespaces and mounts".to_owned());
     }
     let (programs, packages): (Vec<&str>, BTreeSet<&str>) =
-        PROGRAMS.iter().copied().filter(|(program, _)| !is_there(program)).unzip();
+        PROGRAMS.iter().copied().filter(|(program, _)| !is_on_path(program)).unzip();
     if !programs.is_empty() {
         let packages: Vec<&str> = packages.into_iter().collect();
         return Some(format!("there is no {} (Debian: {})", programs.join(", no "), packages.join(" ")));
@@ -62,7 +62,7 @@ pub fn what() -> Option<String> {
 
 /// Reports why a test is skipped. Each reason is printed once, directly to stderr, because the test runner hides the output of
 /// passing tests.
-pub fn skipped(why: &str) {
+pub fn report_skipped(why: &str) {
     match why {
         SWITCHED_OFF => append_to_skip_log("deferred", None),
         _ => append_to_skip_log("skipped", Some(why)),
@@ -85,12 +85,12 @@ fn append_to_skip_log(outcome: &str, reason: Option<&str>) {
 }
 
 /// Whether a program is in the PATH.
-pub fn is_there(name: &str) -> bool {
-    program(name).is_some()
+pub fn is_on_path(name: &str) -> bool {
+    find_program(name).is_some()
 }
 
 /// Where a program is in the PATH.
-pub fn program(name: &str) -> Option<PathBuf> {
+pub fn find_program(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let directories = std::env::split_paths(&path).chain([Path::new("/usr/sbin").to_owned()]);
     directories.map(|directory| directory.join(name)).find(|path| path.exists())

@@ -25,30 +25,30 @@ const SCRIPTS: &[(&str, &str)] = &[
 ];
 
 /// The root of the operator, and of the machines.
-pub fn root() -> Result<PathBuf, LabError> {
+pub fn build_root() -> Result<PathBuf, LabError> {
     if std::env::consts::ARCH != "x86_64" {
         return Err(LabError::Missing("its virtual machines are x86-64 only".to_owned()));
     }
     let init = format!("cat > /tmp/init <<'INIT'\n{}INIT\n", include_str!("netboot/init.sh"));
-    base::debian("netboot", PACKAGES, &[&init, include_str!("netboot/prepare.sh")].concat())
+    base::build_extended_root("netboot", PACKAGES, &[&init, include_str!("netboot/prepare.sh")].concat())
 }
 
 impl Lab {
     /// Creates the root file system of the machines, and mounts it at /machine for the operator.
-    pub(crate) fn bare_machines(&self) -> Result<(), LabError> {
+    pub(crate) fn prepare_bare_machines(&self) -> Result<(), LabError> {
         const SHOW: &str = "mkdir /run/lab/operator/root/machine; mount --bind /run/lab/machine/root /run/lab/operator/root/machine";
         const PUT: &str = r#"for root in operator machine; do
             printf '%s' "$2" | install /dev/stdin "/run/lab/$root/root/usr/$1"; done"#;
         let space = self.space();
-        space.script("make the root of machines", include_str!("script/disk.sh"), &["machine", "16m"])?;
+        space.run_script("make the root of machines", include_str!("script/disk.sh"), &["machine", "16m"])?;
         for (name, text) in SCRIPTS {
-            space.script(&format!("install {name}"), PUT, &[name, text])?;
+            space.run_script(&format!("install {name}"), PUT, &[name, text])?;
         }
-        space.script("show the root of machines", SHOW, &[]).map(drop)
+        space.run_script("show the root of machines", SHOW, &[]).map(drop)
     }
 
     /// Returns a command that runs a program of this computer, such as a browser, in the operator's network.
-    pub fn next_to_operator(&self, program: &str) -> Command {
+    pub fn command_in_operator_network(&self, program: &str) -> Command {
         let mut command = self.space().command("nsenter");
         command.args(["--net=/run/netns/operator", program]);
         command

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::base;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::lab::Lab;
 use crate::programs;
 use crate::toy;
@@ -36,7 +36,7 @@ pub struct Sources {
 }
 
 /// The sources that the environment variables name.
-pub fn sources() -> Result<Sources, LabError> {
+pub fn find_sources() -> Result<Sources, LabError> {
     Ok(Sources {
         nixpkgs: find_checkout("NIX8S_NIXPKGS", "nixos/modules")?,
         disko: find_checkout("NIX8S_DISKO", "module.nix")?,
@@ -54,19 +54,20 @@ pub fn find_checkout(variable: &str, has: &str) -> Result<PathBuf, LabError> {
 pub const PROGRAMS: &str = include_str!("nixos/programs.sh");
 
 /// The root file system of hosts that run NixOS.
-pub fn root() -> Result<PathBuf, LabError> {
-    base::debian("nixos", PACKAGES, PROGRAMS)
+pub fn build_root() -> Result<PathBuf, LabError> {
+    base::build_extended_root("nixos", PACKAGES, PROGRAMS)
 }
 
 /// Writes a project with these files into the operator's home. The project's lock file refers to these sources instead of
 /// github.com.
-pub fn project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(), LabError> {
+pub fn write_project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(), LabError> {
     let (nixpkgs, project) = (lab.home().join("nixpkgs"), lab.home().join("project"));
     for directory in [&nixpkgs, &project] {
-        file(|| format!("make {}", directory.display()), fs::create_dir_all(directory))?;
+        with_io_context(|| format!("make {}", directory.display()), fs::create_dir_all(directory))?;
     }
-    let write =
-        |path: PathBuf, text: &str| file(|| format!("write {}", path.display()), fs::write(&path, text));
+    let write = |path: PathBuf, text: &str| {
+        with_io_context(|| format!("write {}", path.display()), fs::write(&path, text))
+    };
     for (name, text) in FILES {
         write(nixpkgs.join(name), text)?;
     }
@@ -77,21 +78,21 @@ pub fn project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(
     let mut copy = Command::new("sh");
     copy.args(["-c", include_str!("nixos/sources.sh"), "sources"]);
     copy.args([&sources.nixpkgs, &sources.disko]).arg(lab.home());
-    base::made("copy nixpkgs and disko", copy)?;
+    base::run_build_command("copy nixpkgs and disko", copy)?;
     let mut lock = Command::new("sh");
     lock.args(["-c", include_str!("nixos/lock.sh"), "lock"]).arg(lab.home());
-    base::made("lock nixpkgs and disko", lab.operator(&lock))
+    base::run_build_command("lock nixpkgs and disko", lab.operator(&lock))
 }
 
 /// The name and content of the NixOS module for containers, which have no disk to boot from.
 pub const HOST: (&str, &str) = ("host.nix", include_str!("nixos/host.nix"));
 
 /// The configuration of the hosts.
-pub fn configuration(distribution: Distribution, hosts: &[(&str, &str)]) -> String {
+pub fn render_configuration(distribution: Distribution, hosts: &[(&str, &str)]) -> String {
     let host = "    install: { disk: /dev/sda }\n";
     let more = format!(
         "{host}    network: {{ interface: eth0, dhcp: false }}\n    # What a container needs that has no disk to boot from.\n    \
          nixosModules: [./host.nix]\n"
     );
-    toy::configuration(distribution, programs::FIRST, hosts).replace(host, &more)
+    toy::render_configuration(distribution, programs::FIRST, hosts).replace(host, &more)
 }

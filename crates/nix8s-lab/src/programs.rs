@@ -9,9 +9,9 @@ use include_dir::include_dir;
 
 use crate::base;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::missing;
-use crate::space::Space;
+use crate::space::Namespaces;
 
 /// Releases of Kubernetes that hosts can run, the oldest first: one for each minor release.
 pub const VERSIONS: [&str; 3] = ["1.34.3", "1.35.12", "1.36.8"];
@@ -39,7 +39,7 @@ pub struct Programs {
 
 impl Programs {
     /// Mounts the programs and images for the hosts.
-    pub fn show(&self, space: &Space) -> Result<(), LabError> {
+    pub fn mount_for_hosts(&self, space: &Namespaces) -> Result<(), LabError> {
         let images = self.images.to_string_lossy();
         let mut arguments = vec![
             images.as_ref(),
@@ -54,27 +54,30 @@ impl Programs {
             arguments.extend([name.as_str(), directory.as_ref()]);
         }
         space
-            .script("put Kubernetes together", include_str!("kubernetes/programs.sh"), &arguments)
+            .run_script("put Kubernetes together", include_str!("kubernetes/programs.sh"), &arguments)
             .map(|_| ())
     }
 }
 
 /// Builds an API server and etcd.
-pub fn api() -> Result<Programs, LabError> {
-    Ok(Programs { directories: vec![kubernetes(FIRST)?, build_go_part("etcd")?], images: PathBuf::new() })
+pub fn build_api_server() -> Result<Programs, LabError> {
+    Ok(Programs {
+        directories: vec![build_kubernetes(FIRST)?, build_go_part("etcd")?],
+        images: PathBuf::new(),
+    })
 }
 
 /// Builds everything that hosts need to run these versions of Kubernetes.
-pub fn cluster(versions: &[&str]) -> Result<Programs, LabError> {
+pub fn build_cluster_programs(versions: &[&str]) -> Result<Programs, LabError> {
     let mut directories =
-        versions.iter().map(|version| kubernetes(version)).collect::<Result<Vec<_>, _>>()?;
+        versions.iter().map(|version| build_kubernetes(version)).collect::<Result<Vec<_>, _>>()?;
     let programs: Vec<String> = directories.iter().map(|(_, path)| path.display().to_string()).collect();
     let programs: Vec<&str> = programs.iter().map(String::as_str).collect();
     let images = build("images", &programs)?;
     for name in ["k3s", "runtime", "etcd", "network", "addons"] {
         directories.push(build_go_part(name)?);
     }
-    directories.extend(k0s().map(|directory| ("k0s".to_owned(), directory)));
+    directories.extend(find_k0s().map(|directory| ("k0s".to_owned(), directory)));
     Ok(Programs { directories, images })
 }
 
@@ -85,7 +88,7 @@ pub const CHARTS: &str = "/opt/kubernetes/programs/addons/charts";
 ///
 /// # Errors
 /// If the program cannot be built.
-pub fn flux() -> Result<PathBuf, LabError> {
+pub fn build_flux_applier() -> Result<PathBuf, LabError> {
     Ok(build("addons", &["flux"])?.join("flux"))
 }
 
@@ -102,20 +105,20 @@ pub fn build_flux_controllers() -> Result<PathBuf, LabError> {
 /// # Errors
 /// If the lab is switched off, or if Kubernetes cannot be built.
 pub fn build_kubeadm() -> Result<PathBuf, LabError> {
-    match missing::what() {
+    match missing::find_missing_prerequisite() {
         Some(missing) => Err(LabError::Missing(missing)),
-        None => Ok(kubernetes(FIRST)?.1.join("kubeadm")),
+        None => Ok(build_kubernetes(FIRST)?.1.join("kubeadm")),
     }
 }
 
 /// The directory with k0s, which is in no Go module: the user builds it from its repository, without embedded programs.
-pub fn k0s() -> Option<PathBuf> {
+pub fn find_k0s() -> Option<PathBuf> {
     std::env::var_os("NIX8S_K0S").filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
 /// The programs of Kubernetes itself.
-fn kubernetes(version: &str) -> Result<(String, PathBuf), LabError> {
-    let is_packaged = version == PREVIOUS && missing::is_there("micromamba");
+fn build_kubernetes(version: &str) -> Result<(String, PathBuf), LabError> {
+    let is_packaged = version == PREVIOUS && missing::is_on_path("micromamba");
     let recipe = if is_packaged { "packaged" } else { "kubernetes" };
     Ok((version.to_owned(), build(recipe, &[version])?))
 }
@@ -130,41 +133,41 @@ fn build(name: &str, arguments: &[&str]) -> Result<PathBuf, LabError> {
     let mut made_of: Vec<&str> = arguments.to_vec();
     let own = SOURCES.get_dir(name).unwrap_or_else(|| panic!("there is no directory go/{name}"));
     let shared = SOURCES.files();
-    texts(own, &mut made_of);
+    collect_names_and_contents(own, &mut made_of);
     made_of.extend(shared.filter_map(include_dir::File::contents_utf8));
-    base::kept(name, &made_of, |target| {
-        if !missing::is_there("go") {
+    base::build_cached(name, &made_of, |target| {
+        if !missing::is_on_path("go") {
             return Err(LabError::Missing("there is no Go (Debian: golang-go)".to_owned()));
         }
         eprintln!("Building {name} {} in {}, once.", arguments.join(" "), target.display());
-        let directory = file(|| "make a temporary directory".to_owned(), tempfile::tempdir())?;
+        let directory = with_io_context(|| "make a temporary directory".to_owned(), tempfile::tempdir())?;
         let (sources, made) = (directory.path().join("go"), directory.path().join("made"));
         for path in [&sources, &made] {
-            file(|| format!("make {}", path.display()), fs::create_dir(path))?;
+            with_io_context(|| format!("make {}", path.display()), fs::create_dir(path))?;
         }
-        file(|| format!("write {}", sources.display()), SOURCES.extract(&sources))?;
+        with_io_context(|| format!("write {}", sources.display()), SOURCES.extract(&sources))?;
         let mut command = Command::new("bash");
         command.arg("build.sh").arg(&made).args(arguments).current_dir(sources.join(name));
         // The programs are stripped, so the compiler need not write debug information. It spends less time
         // collecting garbage if it may use more memory.
         let flags = std::env::var("GOFLAGS").unwrap_or_default();
         command.env("GOFLAGS", format!("{flags} -gcflags=all=-dwarf=false")).env("GOGC", "400");
-        base::made(&format!("build {name}"), command)?;
+        base::run_build_command(&format!("build {name}"), command)?;
         // The cache may be on another file system, and an entry with its final name must be complete.
         let mut keep = Command::new("sh");
         keep.args(["-c", "rm -rf \"$2.part\"; cp -a \"$1\" \"$2.part\"; mv \"$2.part\" \"$2\"", "keep"]);
         keep.arg(&made).arg(target);
-        base::made(&format!("keep {name}"), keep)
+        base::run_build_command(&format!("keep {name}"), keep)
     })
 }
 
 /// Collects the names and contents of all files below a directory.
-fn texts<'a>(directory: &'a Dir<'a>, found: &mut Vec<&'a str>) {
+fn collect_names_and_contents<'a>(directory: &'a Dir<'a>, found: &mut Vec<&'a str>) {
     for file in directory.files() {
         found.extend(file.path().to_str());
         found.extend(file.contents_utf8());
     }
     for below in directory.dirs() {
-        texts(below, found);
+        collect_names_and_contents(below, found);
     }
 }

@@ -9,7 +9,7 @@ use crate::Lab;
 use crate::Server;
 use crate::base;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::image;
 
 const PACKAGES: &str =
@@ -36,19 +36,25 @@ impl Lab {
     }
 
     fn with_rack() -> Result<Self, LabError> {
-        let sushy = base::kept("sushy", &[INSTALL_SUSHY], |target| {
+        let sushy = base::build_cached("sushy", &[INSTALL_SUSHY], |target| {
             let mut pip = Command::new("sh");
             pip.args(["-c", INSTALL_SUSHY]).arg(target);
-            base::made("install sushy-tools", pip)
+            base::run_build_command("install sushy-tools", pip)
         })?;
         let lab = Self::with_server(make_root, FIRST, include_str!("rack/machine.nix"))?;
         let mut copy = Command::new("cp");
         copy.arg("-r").args([sushy, lab.home().join("server/sushy")]);
-        base::made("copy sushy-tools", copy)?;
+        base::run_build_command("copy sushy-tools", copy)?;
         let init = lab.home().join("server/init");
-        file(|| format!("write {}", init.display()), fs::write(&init, include_str!("rack/init.sh")))?;
+        with_io_context(
+            || format!("write {}", init.display()),
+            fs::write(&init, include_str!("rack/init.sh")),
+        )?;
         let mut set_up = Command::new("sh");
-        base::made("set up the rack", lab.operator(set_up.args(["-c", include_str!("rack/set-up.sh")])))?;
+        base::run_build_command(
+            "set up the rack",
+            lab.operator(set_up.args(["-c", include_str!("rack/set-up.sh")])),
+        )?;
         Ok(lab)
     }
 }

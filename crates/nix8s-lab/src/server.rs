@@ -53,7 +53,7 @@ impl Lab {
     /// # Panics
     /// If the lab could have been started and did not start.
     pub fn with_server_or_skip() -> Option<Self> {
-        Self::or_skip(Self::with_server(image::root, NEXT, include_str!("server/machine.nix")))
+        Self::or_skip(Self::with_server(image::build_root, NEXT, include_str!("server/machine.nix")))
     }
 
     pub(crate) fn with_server(
@@ -65,25 +65,32 @@ impl Lab {
             r#"printf '%s' "$2" | install /dev/stdin "/run/lab/operator/root/usr/local/bin/$1""#;
         const SHOW: &str = "cd /run/lab; mkdir -p machine/root/opt/kubernetes operator/root/machine
             mount --rbind kubernetes machine/root/opt/kubernetes; mount --rbind machine/root operator/root/machine";
-        let sources = nixos::sources()?;
+        let sources = nixos::find_sources()?;
         installer::find_nixos_anywhere()?;
-        let lab = Self::over(root, &[], Some(&[release]))?;
+        let lab = Self::start_on_root(root, &[], Some(&[release]))?;
         let space = lab.space();
-        space.script("make the root of the medium", include_str!("script/disk.sh"), &["machine", "16m"])?;
-        space.script("show the root of the medium", SHOW, &[])?;
+        space.run_script(
+            "make the root of the medium",
+            include_str!("script/disk.sh"),
+            &["machine", "16m"],
+        )?;
+        space.run_script("show the root of the medium", SHOW, &[])?;
         // The generic image takes its firmware from this package.
-        space.script(
+        space.run_script(
             "make an empty linux-firmware",
             "mkdir -p /run/lab/operator/root/usr/share/packages/of/linux-firmware/lib/firmware",
             &[],
         )?;
         lab.add_real_installer(&sources, &["machine"])?;
         for (name, text) in SCRIPTS {
-            space.script(&format!("install {name}"), PUT, &[name, text])?;
+            space.run_script(&format!("install {name}"), PUT, &[name, text])?;
         }
         let mut medium = Command::new("sh");
-        base::made("make the medium", lab.operator(medium.args(["-c", include_str!("server/medium.sh")])))?;
-        nixos::project(&lab, &sources, &[(LAB_MODULE, module)])?;
+        base::run_build_command(
+            "make the medium",
+            lab.operator(medium.args(["-c", include_str!("server/medium.sh")])),
+        )?;
+        nixos::write_project(&lab, &sources, &[(LAB_MODULE, module)])?;
         Ok(lab)
     }
 
@@ -104,8 +111,8 @@ impl Lab {
             "ip tuntap add server mode tap; ip link set server up; ip address add $0/24 dev server",
             gateway,
         ]);
-        base::made("connect the server", self.operator(&cable))
-            .unwrap_or_else(|why| panic!("{}", why.chain()));
+        base::run_build_command("connect the server", self.operator(&cable))
+            .unwrap_or_else(|why| panic!("{}", why.format_chain()));
         let mut qemu = Command::new("sh");
         qemu.args(["-c", include_str!("server/power-on.sh"), "power-on"]);
         qemu.arg(if firmware == Firmware::Uefi { "uefi" } else { "bios" });

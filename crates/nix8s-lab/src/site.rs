@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::base;
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::lab::Lab;
 use crate::nixos;
 use crate::programs;
@@ -18,13 +18,14 @@ impl Lab {
     /// # Panics
     /// If the lab could have been started and did not start.
     pub fn at_site_or_skip(distribution: Distribution, names: &[&str]) -> Option<Self> {
-        let build_programs = || programs::cluster(&[programs::PREVIOUS, programs::FIRST]);
+        let build_programs = || programs::build_cluster_programs(&[programs::PREVIOUS, programs::FIRST]);
         Self::or_skip(Self::start_nixos(build_root, names, build_programs).and_then(|lab| {
             let project = lab.home().join("flake");
-            let configuration = nixos::configuration(distribution, &lab.addresses().collect::<Vec<_>>());
+            let configuration =
+                nixos::render_configuration(distribution, &lab.addresses().collect::<Vec<_>>());
             let written = fs::rename(lab.home().join("project"), &project)
                 .and_then(|()| fs::write(project.join("nix8s.yaml"), configuration));
-            file(|| format!("write {}", project.display()), written)?;
+            with_io_context(|| format!("write {}", project.display()), written)?;
             lab.hosts().for_each(|host| drop(host.sh("touch /etc/lab/no-images")));
             Ok(lab)
         }))
@@ -37,10 +38,10 @@ impl Lab {
     /// If the router could not be set up.
     pub fn put_behind_nat(&self, name: &str) {
         let link = self.host(name).address().replace("10.80.0.", "host");
-        let moved = self
-            .plug("router", 1)
-            .and_then(|_| self.space().script("set up NAT", include_str!("script/nat.sh"), &[name, &link]));
-        moved.unwrap_or_else(|why| panic!("{}", why.chain()));
+        let moved = self.add_network_namespace("router", 1).and_then(|_| {
+            self.space().run_script("set up NAT", include_str!("script/nat.sh"), &[name, &link])
+        });
+        moved.unwrap_or_else(|why| panic!("{}", why.format_chain()));
     }
 }
 
@@ -49,7 +50,7 @@ fn build_root() -> Result<PathBuf, LabError> {
         "{} apache2-utils docker-registry skopeo tinyproxy-bin wireguard-go wireguard-tools",
         nixos::PACKAGES
     );
-    base::debian(
+    base::build_extended_root(
         "site",
         &packages,
         &[nixos::PROGRAMS, "systemctl --quiet disable docker-registry.service\n"].concat(),

@@ -20,7 +20,7 @@ use rustix::process::kill_process;
 use crate::error::LabError;
 
 /// How often a running command is sent SIGCONT, in case it was stopped.
-const GOES_ON: Duration = Duration::from_millis(200);
+const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Namespaces, and the process outside that cleans up after them.
 ///
@@ -28,13 +28,13 @@ const GOES_ON: Duration = Duration::from_millis(200);
 /// runs. The first process of the namespaces reads from a pipe: it ends when this program does, for any
 /// reason.
 #[derive(Debug)]
-pub struct Space {
+pub struct Namespaces {
     guard: Child,
     /// The process id of the lab's init process, as seen from outside the namespaces.
     init: u32,
 }
 
-impl Space {
+impl Namespaces {
     /// Creates the namespaces. The base root file system is never written to.
     pub fn new(directory: &Path, base: &Path) -> Result<Self, LabError> {
         let mut command = Command::new("unshare");
@@ -61,7 +61,7 @@ impl Space {
     }
 
     /// The process id of the lab's init process, as seen from outside the namespaces.
-    pub fn init(&self) -> u32 {
+    pub fn init_pid(&self) -> u32 {
         self.init
     }
 
@@ -74,8 +74,8 @@ impl Space {
     }
 
     /// Runs a shell script inside the namespaces, and returns its output.
-    pub fn script(&self, what: &str, script: &str, arguments: &[&str]) -> Result<String, LabError> {
-        let output = self.output(self.command("sh").args(["-c", script, "sh"]).args(arguments))?;
+    pub fn run_script(&self, what: &str, script: &str, arguments: &[&str]) -> Result<String, LabError> {
+        let output = self.run_to_completion(self.command("sh").args(["-c", script, "sh"]).args(arguments))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
@@ -84,7 +84,7 @@ impl Space {
     }
 
     /// Runs a command until it ends.
-    pub fn output(&self, command: &mut Command) -> Result<Output, LabError> {
+    pub fn run_to_completion(&self, command: &mut Command) -> Result<Output, LabError> {
         let failed = |cause| LabError::Program { program: "nsenter".to_owned(), cause };
         let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?;
         // A host that shuts down suspends its processes before it kills them, and nsenter is suspended with its child. Until
@@ -93,7 +93,7 @@ impl Space {
         let (over, is_over) = mpsc::channel::<()>();
         std::thread::scope(|scope| {
             scope.spawn(move || {
-                while is_over.recv_timeout(GOES_ON) == Err(RecvTimeoutError::Timeout) {
+                while is_over.recv_timeout(RESUME_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     let _ = pid.map(|pid| kill_process(pid, Signal::CONT));
                 }
             });
@@ -104,7 +104,7 @@ impl Space {
     }
 }
 
-impl Drop for Space {
+impl Drop for Namespaces {
     fn drop(&mut self) {
         // The first process notices the end of its input, and the guard then removes the rest.
         drop(self.guard.stdin.take());

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::LabError;
-use crate::error::file;
+use crate::error::with_io_context;
 use crate::programs::VERSIONS;
 
 /// The files that are the same in every lab.
@@ -24,14 +24,14 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 /// Writes the flake.
-pub fn write(directory: &Path, clusters: &str) -> Result<(), LabError> {
+pub fn write_flake(directory: &Path, clusters: &str) -> Result<(), LabError> {
     let programs = directory.join("programs");
-    file(|| format!("make {}", programs.display()), fs::create_dir_all(&programs))?;
+    with_io_context(|| format!("make {}", programs.display()), fs::create_dir_all(&programs))?;
     let system = format!("{}-linux", std::env::consts::ARCH);
     let fleet = format!("{{ \"system\": \"{system}\", \"clusters\": {clusters} }}\n");
     for (name, text) in FILES.iter().copied().chain([("fleet.json", fleet.as_str())]) {
         let path = directory.join(name);
-        file(|| format!("write {}", path.display()), fs::write(&path, text))?;
+        with_io_context(|| format!("write {}", path.display()), fs::write(&path, text))?;
     }
     Ok(())
 }
@@ -66,7 +66,7 @@ impl Distribution {
     }
 
     /// The version that the distribution's Nodes report.
-    pub fn on_nodes(self, release: &str) -> String {
+    pub fn node_version(self, release: &str) -> String {
         match self {
             // The same for every build of a release.
             Self::K0s => format!("v{release}+k0s"),
@@ -84,7 +84,7 @@ fn role(host: &str) -> &'static str {
 }
 
 /// Systems for a cluster of these hosts, in the JSON format of the toy flake.
-pub fn fleet(distribution: Distribution, hosts: &[(&str, &str)], settings: &[(&str, &str)]) -> String {
+pub fn render_fleet(distribution: Distribution, hosts: &[(&str, &str)], settings: &[(&str, &str)]) -> String {
     let machine = |(host, address): &(&str, &str)| {
         let more: String =
             settings.iter().filter(|(of, _)| of == host).map(|(_, setting)| format!(", {setting}")).collect();
@@ -104,7 +104,7 @@ pub fn fleet(distribution: Distribution, hosts: &[(&str, &str)], settings: &[(&s
 }
 
 /// The configuration of a cluster of these hosts, starting with this release.
-pub fn configuration(distribution: Distribution, release: &str, hosts: &[(&str, &str)]) -> String {
+pub fn render_configuration(distribution: Distribution, release: &str, hosts: &[(&str, &str)]) -> String {
     let settings: serde_json::Value = serde_json::from_str(SETTINGS).expect("it is JSON");
     let settings = settings[distribution.name()].as_object().expect("a map for each distribution");
     let mut text = format!(

@@ -25,7 +25,7 @@ impl VipMode {
     }
 
     /// The files of a control plane, as nix/tests/lab-vip.nix records them.
-    fn kept_text(self) -> &'static str {
+    fn recorded_files(self) -> &'static str {
         match self {
             Self::Keepalived => include_str!("vip/keepalived.txt"),
             Self::Haproxy => include_str!("vip/haproxy.txt"),
@@ -33,8 +33,8 @@ impl VipMode {
     }
 }
 
-fn root() -> Result<PathBuf, LabError> {
-    base::debian("vip", "gettext-base keepalived", include_str!("vip/prepare.sh"))
+fn build_root() -> Result<PathBuf, LabError> {
+    base::build_extended_root("vip", "gettext-base keepalived", include_str!("vip/prepare.sh"))
 }
 
 impl Lab {
@@ -44,10 +44,10 @@ impl Lab {
     /// # Panics
     /// If the lab could have been started and did not start.
     pub fn with_vip_or_skip(mode: VipMode, names: &[&str]) -> Option<Self> {
-        let lab = Self::or_skip(Self::over(root, names, None))?;
+        let lab = Self::or_skip(Self::start_on_root(build_root, names, None))?;
         for host in lab.hosts() {
             let text = mode
-                .kept_text()
+                .recorded_files()
                 .replace("@name@", &format!("prod-{}", host.name()))
                 .replace("@address@", host.address());
             let ran = host.run(&["sh", "-c", include_str!("vip/install.sh"), "install", &text]);

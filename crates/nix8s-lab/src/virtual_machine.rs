@@ -15,45 +15,49 @@ const PACKAGES: &str = "cloud-guest-utils cloud-init dosfstools e2fsprogs fdisk 
     ovmf qemu-system-x86 qemu-utils systemd-boot-efi systemd-ukify udev zstd";
 
 /// The root file system of the machines, and of an operator who creates them.
-pub fn root() -> Result<PathBuf, LabError> {
+pub fn build_root() -> Result<PathBuf, LabError> {
     if std::env::consts::ARCH != "x86_64" {
         return Err(LabError::Missing("its virtual machines are x86-64 only".to_owned()));
     }
-    limactl()?;
-    base::debian("virtual", PACKAGES, include_str!("virtual/prepare.sh"))
+    find_limactl()?;
+    base::build_extended_root("virtual", PACKAGES, include_str!("virtual/prepare.sh"))
 }
 
-fn limactl() -> Result<PathBuf, LabError> {
+fn find_limactl() -> Result<PathBuf, LabError> {
     let missing =
         || LabError::Missing("there is no limactl (https://lima-vm.io/docs/installation)".to_owned());
-    missing::program("limactl").ok_or_else(missing)
+    missing::find_program("limactl").ok_or_else(missing)
 }
 
 impl Lab {
     /// Builds a boot image with Kubernetes and returns its path. Also creates an unprivileged user, because Lima refuses to run as
     /// root.
-    pub(crate) fn virtual_machines(&self) -> Result<PathBuf, LabError> {
+    pub(crate) fn prepare_virtual_machines(&self) -> Result<PathBuf, LabError> {
         let image = self.home().join("machine.qcow2");
         let space = self.space();
-        space.script("make the disk of a machine", include_str!("script/disk.sh"), &["machine", "512m"])?;
+        space.run_script(
+            "make the disk of a machine",
+            include_str!("script/disk.sh"),
+            &["machine", "512m"],
+        )?;
         let files = [
             LOADER,
             include_str!("virtual/init.sh"),
             include_str!("toy/lsblk.sh"),
             include_str!("script/bootctl.sh"),
         ];
-        space.script("make a machine", include_str!("virtual/root.sh"), &files)?;
+        space.run_script("make a machine", include_str!("virtual/root.sh"), &files)?;
         let mut disk = Command::new("sh");
         disk.args(["-c", include_str!("virtual/disk.sh"), "disk"]).arg(&image);
-        base::made("make an image", self.operator(&disk))?;
-        let limactl = limactl()?;
+        base::run_build_command("make an image", self.operator(&disk))?;
+        let limactl = find_limactl()?;
         let user = [self.home().to_string_lossy(), limactl.to_string_lossy()];
-        space.script("make a user", include_str!("virtual/user.sh"), &[&user[0], &user[1]])?;
+        space.run_script("make a user", include_str!("virtual/user.sh"), &[&user[0], &user[1]])?;
         Ok(image)
     }
 
     /// Wraps a command so that it runs as the unprivileged user. Its virtual machines are emulated, so they run on any computer.
-    pub fn user(&self, command: &Command) -> Command {
+    pub fn as_user(&self, command: &Command) -> Command {
         // Tests write files into the operator's home.
         const ENTER: &str =
             "chown -R 1000:1000 \"$HOME\"; exec setpriv --reuid=1000 --regid=1000 --clear-groups \"$@\"";

@@ -82,7 +82,7 @@ fn cards() -> BTreeSet<String> {
 fn a_lab_that_is_dropped_leaves_nothing() {
     let before = cards();
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
-    let traces = Traces::of(lab.init(), lab.home());
+    let traces = Traces::of(lab.init_pid(), lab.home());
     // The search finds traces that exist.
     let there = traces.left();
     for what in ["process", "control group", "folder"] {
@@ -177,5 +177,5 @@ fn a_computer_that_cannot_run_a_lab_gets_the_reason() {
     assert_eq!(output.status.code(), Some(5), "{stderr}");
     assert!(stderr.starts_with("error: this computer cannot run a lab: only root can"), "{stderr}");
     let missing = LabError::Missing("there is no ip (Debian: iproute2)".to_owned());
-    assert_eq!(missing.chain(), "this computer cannot run a lab: there is no ip (Debian: iproute2)");
+    assert_eq!(missing.format_chain(), "this computer cannot run a lab: there is no ip (Debian: iproute2)");
 }

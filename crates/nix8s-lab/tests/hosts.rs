@@ -42,7 +42,7 @@ fn a_host_can_be_cut_off_and_frozen_and_comes_back() {
     let w1 = lab.host("w1");
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
-    w1.cut();
+    w1.disconnect();
     let (code, _, stderr) = ssh(&lab, "w1", "true");
     assert_eq!(code, 255, "{stderr}");
     assert!(stderr.contains("timed out") || stderr.contains("No route to host"), "{stderr}");
@@ -95,11 +95,11 @@ fn a_host_reboots_crashes_and_keeps_its_disk() {
 fn a_host_shows_another_key_and_its_disk_fills() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let w1 = lab.host("w1");
-    w1.lie();
+    w1.replace_host_key();
     let (code, _, stderr) = ssh(&lab, "w1", "true");
     assert_eq!(code, 255, "{stderr}");
     assert!(stderr.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{stderr}");
-    w1.be_honest();
+    w1.restore_host_key();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.fill_disk();

@@ -24,7 +24,7 @@ fn done(lab: &Lab, script: &str) -> String {
 
 /// Writes a flake with these options of one machine, builds its system, and returns the path.
 fn built(lab: &Lab, machine: &str) -> String {
-    lab.flake(&format!(
+    lab.write_flake(&format!(
         r#"{{ "prod": {{ "versions": ["1.33.5", "1.34.2"], "machines": {{ "w1": {machine} }} }} }}"#
     ));
     done(
@@ -131,7 +131,7 @@ fn switching_fails_as_it_does_on_nixos() {
 fn the_flake_has_the_outputs_for_nix8s_and_a_change_affects_one_machine() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let systems = |w1: &str| {
-        lab.flake(&format!(
+        lab.write_flake(&format!(
             r#"{{ "prod": {{ "versions": ["1.34.2"], "machines": {{ "cp1": {{ "kubernetes": {{ "distribution": "k3s", "role": "control-plane", "address": "10.80.0.11" }} }}, "w1": {w1} }} }} }}"#
         ));
         let at = |part: &str| {
@@ -149,7 +149,7 @@ fn the_flake_has_the_outputs_for_nix8s_and_a_change_affects_one_machine() {
     let path = done(&lab, "nix build --no-link --print-out-paths './flake#nix8sBuilds.prod.\"1.34.2\".w1'");
     assert_eq!(path, second.1);
 
-    lab.flake(r#"{ "prod": { "versions": ["1.34.2"], "machines": { "w1": { "kernal": "6.13" } } } }"#);
+    lab.write_flake(r#"{ "prod": { "versions": ["1.34.2"], "machines": { "w1": { "kernal": "6.13" } } } }"#);
     let (code, _, stderr) = operator(&lab, "nix eval './flake#nix8sSystems.prod.\"1.34.2\".w1.path'");
     assert_eq!(code, 1);
     assert!(stderr.contains("w1: no such settings: kernal"), "{stderr}");
@@ -170,7 +170,7 @@ fn a_host_is_installed_over_ssh_and_comes_back_as_nixos() {
     let command = format!("nixos-anywhere --store-paths /nix {system} --target-host root@w1 {options}");
 
     // It verifies the host key if the ssh in its PATH does.
-    w1.lie();
+    w1.replace_host_key();
     done(
         &lab,
         "mkdir bin; printf '#!/bin/sh\\nexec /usr/bin/ssh -o StrictHostKeyChecking=yes -o UserKnownHostsFile=%s/.ssh/known_hosts \"$@\"\\n' \"$HOME\" > bin/ssh
@@ -181,7 +181,7 @@ fn a_host_is_installed_over_ssh_and_comes_back_as_nixos() {
     let watch =
         "until grep -q 'Host key verification failed' log; do kill -0 $pid; sleep 0.1; done; kill $pid";
     done(&lab, &format!("{verify} {command} > log 2>&1 & pid=$!; {watch}"));
-    w1.be_honest();
+    w1.restore_host_key();
 
     let (code, stdout, stderr) = operator(&lab, &format!("{verify} {command}"));
     assert_eq!(code, 0, "{stdout}{stderr}");

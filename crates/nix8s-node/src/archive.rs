@@ -62,19 +62,19 @@ pub fn write_backup(out: impl Write, recipients: &[String], content: &Content<'_
         (CONFIGURATION, content.configuration),
     ] {
         let text = serde_json::to_vec_pretty(value).expect("JSON");
-        tar.append_data(&mut header(text.len() as u64), name, text.as_slice())?;
+        tar.append_data(&mut build_tar_header(text.len() as u64), name, text.as_slice())?;
     }
     let files = content.files.iter().map(|(path, at)| (format!("{FILES}/{path}"), at));
     for (name, at) in [(ETCD.to_owned(), &content.etcd)].into_iter().chain(files) {
         let file = File::open(at)?;
         let size = file.metadata()?.len();
-        tar.append_data(&mut header(size), name, file.take(size))?;
+        tar.append_data(&mut build_tar_header(size), name, file.take(size))?;
     }
     tar.into_inner()?.finish()?.finish()?.flush()
 }
 
 /// Builds the tar header of a file that only its owner can read after unpacking.
-fn header(size: u64) -> tar::Header {
+fn build_tar_header(size: u64) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_size(size);
     header.set_mode(0o600);
@@ -130,7 +130,7 @@ pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
                 entry.read_to_string(&mut text)?;
                 token = Some(Redacted::new(text));
             }
-            Some(name) if name.starts_with(FILES) && is_file_of_keys(name) => {
+            Some(name) if name.starts_with(FILES) && is_encryption_config(name) => {
                 let (path, mut text) = (name[FILES.len()..].to_owned(), String::new());
                 entry.read_to_string(&mut text)?;
                 keys = Some(Redacted::new(serde_json::json!({ path: text }).to_string()));
@@ -160,7 +160,7 @@ fn read_manifest(entry: impl Read) -> io::Result<Manifest> {
 
 /// Whether a file in a kubeadm or k0s backup holds the keys for encryption at rest. All other files belong to certificate
 /// authorities, or are the service account key.
-pub fn is_file_of_keys(path: &str) -> bool {
+pub fn is_encryption_config(path: &str) -> bool {
     !Path::new(path)
         .extension()
         .is_some_and(|ending| ["crt", "key", "pub"].iter().any(|known| ending == *known))
@@ -170,16 +170,16 @@ pub fn is_file_of_keys(path: &str) -> bool {
 fn has_valid_checksum(snapshot: &mut impl Read, size: u64) -> io::Result<bool> {
     const DIGEST: u64 = 32;
     let mut hash = Sha256::new();
-    io::copy(&mut snapshot.take(size.saturating_sub(DIGEST)), &mut Hashing(&mut hash, io::sink()))?;
+    io::copy(&mut snapshot.take(size.saturating_sub(DIGEST)), &mut HashingWriter(&mut hash, io::sink()))?;
     let mut bytes = Vec::new();
     snapshot.read_to_end(&mut bytes)?;
     Ok(bytes == hash.finalize().as_slice())
 }
 
 /// A writer that hashes the bytes that pass through it.
-struct Hashing<'h, W>(&'h mut Sha256, W);
+struct HashingWriter<'h, W>(&'h mut Sha256, W);
 
-impl<W: Write> Write for Hashing<'_, W> {
+impl<W: Write> Write for HashingWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.1.write(bytes)?;
         self.0.update(&bytes[..written]);
@@ -197,8 +197,8 @@ pub fn write_and_hash<T>(
     write: impl FnOnce(&mut dyn Write) -> io::Result<T>,
 ) -> io::Result<(T, String)> {
     let mut hash = Sha256::new();
-    let done = write(&mut Hashing(&mut hash, out))?;
-    Ok((done, hex(&hash.finalize())))
+    let done = write(&mut HashingWriter(&mut hash, out))?;
+    Ok((done, format_hex(&hash.finalize())))
 }
 
 /// The SHA-256 of a file.
@@ -208,15 +208,15 @@ pub fn hash_file(path: &Path) -> io::Result<String> {
 }
 
 /// Creates a snapshot from the database of an etcd that is not running: the database, followed by its SHA-256.
-pub fn as_snapshot(database: &Path, snapshot: &Path) -> io::Result<()> {
+pub fn write_snapshot_from_database(database: &Path, snapshot: &Path) -> io::Result<()> {
     let (mut from, mut to) = (File::open(database)?, File::create(snapshot)?);
     let mut hash = Sha256::new();
-    io::copy(&mut from, &mut Hashing(&mut hash, &mut to))?;
+    io::copy(&mut from, &mut HashingWriter(&mut hash, &mut to))?;
     to.write_all(&hash.finalize())?;
     to.sync_all()
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn format_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -228,7 +228,7 @@ mod tests {
         let key = x25519::Identity::generate();
         let (database, etcd, token) = (directory.join("db"), directory.join("etcd"), directory.join("token"));
         std::fs::write(&database, vec![7; 8192]).unwrap();
-        as_snapshot(&database, &etcd).unwrap();
+        write_snapshot_from_database(&database, &etcd).unwrap();
         std::fs::write(&token, "hunter2").unwrap();
         let manifest = serde_json::json!({
             "version": 1, "cluster": "prod", "distribution": "k3s", "kubernetes": "v1.35.1+k3s1",

@@ -12,11 +12,11 @@ use nix8s_core::backup::Manifest;
 use nix8s_core::model::Distribution;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::backup::BackupRequest;
-use nix8s_core::tool::backup::DIGEST;
-use nix8s_core::tool::backup::UID;
+use nix8s_core::tool::backup::DIGEST_PREFIX;
+use nix8s_core::tool::backup::UID_PREFIX;
 use nix8s_core::tool::backup::print_uid;
 use nix8s_core::tool::k3s;
-use nix8s_core::tool::on_node::ETCD;
+use nix8s_core::tool::on_node::ETCD_SCRIPT;
 
 use super::failed;
 use super::machine::Machine;
@@ -28,10 +28,10 @@ use crate::error::NodeError;
 const DIRECTORY: &str = "/var/lib/nix8s/backup";
 
 /// k3s keeps its certificate authorities in etcd, encrypted with this token.
-const K3S: [&str; 1] = ["/var/lib/rancher/k3s/server/token"];
+const K3S_FILES: [&str; 1] = ["/var/lib/rancher/k3s/server/token"];
 
 /// The certificate authorities of a kubeadm cluster. All other certificates are created from them.
-const KUBEADM: [&str; 8] = [
+const KUBEADM_FILES: [&str; 8] = [
     "/etc/kubernetes/pki/ca.crt",
     "/etc/kubernetes/pki/ca.key",
     "/etc/kubernetes/pki/etcd/ca.crt",
@@ -43,7 +43,7 @@ const KUBEADM: [&str; 8] = [
 ];
 
 /// The certificate authorities of a k0s cluster. k0s creates everything else from them.
-const K0S: [&str; 8] = [
+const K0S_FILES: [&str; 8] = [
     "/var/lib/k0s/pki/ca.crt",
     "/var/lib/k0s/pki/ca.key",
     "/var/lib/k0s/pki/etcd/ca.crt",
@@ -55,12 +55,12 @@ const K0S: [&str; 8] = [
 ];
 
 /// A temporary directory that only root can read. It is removed on drop.
-pub struct Directory(PathBuf);
+pub struct ScratchDirectory(PathBuf);
 
-impl Directory {
+impl ScratchDirectory {
     /// Creates the directory, and removes the files of an earlier run.
     pub fn new(machine: &Machine, path: &str) -> Result<Self, NodeError> {
-        let at = machine.at(path);
+        let at = machine.resolve_path(path);
         let made = match fs::remove_dir_all(&at) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => crate::file::make_directory(&at),
@@ -70,7 +70,7 @@ impl Directory {
     }
 
     /// Fails if the directory's disk has no room for this many bytes. The disk may be etcd's, which must not fill up.
-    pub fn has_room_for(&self, bytes: u64) -> Result<(), NodeError> {
+    pub fn ensure_free_space(&self, bytes: u64) -> Result<(), NodeError> {
         let cannot = |error: rustix::io::Errno| failed("could not check the free disk space").because(error);
         let disk = rustix::fs::statvfs(&self.0).map_err(cannot)?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
@@ -82,12 +82,12 @@ impl Directory {
     }
 
     /// The path of a file in the directory.
-    pub fn at(&self, name: &str) -> PathBuf {
+    pub fn join(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 }
 
-impl Drop for Directory {
+impl Drop for ScratchDirectory {
     fn drop(&mut self) {
         // If this fails, the next run removes the directory.
         let _ = fs::remove_dir_all(&self.0);
@@ -116,20 +116,21 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
         ensure_token_is_current(machine)?;
     }
     let version = probe.running.and_then(|system| system.version).or(probe.components);
-    let directory = Directory::new(machine, DIRECTORY)?;
-    let database = machine.at(wanted.distribution.row().etcd_data).join("member/snap/db");
-    directory.has_room_for(fs::metadata(database).map_or(0, |database| database.len()).saturating_mul(2))?;
+    let directory = ScratchDirectory::new(machine, DIRECTORY)?;
+    let database = machine.resolve_path(wanted.distribution.row().etcd_data).join("member/snap/db");
+    directory
+        .ensure_free_space(fs::metadata(database).map_or(0, |database| database.len()).saturating_mul(2))?;
     // The time is taken first, because objects that are created while the snapshot is written may be missing from it.
     let at = Timestamp::now();
     let (etcd, files): (PathBuf, &[&str]) = match wanted.distribution {
-        Distribution::K3s => (snapshot_with_k3s(machine, &directory)?, &K3S),
-        Distribution::Kubeadm => (snapshot_with_etcdctl(machine, &directory)?, &KUBEADM),
-        Distribution::K0s => (snapshot_with_etcdctl(machine, &directory)?, &K0S),
+        Distribution::K3s => (snapshot_with_k3s(machine, &directory)?, &K3S_FILES),
+        Distribution::Kubeadm => (snapshot_with_etcdctl(machine, &directory)?, &KUBEADM_FILES),
+        Distribution::K0s => (snapshot_with_etcdctl(machine, &directory)?, &K0S_FILES),
     };
-    let keys = encryption_keys(machine, wanted.distribution);
+    let keys = find_encryption_config(machine, wanted.distribution);
     let files = files.iter().copied().chain(keys.as_deref());
     let print_uid = print_uid(wanted.distribution);
-    let uid = machine.output_of(&print_uid.iter().map(String::as_str).collect::<Vec<_>>());
+    let uid = machine.capture_stdout(&print_uid.iter().map(String::as_str).collect::<Vec<_>>());
     let manifest = Manifest {
         version: FORMAT,
         cluster: wanted.cluster.clone(),
@@ -141,7 +142,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
         at,
         machine: wanted.machine.clone(),
     };
-    let there = files.map(|path| (path.trim_start_matches('/').to_owned(), machine.at(path)));
+    let there = files.map(|path| (path.trim_start_matches('/').to_owned(), machine.resolve_path(path)));
     let content =
         Content { manifest: &manifest, configuration: &wanted.configuration, etcd, files: there.collect() };
     let written = archive::write_and_hash(io::stdout().lock(), |out| {
@@ -149,16 +150,16 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     });
     let ((), digest) = written.map_err(|error| failed("could not write the backup").because(error))?;
     if let Some(uid) = &manifest.uid {
-        eprintln!("{UID}{uid}");
+        eprintln!("{UID_PREFIX}{uid}");
     }
-    eprintln!("{DIGEST}{digest}");
+    eprintln!("{DIGEST_PREFIX}{digest}");
     Ok(())
 }
 
 /// The path of the API server's EncryptionConfiguration, if objects are encrypted at rest. k3s keeps its keys in etcd.
-pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<String> {
+pub fn find_encryption_config(machine: &Machine, distribution: Distribution) -> Option<String> {
     const FLAG: &str = "encryption-provider-config";
-    let read = |path: &str| fs::read_to_string(machine.at(path)).ok();
+    let read = |path: &str| fs::read_to_string(machine.resolve_path(path)).ok();
     match distribution {
         Distribution::K3s => None,
         Distribution::Kubeadm => {
@@ -175,9 +176,9 @@ pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<
 
 /// Fails if k3s still runs with an old token: the backup would contain the old token, but the data uses the new token.
 fn ensure_token_is_current(machine: &Machine) -> Result<(), NodeError> {
-    let read = |path: &str| fs::read_to_string(machine.at(path)).ok().map(Redacted::new);
+    let read = |path: &str| fs::read_to_string(machine.resolve_path(path)).ok().map(Redacted::new);
     // Servers that nix8s did not install have no file with the token.
-    let (Some(runs), Some(given)) = (read(K3S[0]), read("/var/lib/nix8s/secrets/token")) else {
+    let (Some(runs), Some(given)) = (read(K3S_FILES[0]), read("/var/lib/nix8s/secrets/token")) else {
         return Ok(());
     };
     if k3s::extract_password(&runs) == k3s::extract_password(&given) {
@@ -189,17 +190,17 @@ fn ensure_token_is_current(machine: &Machine) -> Result<(), NodeError> {
     ))
 }
 
-fn text(path: &Path) -> String {
+fn format_path(path: &Path) -> String {
     path.display().to_string()
 }
 
 /// Creates a snapshot with k3s. k3s keeps a record of each snapshot in the cluster, and removes it only if k3s deletes
 /// the snapshot.
-fn snapshot_with_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
-    let (saved, kept) = (directory.at("k3s"), directory.at("snapshot"));
+fn snapshot_with_k3s(machine: &Machine, directory: &ScratchDirectory) -> Result<PathBuf, NodeError> {
+    let (saved, kept) = (directory.join("k3s"), directory.join("snapshot"));
     let cannot = |error: io::Error| failed("could not find the k3s snapshot").because(error);
     fs::create_dir(&saved).map_err(cannot)?;
-    let dir = format!("--etcd-snapshot-dir={}", text(&saved));
+    let dir = format!("--etcd-snapshot-dir={}", format_path(&saved));
     // `etcd-snapshot-compress` in the server's configuration would otherwise compress the snapshot.
     let plain = "--etcd-snapshot-compress=false";
     machine.run(&["k3s", "etcd-snapshot", "save", "--name=nix8s", plain, &dir])?;
@@ -212,19 +213,26 @@ fn snapshot_with_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf
     fs::hard_link(found.path(), &kept).map_err(cannot)?;
     let name = found.file_name().to_string_lossy().into_owned();
     // A leftover snapshot record does no harm.
-    let _ = machine.status(&["k3s", "etcd-snapshot", "delete", &dir, &name]);
+    let _ = machine.run_for_status(&["k3s", "etcd-snapshot", "delete", &dir, &name]);
     Ok(kept)
 }
 
 /// A script that saves a snapshot to the file in its second argument. The first argument is the machine's root directory.
-const SAVE: &str = r#"
+const SNAPSHOT_SCRIPT: &str = r#"
 etcd_find "$1" || { echo "etcd does not answer on this machine" >&2; exit 69; }
 ETCDCTL_API=3 etcd_ctl snapshot save "$2""#;
 
-fn snapshot_with_etcdctl(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
-    let at = directory.at("snapshot");
-    let script = format!("{ETCD}{SAVE}");
-    machine.run(&["sh", "-c", &script, "etcdctl", &text(&machine.at("/")), &text(&at)])?;
+fn snapshot_with_etcdctl(machine: &Machine, directory: &ScratchDirectory) -> Result<PathBuf, NodeError> {
+    let at = directory.join("snapshot");
+    let script = format!("{ETCD_SCRIPT}{SNAPSHOT_SCRIPT}");
+    machine.run(&[
+        "sh",
+        "-c",
+        &script,
+        "etcdctl",
+        &format_path(&machine.resolve_path("/")),
+        &format_path(&at),
+    ])?;
     Ok(at)
 }
 
@@ -236,7 +244,7 @@ mod tests {
     fn the_keys_of_encrypted_objects_are_found() {
         let root = tempfile::tempdir().unwrap();
         let machine = Machine::new(root.path().to_owned());
-        assert_eq!(encryption_keys(&machine, Distribution::Kubeadm), None);
+        assert_eq!(find_encryption_config(&machine, Distribution::Kubeadm), None);
         let write = |path: &str, text: &str| {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -250,7 +258,10 @@ mod tests {
             "etc/k0s/k0s.yaml",
             r#"{"spec":{"api":{"extraArgs":{"encryption-provider-config":"/etc/k"}}}}"#,
         );
-        assert_eq!(encryption_keys(&machine, Distribution::Kubeadm).as_deref(), Some("/etc/keys.yaml"));
-        assert_eq!(encryption_keys(&machine, Distribution::K0s).as_deref(), Some("/etc/k"));
+        assert_eq!(
+            find_encryption_config(&machine, Distribution::Kubeadm).as_deref(),
+            Some("/etc/keys.yaml")
+        );
+        assert_eq!(find_encryption_config(&machine, Distribution::K0s).as_deref(), Some("/etc/k"));
     }
 }

@@ -48,10 +48,10 @@ use x509_cert::time::Time;
 use x509_cert::time::Validity;
 
 /// How long a CA is valid: ten years, like the CAs of k3s and kubeadm.
-const VALID: SignedDuration = SignedDuration::from_hours(3650 * 24);
+const CA_LIFETIME: SignedDuration = SignedDuration::from_hours(3650 * 24);
 
 /// How far certificates are backdated: the clocks of machines differ a little, and a certificate that is not valid yet is refused.
-const BEFORE_NOW: SignedDuration = SignedDuration::from_hours(1);
+const BACKDATING: SignedDuration = SignedDuration::from_hours(1);
 
 /// The OIDs of id-ecPublicKey and secp256r1 (RFC 5480), and of the signature algorithms (RFC 5758, RFC 4055).
 const EC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
@@ -72,7 +72,7 @@ pub struct Authority {
 
 /// Why a CA could not be created.
 #[derive(Debug, thiserror::Error)]
-pub enum NotMade {
+pub enum CertificateError {
     /// The certificate of the previous CA is invalid.
     #[error("its current certificate cannot be used")]
     Certificate(#[from] der::Error),
@@ -133,7 +133,7 @@ pub fn check_own_authority(
         return Err(UnusableAuthority::NotAuthority);
     }
     let Validity { not_before, not_after } = signed.validity;
-    if not_before.to_system_time() > (now + BEFORE_NOW).into() || not_after.to_system_time() < now.into() {
+    if not_before.to_system_time() > (now + BACKDATING).into() || not_after.to_system_time() < now.into() {
         return Err(UnusableAuthority::NotValidNow);
     }
     let public = signed.subject_public_key_info.subject_public_key.raw_bytes();
@@ -141,7 +141,7 @@ pub fn check_own_authority(
         let blocks = list_pem_blocks(key.expose(), "PRIVATE KEY");
         blocks
             .first()
-            .is_some_and(|block| Key::read(&Redacted::new(*block), public, &SystemRandom::new()).is_ok())
+            .is_some_and(|block| Key::from_pem(&Redacted::new(*block), public, &SystemRandom::new()).is_ok())
     };
     if key.is_none_or(fits) { Ok(()) } else { Err(UnusableAuthority::Key) }
 }
@@ -167,12 +167,16 @@ struct Issuer<'a> {
 }
 
 /// Creates the successor of a CA, whose certificate and key are given in PEM.
-pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result<Authority, NotMade> {
+pub fn create_successor(
+    certificate: &str,
+    key: &Redacted,
+    name: &str,
+) -> Result<Authority, CertificateError> {
     let before = Certificate::load_pem_chain(certificate.as_bytes())?;
-    let before = &before.first().ok_or(NotMade::Key)?.tbs_certificate;
+    let before = &before.first().ok_or(CertificateError::Key)?.tbs_certificate;
     let public = before.subject_public_key_info.subject_public_key.raw_bytes();
     let random = SystemRandom::new();
-    let signer = Key::read(key, public, &random)?;
+    let signer = Key::from_pem(key, public, &random)?;
     let (own, key) = Key::generate(&random)?;
     let name: Name = format!("CN={name}@{}", Timestamp::now().as_second()).parse()?;
     let id = before.get::<SubjectKeyIdentifier>()?.map(|(_, id)| id);
@@ -186,7 +190,7 @@ pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result
 }
 
 /// Creates a CA with exactly this name and no link to another CA. Returns the certificate and the key, in PEM.
-pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotMade> {
+pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), CertificateError> {
     let random = SystemRandom::new();
     let (own, key) = Key::generate(&random)?;
     let name: Name = format!("CN={name}").parse()?;
@@ -197,13 +201,13 @@ pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotM
 }
 
 /// Extracts the new CA's self-signed certificate from the bundle that a rotation has left.
-pub fn extract_standalone_certificate(certificates: &str) -> Result<String, NotMade> {
+pub fn extract_standalone_certificate(certificates: &str) -> Result<String, CertificateError> {
     let all = Certificate::load_pem_chain(certificates.as_bytes())?;
     let key = |one: &Certificate| one.tbs_certificate.subject_public_key_info.clone();
     let is_own = |one: &&Certificate| {
         one.tbs_certificate.subject == one.tbs_certificate.issuer && all.first().map(key) == Some(key(one))
     };
-    Ok(all.iter().find(is_own).ok_or(NotMade::NotAlone)?.to_pem(LineEnding::LF)?)
+    Ok(all.iter().find(is_own).ok_or(CertificateError::NotAlone)?.to_pem(LineEnding::LF)?)
 }
 
 /// A key that signs certificates.
@@ -215,20 +219,21 @@ enum Key {
 
 impl Key {
     /// Generates a key, and returns it with its PEM.
-    fn generate(random: &SystemRandom) -> Result<(Self, Redacted), NotMade> {
-        let document = EcdsaKeyPair::generate_pkcs8(&ECDSA, random).map_err(|_| NotMade::Random)?;
-        let pair =
-            EcdsaKeyPair::from_pkcs8(&ECDSA, document.as_ref(), random).map_err(|_| NotMade::Random)?;
+    fn generate(random: &SystemRandom) -> Result<(Self, Redacted), CertificateError> {
+        let document = EcdsaKeyPair::generate_pkcs8(&ECDSA, random).map_err(|_| CertificateError::Random)?;
+        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA, document.as_ref(), random)
+            .map_err(|_| CertificateError::Random)?;
         let text = pem::encode_string("PRIVATE KEY", LineEnding::LF, document.as_ref());
         Ok((Self::Ecdsa(ECDSA_SHA256, pair), Redacted::new(text.map_err(der::Error::from)?)))
     }
 
     /// Parses a PEM key that k3s or kubeadm (SEC 1, PKCS #1) or this module (PKCS #8) has written.
-    fn read(key: &Redacted, public: &[u8], random: &SystemRandom) -> Result<Self, NotMade> {
-        let (label, document) = pem::decode_vec(key.expose().as_bytes()).map_err(|_| NotMade::Key)?;
+    fn from_pem(key: &Redacted, public: &[u8], random: &SystemRandom) -> Result<Self, CertificateError> {
+        let (label, document) =
+            pem::decode_vec(key.expose().as_bytes()).map_err(|_| CertificateError::Key)?;
         let ecdsa = |curve: &'static EcdsaSigningAlgorithm, signs| {
             let pair = if label == "EC PRIVATE KEY" {
-                let private = private_part(&document).ok()?;
+                let private = extract_private_scalar(&document).ok()?;
                 EcdsaKeyPair::from_private_key_and_public_key(curve, &private, public, random)
             } else {
                 EcdsaKeyPair::from_pkcs8(curve, &document, random)
@@ -245,7 +250,7 @@ impl Key {
             .or_else(|| ecdsa(&signature::ECDSA_P384_SHA384_ASN1_SIGNING, ECDSA_SHA384))
             .or_else(rsa);
         // A key that does not belong to the certificate could not sign for it.
-        key.filter(|key| key.public() == public).ok_or(NotMade::Key)
+        key.filter(|key| key.public() == public).ok_or(CertificateError::Key)
     }
 
     fn public(&self) -> &[u8] {
@@ -263,7 +268,7 @@ impl Key {
         }
     }
 
-    fn sign(&self, random: &SystemRandom, message: &[u8]) -> Result<Vec<u8>, NotMade> {
+    fn sign(&self, random: &SystemRandom, message: &[u8]) -> Result<Vec<u8>, CertificateError> {
         match self {
             Self::Ecdsa(_, pair) => pair.sign(random, message).map(|signature| signature.as_ref().to_vec()),
             Self::Rsa(pair) => {
@@ -271,12 +276,12 @@ impl Key {
                 pair.sign(&signature::RSA_PKCS1_SHA256, random, message, &mut signature).map(|()| signature)
             }
         }
-        .map_err(|_| NotMade::Random)
+        .map_err(|_| CertificateError::Random)
     }
 }
 
 /// Extracts the private scalar from an ECPrivateKey (RFC 5915), whose other fields are optional.
-fn private_part(document: &[u8]) -> der::Result<Vec<u8>> {
+fn extract_private_scalar(document: &[u8]) -> der::Result<Vec<u8>> {
     SliceReader::new(document)?.sequence(|fields| {
         u8::decode(fields)?;
         let private = OctetString::decode(fields)?;
@@ -291,11 +296,11 @@ fn issue_ca_certificate(
     key: &[u8],
     issuer: &Issuer<'_>,
     random: &SystemRandom,
-) -> Result<String, NotMade> {
+) -> Result<String, CertificateError> {
     let algorithm = issuer.key.algorithm();
     let curve = AlgorithmIdentifierOwned { oid: EC, parameters: Some(Any::encode_from(&P256)?) };
     let mut serial = [0; 16];
-    random.fill(&mut serial).map_err(|_| NotMade::Random)?;
+    random.fill(&mut serial).map_err(|_| CertificateError::Random)?;
     // The serial number must be positive.
     serial[0] = serial[0] & 0x7f | 1;
     let time = |at: Timestamp| Time::try_from(SystemTime::from(at));
@@ -305,7 +310,7 @@ fn issue_ca_certificate(
         serial_number: SerialNumber::new(&serial)?,
         signature: algorithm.clone(),
         issuer: issuer.name.clone(),
-        validity: Validity { not_before: time(now - BEFORE_NOW)?, not_after: time(now + VALID)? },
+        validity: Validity { not_before: time(now - BACKDATING)?, not_after: time(now + CA_LIFETIME)? },
         subject: name.clone(),
         subject_public_key_info: SubjectPublicKeyInfoOwned {
             algorithm: curve,
@@ -313,7 +318,7 @@ fn issue_ca_certificate(
         },
         issuer_unique_id: None,
         subject_unique_id: None,
-        extensions: Some(extensions(name, key, issuer.id.clone())?),
+        extensions: Some(build_ca_extensions(name, key, issuer.id.clone())?),
     };
     let signature = BitString::from_bytes(&issuer.key.sign(random, &tbs.to_der()?)?)?;
     Ok(Certificate { tbs_certificate: tbs, signature_algorithm: algorithm, signature }
@@ -321,7 +326,11 @@ fn issue_ca_certificate(
 }
 
 /// Builds the extensions of a CA certificate (RFC 5280, 4.2.1).
-fn extensions(name: &Name, key: &[u8], issuer: Option<SubjectKeyIdentifier>) -> der::Result<Vec<Extension>> {
+fn build_ca_extensions(
+    name: &Name,
+    key: &[u8],
+    issuer: Option<SubjectKeyIdentifier>,
+) -> der::Result<Vec<Extension>> {
     let signs = KeyUsages::DigitalSignature | KeyUsages::KeyEncipherment | KeyUsages::KeyCertSign;
     // Any identifier works that is always the same for a key.
     let id = SubjectKeyIdentifier(OctetString::new(&digest::sha256(key).as_bytes()[..20])?);
@@ -406,11 +415,11 @@ mod tests {
         // An authority that was created here can be replaced too.
         let second = create_successor(&first.own, &first.key, "k3s-server-ca").unwrap();
         let between = format!("{}{}{CERTIFICATE}", first.vouched, first.own);
-        assert!(Trust::of(&between).unwrap().former && !Trust::of(&first.own).unwrap().former);
+        assert!(Trust::from_pem(&between).unwrap().former && !Trust::from_pem(&first.own).unwrap().former);
         assert_eq!(extract_standalone_certificate(&between).unwrap(), first.own);
-        assert!(matches!(extract_standalone_certificate(&first.vouched), Err(NotMade::NotAlone)));
+        assert!(matches!(extract_standalone_certificate(&first.vouched), Err(CertificateError::NotAlone)));
         let Some(is_trusted) = accepts(CERTIFICATE, &first.vouched, &second.vouched) else {
-            nix8s_lab::skipped("there is no openssl");
+            nix8s_lab::report_skipped("there is no openssl");
             return;
         };
         assert!(is_trusted);
@@ -425,7 +434,7 @@ mod tests {
         for key in [other.key.expose(), "", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"]
         {
             let made = create_successor(CERTIFICATE, &Redacted::new(key), "x");
-            assert!(matches!(made, Err(NotMade::Key)), "{key:?}");
+            assert!(matches!(made, Err(CertificateError::Key)), "{key:?}");
         }
     }
 
@@ -441,7 +450,7 @@ mod tests {
             ran.is_ok_and(|ran| ran.status.success())
         };
         if !openssl("version") {
-            nix8s_lab::skipped("there is no openssl");
+            nix8s_lab::report_skipped("there is no openssl");
             return;
         }
         for kind in [

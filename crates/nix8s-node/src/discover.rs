@@ -21,7 +21,7 @@ const BYTES_MAX: u64 = 4 << 20;
 
 /// Prints the hardware as JSON, and reports it to the boot server that started this machine, if there is one.
 pub fn discover_hardware(machine: &Machine) -> Result<(), NodeError> {
-    let root = machine.at("");
+    let root = machine.resolve_path("");
     let mut tree = Tree::new();
     for path in WANTED.iter().flat_map(|wanted| expand_pattern(&root, wanted)) {
         // An unreadable file counts as missing: an interface without a link has no speed.

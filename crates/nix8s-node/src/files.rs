@@ -6,14 +6,14 @@ use std::thread;
 use std::time::Duration;
 
 use nix8s_core::distribution;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::HOST_KEY;
 use nix8s_core::secret::delivery::INITRD_KEY;
 use nix8s_core::secret::delivery::INSTALLER_KEYS;
-use nix8s_core::secret::delivery::SECRETS;
+use nix8s_core::secret::delivery::SECRETS_DIR;
 use nix8s_core::tool::k3s::SAVED_TOKEN;
 use nix8s_core::tool::nixos_anywhere::IDENTITY_FILE;
 use nix8s_core::tool::on_node;
@@ -51,7 +51,7 @@ pub fn write_managed_file(machine: &Machine, path: &str, bytes: &[u8]) -> Result
     }
     machine.write(path, bytes).map_err(|error| failed(format!("could not write {path}")).because(error))?;
     if path == on_node::MEMBERSHIP_FILE {
-        kubernetes::come_back(machine)?;
+        kubernetes::allow_k3s_restart(machine)?;
     }
     Ok(())
 }
@@ -67,9 +67,9 @@ fn wait_for_watchers(machine: &Machine) {
         "nix8s-membership.service",
         "nix8s-vip.service",
     ];
-    let is_running = || machine.output_of(&STATES).is_some_and(|states| states.contains("activating"));
+    let is_running = || machine.capture_stdout(&STATES).is_some_and(|states| states.contains("activating"));
     for _ in 0..100 {
-        if !machine.at("/run/systemd/system").is_dir() || !is_running() {
+        if !machine.resolve_path("/run/systemd/system").is_dir() || !is_running() {
             return;
         }
         thread::sleep(Duration::from_millis(100));
@@ -85,14 +85,15 @@ pub fn print_file(machine: &Machine, path: &str) -> Result<(), NodeError> {
         let message = format!("{path:?} is neither below {MANAGED} nor an admin kubeconfig");
         return Err(NodeError::new(ErrorKind::Refused, message));
     }
-    let text = fs::read_to_string(machine.at(path));
+    let text = fs::read_to_string(machine.resolve_path(path));
     print!("{}", text.map_err(|error| failed(format!("could not read {path}")).because(error))?);
     Ok(())
 }
 
 /// The public host key that an installer copies from this system (nixos-images, `kexec-run.sh`) and shows first.
-pub fn host_key(machine: &Machine) -> Option<String> {
-    let key = |kind| fs::read_to_string(machine.at(&format!("/etc/ssh/ssh_host_{kind}_key.pub"))).ok();
+pub fn read_host_key(machine: &Machine) -> Option<String> {
+    let key =
+        |kind| fs::read_to_string(machine.resolve_path(&format!("/etc/ssh/ssh_host_{kind}_key.pub"))).ok();
     key("ed25519").or_else(|| key("rsa"))
 }
 
@@ -100,7 +101,7 @@ pub fn host_key(machine: &Machine) -> Option<String> {
 fn holds_secrets(path: &str) -> bool {
     let is_token =
         |name: &str| [Secret::Token, Secret::AgentToken].iter().any(|secret| secret.to_string() == name);
-    let token = path.strip_prefix(SECRETS).and_then(|rest| rest.strip_prefix('/'));
+    let token = path.strip_prefix(SECRETS_DIR).and_then(|rest| rest.strip_prefix('/'));
     [HOST_KEY, INITRD_KEY, AUTHORIZED_KEYS, INSTALLER_KEYS]
         .contains(&path.strip_suffix(".pub").unwrap_or(path))
         || token.is_some_and(is_token)
@@ -114,7 +115,7 @@ pub fn write_secrets(machine: &Machine, payload: &Redacted) -> Result<(), NodeEr
         return Err(NodeError::new(ErrorKind::Refused, format!("{other:?} is not a file for secrets")));
     }
     for (path, file) in &files {
-        let at = machine.at(path);
+        let at = machine.resolve_path(path);
         // An unchanged file keeps its modification time, so that a program that started after that time is known to have read it.
         let is_there = fs::read(&at).is_ok_and(|there| there == file.text.expose().as_bytes());
         if is_there && fs::metadata(&at).is_ok_and(|there| there.permissions().mode() & 0o7777 == file.mode) {
@@ -122,16 +123,16 @@ pub fn write_secrets(machine: &Machine, payload: &Redacted) -> Result<(), NodeEr
         }
         // sshd reads authorized keys as the user who logs in: if the file were private for a moment, only root could
         // log in.
-        let written = machine.write_as(path, file.mode, file.text.expose().as_bytes());
+        let written = machine.write_with_mode(path, file.mode, file.text.expose().as_bytes());
         written.map_err(|error| failed(format!("could not write /{path}")).because(error))?;
     }
     Ok(())
 }
 
 /// Writes the identity mark, and a copy on the EFI system partition, where an installer finds it.
-pub fn write_identity_mark(machine: &Machine, mark: &Mark) -> Result<(), NodeError> {
+pub fn write_identity_mark(machine: &Machine, mark: &IdentityMark) -> Result<(), NodeError> {
     let text = serde_json::to_string(mark).expect("plain data");
-    let esps = ESPS.iter().filter(|at| machine.at(at).join("EFI").is_dir());
+    let esps = ESPS.iter().filter(|at| machine.resolve_path(at).join("EFI").is_dir());
     for path in esps.map(|at| format!("{at}/EFI/nix8s/identity.json")).chain([IDENTITY_FILE.to_owned()]) {
         machine
             .write(&path, text.as_bytes())

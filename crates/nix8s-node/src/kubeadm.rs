@@ -25,7 +25,7 @@ use crate::error::NodeError;
 
 /// Runs kubeadm with these arguments. The binary comes from the system `of`, or else from the running system.
 pub fn run_kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) -> Result<(), NodeError> {
-    is_free(machine)?;
+    ensure_not_running(machine)?;
     match arguments {
         [verb, ..] if verb == "init" => {
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -34,9 +34,11 @@ pub fn run_kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[Strin
         [verb, how, ..] if verb == "upgrade" && how == "apply" => etcd::prepare_upgrade(machine)?,
         _ => {}
     }
-    let of = of.map(|system| machine.at(system.as_str()).join("sw/bin/kubeadm").display().to_string());
+    let of =
+        of.map(|system| machine.resolve_path(system.as_str()).join("sw/bin/kubeadm").display().to_string());
     let program = of.as_deref().unwrap_or("kubeadm");
-    let ignored = arguments.first().filter(|verb| *verb == "upgrade").map(|_| ignored_checks(machine));
+    let ignored =
+        arguments.first().filter(|verb| *verb == "upgrade").map(|_| build_ignored_checks_flag(machine));
     let arguments = arguments.iter().chain(&ignored).map(String::as_str);
     let argv: Vec<&str> = [program].into_iter().chain(arguments).collect();
     run(machine, &argv)
@@ -49,8 +51,10 @@ pub fn init_cluster(machine: &Machine, arguments: &[&str]) -> Result<(), NodeErr
 
 /// Builds the flag with the preflight checks that `kubeadm upgrade` should ignore: the checks that the join or init configuration
 /// ignores. An upgrade repeats these checks, but reads neither file.
-fn ignored_checks(machine: &Machine) -> String {
-    let texts = [JOIN, INIT].into_iter().filter_map(|path| fs::read_to_string(machine.at(path)).ok());
+fn build_ignored_checks_flag(machine: &Machine) -> String {
+    let texts = [JOIN_CONFIG, INIT]
+        .into_iter()
+        .filter_map(|path| fs::read_to_string(machine.resolve_path(path)).ok());
     let texts: Vec<String> = texts.collect();
     let documents = texts.iter().flat_map(|text| text.split("\n---\n"));
     let documents = documents.filter_map(|text| serde_json::from_str::<serde_json::Value>(text).ok());
@@ -68,50 +72,50 @@ fn ignored_checks(machine: &Machine) -> String {
 }
 
 /// The configuration for joining, from the machine's own system; it contains no secrets.
-const JOIN: &str = "/etc/kubernetes/kubeadm-join.json";
+const JOIN_CONFIG: &str = "/etc/kubernetes/kubeadm-join.json";
 
 /// The configuration for initialising the cluster: JSON documents.
 const INIT: &str = "/etc/kubernetes/kubeadm.yaml";
 
 /// The join configuration with its secrets. The file is in memory, so that it is gone after a reboot.
-const WITH_SECRETS: &str = "/run/nix8s/kubeadm-join.json";
+const JOIN_CONFIG_WITH_SECRETS: &str = "/run/nix8s/kubeadm-join.json";
 
 /// Joins the cluster. The token is in a file that only root can read, for as long as joining takes. It appears in no process list
 /// and in no unit.
 pub fn join_cluster(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
-    is_free(machine)?;
+    ensure_not_running(machine)?;
     // kubeadm starts the kubelet, but not the container runtime. Runtimes other than containerd have another unit.
-    machine.status(&["systemctl", "start", "containerd.service"])?;
-    let base = fs::read_to_string(machine.at(JOIN)).ok();
+    machine.run_for_status(&["systemctl", "start", "containerd.service"])?;
+    let base = fs::read_to_string(machine.resolve_path(JOIN_CONFIG)).ok();
     let arguments: Vec<&str> = arguments.lines().collect();
     let configuration = kubeadm::render_join_configuration(&arguments, base.as_deref())
         .map_err(|error| failed(error.to_string()))?;
-    let cannot = |error| failed(format!("could not write {WITH_SECRETS}")).because(error);
-    machine.write(WITH_SECRETS, configuration.as_bytes()).map_err(cannot)?;
-    let at = machine.at(WITH_SECRETS).display().to_string();
+    let cannot = |error| failed(format!("could not write {JOIN_CONFIG_WITH_SECRETS}")).because(error);
+    machine.write(JOIN_CONFIG_WITH_SECRETS, configuration.as_bytes()).map_err(cannot)?;
+    let at = machine.resolve_path(JOIN_CONFIG_WITH_SECRETS).display().to_string();
     // The unit removes the file in any case; if the unit could not start, we remove it.
     let removed = format!("--property=ExecStopPost=/bin/sh -c \"rm -f '{at}'\"");
-    let joined = run_with(machine, &["kubeadm", "join", "--config", &at], &[&removed]);
+    let joined = run_with_properties(machine, &["kubeadm", "join", "--config", &at], &[&removed]);
     match fs::remove_file(&at) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(failed(format!("could not remove {WITH_SECRETS}")).because(error))
+            Err(failed(format!("could not remove {JOIN_CONFIG_WITH_SECRETS}")).because(error))
         }
         Ok(()) | Err(_) => joined,
     }
 }
 
 /// The script that renews the certificates, and restarts the programs that use them.
-const RENEW: &str = include_str!("kubeadm/renew.sh");
+const RENEW_SCRIPT: &str = include_str!("kubeadm/renew.sh");
 
 /// Renews the certificates of this control plane.
 pub fn renew_certificates(machine: &Machine) -> Result<(), NodeError> {
-    is_free(machine)?;
-    run_in_unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &find_own_program()?], &[])
+    ensure_not_running(machine)?;
+    run_in_unit(machine, "certs renew", &["sh", "-c", RENEW_SCRIPT, "sh", &find_own_program()?], &[])
 }
 
 /// Checks that kubeadm is not running. systemd also refuses to start a second instance of the unit.
-pub fn is_free(machine: &Machine) -> Result<(), NodeError> {
-    match machine.status(&["systemctl", "is-active", "--quiet", &format!("{UNIT}.service")])? {
+pub fn ensure_not_running(machine: &Machine) -> Result<(), NodeError> {
+    match machine.run_for_status(&["systemctl", "is-active", "--quiet", &format!("{UNIT}.service")])? {
         0 => Err(failed(BUSY)),
         _ => Ok(()),
     }
@@ -119,10 +123,10 @@ pub fn is_free(machine: &Machine) -> Result<(), NodeError> {
 
 /// Runs kubeadm and waits until it exits.
 pub fn run(machine: &Machine, argv: &[&str]) -> Result<(), NodeError> {
-    run_with(machine, argv, &[])
+    run_with_properties(machine, argv, &[])
 }
 
-fn run_with(machine: &Machine, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
+fn run_with_properties(machine: &Machine, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
     let verb = argv.iter().skip(1).take_while(|word| !word.starts_with('-')).copied().collect::<Vec<_>>();
     run_in_unit(machine, &verb.join(" "), argv, properties)
 }
@@ -137,7 +141,7 @@ fn run_in_unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]
     let proxies = list_proxy_options(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()));
     let given = [path.as_str(), completes.as_str()].into_iter().chain(proxies.iter().map(String::as_str));
     let given: Vec<&str> = given.chain(properties.iter().copied()).collect();
-    let (status, _) = machine.service(UNIT, &given, argv)?;
+    let (status, _) = machine.run_as_service(UNIT, &given, argv)?;
     if status == 0 {
         return Ok(());
     }

@@ -20,7 +20,7 @@ use crate::error::NodeError;
 
 /// The health checks that the machine runs itself.
 #[derive(Debug, Deserialize)]
-pub struct Asked {
+pub struct HealthCheckRequest {
     units: Vec<String>,
     http: Vec<HttpGate>,
     #[serde(default)]
@@ -31,8 +31,8 @@ pub struct Asked {
 const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0sworker"];
 
 /// Prints each failed health check, with its message.
-pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
-    let mut failed = run_checks_of_system(&machine.at(CHECKS));
+pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest) -> Result<(), NodeError> {
+    let mut failed = run_checks_of_system(&machine.resolve_path(CHECKS));
     if asked.kubelet
         && !capture_output(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
             .lines()
@@ -99,12 +99,12 @@ fn capture_output(command: &mut Command) -> String {
 /// The systemd drop-in that prevents k3s from restarting. k3s exits when its member is removed from etcd, and systemd would
 /// restart it five seconds later. k3s would then join as a new member, which is dead as soon as the machine is cleaned. The file
 /// is in memory, so it is gone after a reboot.
-const STAYS_OUT: &str = "/run/systemd/system/k3s.service.d/nix8s-leaves.conf";
+const NO_RESTART_DROP_IN: &str = "/run/systemd/system/k3s.service.d/nix8s-leaves.conf";
 
 /// Prevents k3s from restarting automatically.
-pub fn stay_out(machine: &Machine) -> Result<(), NodeError> {
-    let cannot = |error| failed(format!("could not write {STAYS_OUT}")).because(error);
-    machine.write(STAYS_OUT, b"[Service]\nRestart=no\n").map_err(cannot)?;
+pub fn prevent_k3s_restart(machine: &Machine) -> Result<(), NodeError> {
+    let cannot = |error| failed(format!("could not write {NO_RESTART_DROP_IN}")).because(error);
+    machine.write(NO_RESTART_DROP_IN, b"[Service]\nRestart=no\n").map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
     // systemd still carries out a restart that it has planned already.
     if capture_output(Command::new("systemctl").args(["is-active", "k3s.service"])) == "activating" {
@@ -115,19 +115,19 @@ pub fn stay_out(machine: &Machine) -> Result<(), NodeError> {
 
 /// Allows k3s to restart automatically, and starts k3s if it has exited. A machine that gets new membership data stays in the
 /// cluster. Until then, its probe reports no membership data.
-pub fn come_back(machine: &Machine) -> Result<(), NodeError> {
-    match fs::remove_file(machine.at(STAYS_OUT)) {
+pub fn allow_k3s_restart(machine: &Machine) -> Result<(), NodeError> {
+    match fs::remove_file(machine.resolve_path(NO_RESTART_DROP_IN)) {
         Ok(()) => {
             machine.run(&["systemctl", "daemon-reload"])?;
             machine.run(&["systemctl", "start", "--no-block", "k3s.service"])
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(failed(format!("could not remove {STAYS_OUT}")).because(error)),
+        Err(error) => Err(failed(format!("could not remove {NO_RESTART_DROP_IN}")).because(error)),
     }
 }
 
 /// Removes the certificates of k3s, which creates new certificates when it starts. k3s is started even if the removal fails.
-pub fn renew_k3s(machine: &Machine) -> Result<(), NodeError> {
+pub fn renew_k3s_certificates(machine: &Machine) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let rotated = machine.run(&["k3s", "certificate", "rotate"]);
     machine.run(&["systemctl", "start", "k3s.service"])?;
@@ -137,8 +137,8 @@ pub fn renew_k3s(machine: &Machine) -> Result<(), NodeError> {
 const K3S_AGENT: &str = "/var/lib/rancher/k3s/agent";
 
 /// The files that k3s leaves behind. Data of workloads is in other directories, and stays.
-const K3S: [&str; 7] = [
-    STAYS_OUT,
+const K3S_LEFTOVERS: [&str; 7] = [
+    NO_RESTART_DROP_IN,
     K3S_AGENT,
     "/var/lib/rancher/k3s/server",
     "/etc/rancher/node",
@@ -148,8 +148,8 @@ const K3S: [&str; 7] = [
 ];
 
 /// Files that `kubeadm reset` does not remove, according to its own message, the record of the applied settings, and the files of an unfinished rotation of authorities.
-const KUBEADM: [&str; 5] = [
-    NETWORKS,
+const KUBEADM_LEFTOVERS: [&str; 5] = [
+    CNI_CONFIG_DIRECTORY,
     "/var/lib/cni",
     "/var/lib/nix8s/kubeadm",
     tool::kubeadm::NEXT_AUTHORITIES,
@@ -158,7 +158,7 @@ const KUBEADM: [&str; 5] = [
 
 /// The directory of CNI configurations, which is emptied instead of removed. containerd watches it: 2.x exits when the directory
 /// is removed, and 1.7 does not notice networks in a recreated directory (internal/cri/server/cni_conf_syncer.go).
-const NETWORKS: &str = "/etc/cni/net.d";
+const CNI_CONFIG_DIRECTORY: &str = "/etc/cni/net.d";
 
 /// Stops the distribution and removes its state.
 pub fn clean_distribution(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
@@ -177,11 +177,14 @@ fn remove_state(
 ) -> Result<(), NodeError> {
     let (stops, leaves): (&[&[&str]], &[&str]) = match distribution {
         // Without its role the unit does not start again; k3s's own script stops the processes that it left running.
-        Distribution::K3s => (&[&["systemctl", "stop", "k3s.service"], &["k3s-killall.sh"]], &K3S),
+        Distribution::K3s => (&[&["systemctl", "stop", "k3s.service"], &["k3s-killall.sh"]], &K3S_LEFTOVERS),
         // A kubelet that still works is needed for the reset.
         Distribution::Kubeadm => {
-            kubeadm::is_free(machine)?;
-            (&[&["systemctl", "stop", "kubelet.service"], &["kubeadm", "reset", "--force"]], &KUBEADM)
+            kubeadm::ensure_not_running(machine)?;
+            (
+                &[&["systemctl", "stop", "kubelet.service"], &["kubeadm", "reset", "--force"]],
+                &KUBEADM_LEFTOVERS,
+            )
         }
         // `nix8s-clean-k0s` is part of the machine's system, and also removes all state. `k0s reset` does not work on NixOS: it
         // deletes system users, tries to remove a read-only unit, and leaves etcd's data behind if the data is on its own disk
@@ -200,22 +203,22 @@ fn remove_state(
     }
     // The bridge has an address from the pod CIDR of the former Node, and the next Node may get another CIDR
     // (flannel-io/flannel#820).
-    if distribution == Distribution::Kubeadm && machine.at("/sys/class/net/cni0").exists() {
+    if distribution == Distribution::Kubeadm && machine.resolve_path("/sys/class/net/cni0").exists() {
         machine.run(&["ip", "link", "delete", "cni0"])?;
     }
     for path in leaves {
-        let at = machine.at(path);
+        let at = machine.resolve_path(path);
         let removed = match at.is_dir() {
-            true if *path == NETWORKS => empty_directory(&at, &[]),
+            true if *path == CNI_CONFIG_DIRECTORY => empty_directory(&at, &[]),
             true if *path == K3S_AGENT && !kept_of_agent.is_empty() => empty_directory(&at, kept_of_agent),
-            true => remove(&at),
+            true => remove_directory(&at),
             false => fs::remove_file(&at),
         };
         match removed {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(failed(format!("could not remove {path}")).because(error));
             }
-            Ok(()) if path == &STAYS_OUT => machine.run(&["systemctl", "daemon-reload"])?,
+            Ok(()) if path == &NO_RESTART_DROP_IN => machine.run(&["systemctl", "daemon-reload"])?,
             Ok(()) | Err(_) => {}
         }
     }
@@ -223,7 +226,7 @@ fn remove_state(
 }
 
 /// Removes a directory. A disk that is mounted in it, such as etcd's own, stays mounted and is emptied.
-fn remove(directory: &Path) -> io::Result<()> {
+fn remove_directory(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => empty_directory(directory, &[]),
         removed => removed,
@@ -236,7 +239,7 @@ fn empty_directory(directory: &Path, kept: &[&str]) -> io::Result<()> {
         let entry = entry?;
         match entry.file_type()?.is_dir() {
             _ if kept.iter().any(|name| entry.file_name() == *name) => {}
-            true => remove(&entry.path())?,
+            true => remove_directory(&entry.path())?,
             false => fs::remove_file(entry.path())?,
         }
     }
@@ -245,18 +248,18 @@ fn empty_directory(directory: &Path, kept: &[&str]) -> io::Result<()> {
 
 /// Runs etcdctl with the certificates that kubeadm created for health checks.
 pub fn run_etcdctl(machine: &Machine, arguments: &[String]) -> Result<(), NodeError> {
-    let script = format!("{}{ETCDCTL}", on_node::ETCD);
-    let root = machine.at("/").display().to_string();
+    let script = format!("{}{ETCDCTL}", on_node::ETCD_SCRIPT);
+    let root = machine.resolve_path("/").display().to_string();
     let mut argv = vec!["sh", "-c", &script, "etcdctl", &root];
     argv.extend(arguments.iter().map(String::as_str));
-    match machine.answer_with(&argv)? {
+    match machine.run_with_stdout(&argv)? {
         0 => Ok(()),
-        SILENT => Err(failed("etcd does not answer on this machine")),
+        ETCD_UNAVAILABLE => Err(failed("etcd does not answer on this machine")),
         status => Err(failed(format!("etcdctl exited with status {status}"))),
     }
 }
 
-/// A script that runs etcdctl with all arguments but the first, which is the machine's root directory. It exits with [`SILENT`] if
+/// A script that runs etcdctl with all arguments but the first, which is the machine's root directory. It exits with [`ETCD_UNAVAILABLE`] if
 /// no etcd answers.
 const ETCDCTL: &str = r#"
 etcd_find "$1" || exit 69
@@ -264,4 +267,4 @@ shift
 etcd_ctl "$@""#;
 
 /// EX_UNAVAILABLE of sysexits(3), which etcdctl does not use.
-const SILENT: i32 = 69;
+const ETCD_UNAVAILABLE: i32 = 69;

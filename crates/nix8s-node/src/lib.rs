@@ -38,9 +38,9 @@ use nix8s_core::authority::Goal;
 use nix8s_core::hardware::RULE_DISK;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::procedure::RECORD_FILE;
-use nix8s_core::tool::on_node::Expected;
+use nix8s_core::tool::on_node::ExpectedMachine;
 
 use crate::error::ErrorKind;
 use crate::error::NodeError;
@@ -122,7 +122,7 @@ enum Verb {
     #[command(after_help = EXAMPLES)]
     ConfirmBoot {
         /// The system
-        #[arg(value_parser = system)]
+        #[arg(value_parser = parse_system)]
         system: StorePath,
     },
     /// Records the result of an activation; systemd runs this command
@@ -167,7 +167,7 @@ enum Verb {
     #[command(after_help = EXAMPLES)]
     Stop {
         /// The distribution that runs on this machine
-        #[arg(value_parser = distribution)]
+        #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
     },
     /// Stops a distribution of Kubernetes and removes its state
@@ -177,7 +177,7 @@ enum Verb {
         #[arg(long)]
         keep_data: bool,
         /// The distribution that runs on this machine
-        #[arg(value_parser = distribution)]
+        #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
     },
     /// Prints a backup of this control plane, encrypted, as stdin says
@@ -188,7 +188,7 @@ enum Verb {
     CheckBackup,
     /// Restores the cluster from the backup that was sent here
     #[command(after_help = EXAMPLES)]
-    Restore(Again),
+    Restore(RecoveryArgs),
     /// Writes the files with the keys of encrypted objects, from stdin, if they are missing
     #[command(after_help = EXAMPLES)]
     EncryptionKeys {
@@ -201,12 +201,12 @@ enum Verb {
     EtcdEnd,
     /// Restarts etcd with this machine as its only member
     #[command(after_help = EXAMPLES)]
-    GoOnAlone(Again),
+    GoOnAlone(RecoveryArgs),
     /// Runs kubeadm to completion, even if the connection breaks
     #[command(after_help = EXAMPLES)]
     Kubeadm {
         /// Use the kubeadm of this system instead of the running system
-        #[arg(long, value_name = "SYSTEM", value_parser = system)]
+        #[arg(long, value_name = "SYSTEM", value_parser = parse_system)]
         of: Option<StorePath>,
         /// Its arguments
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
@@ -282,9 +282,9 @@ enum KubeadmAuthorities {
 
 /// The distribution and the Node name of a control plane that restarts its cluster.
 #[derive(Debug, clap::Args)]
-struct Again {
+struct RecoveryArgs {
     /// The Kubernetes distribution
-    #[arg(value_parser = distribution)]
+    #[arg(value_parser = parse_distribution)]
     distribution: Distribution,
     /// The name of this machine's Node
     node: String,
@@ -296,7 +296,7 @@ struct Again {
 /// If the machine refuses the subcommand, or the subcommand fails.
 pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
     let machine = Machine::new(args.root.clone());
-    let subject = find_exclusive_subject(&args.verb);
+    let subject = find_lock_name(&args.verb);
     let _turn = subject.map(|subject| turn::wait_for_turn(&machine, subject)).transpose()?;
     match &args.verb {
         verb if starts_kubernetes(verb) && own_kubernetes::is_installed(&machine) => {
@@ -308,19 +308,23 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             Ok(())
         }
         Verb::Discover => discover::discover_hardware(&machine),
-        Verb::Write { path } if path == RECORD_FILE => restore::write_procedure_record(&machine, &stdin()?),
-        Verb::Write { path } => files::write_managed_file(&machine, path, stdin()?.as_bytes()),
-        Verb::Read { path } => files::print_file(&machine, path),
-        Verb::Adopt => files::write_identity_mark(&machine, &from_stdin::<Mark>("an identity mark")?),
-        Verb::Deliver => files::write_secrets(&machine, &stdin()?.into()),
-        Verb::SecretFiles => secret_files::write_parcel(&machine, &from_stdin("a list of files")?),
-        Verb::StaleUnits { forget } => secret_files::settle_units(&machine, *forget),
-        Verb::Confirm => confirm(&machine),
-        Verb::MissingPaths => {
-            transfer::print_missing_paths(&machine, &from_stdin::<Vec<_>>("a list of paths")?)
+        Verb::Write { path } if path == RECORD_FILE => {
+            restore::write_procedure_record(&machine, &read_stdin()?)
         }
-        Verb::SendPaths => transfer::send_paths(from_stdin("a transfer request")?),
-        Verb::ReceivePaths => transfer::receive_paths(&machine, from_stdin("a transfer request")?),
+        Verb::Write { path } => files::write_managed_file(&machine, path, read_stdin()?.as_bytes()),
+        Verb::Read { path } => files::print_file(&machine, path),
+        Verb::Adopt => {
+            files::write_identity_mark(&machine, &parse_stdin::<IdentityMark>("an identity mark")?)
+        }
+        Verb::Deliver => files::write_secrets(&machine, &read_stdin()?.into()),
+        Verb::SecretFiles => secret_files::write_parcel(&machine, &parse_stdin("a list of files")?),
+        Verb::StaleUnits { forget } => secret_files::settle_units(&machine, *forget),
+        Verb::Confirm => confirm_identity(&machine),
+        Verb::MissingPaths => {
+            transfer::print_missing_paths(&machine, &parse_stdin::<Vec<_>>("a list of paths")?)
+        }
+        Verb::SendPaths => transfer::send_paths(parse_stdin("a transfer request")?),
+        Verb::ReceivePaths => transfer::receive_paths(&machine, parse_stdin("a transfer request")?),
         Verb::Switch(args) => switch::switch_system(&machine, args),
         Verb::ConfirmSwitch { nonce } => switch::confirm_switch(&machine, nonce),
         Verb::ConfirmBoot { system } => switch::confirm_boot(&machine, system),
@@ -339,48 +343,54 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             if let Ok(Some(nonce)) = record::read_finished_nonce(&machine) {
                 rollback::cancel_timers(&machine, &nonce);
             }
-            kubernetes::print_failed_health_checks(&machine, &from_stdin("a list of gates")?)
+            kubernetes::print_failed_health_checks(&machine, &parse_stdin("a list of gates")?)
         }
-        Verb::StayOut => kubernetes::stay_out(&machine),
+        Verb::StayOut => kubernetes::prevent_k3s_restart(&machine),
         Verb::Stop { distribution } => restore::stop_control_plane(&machine, *distribution),
-        Verb::Clean { keep_data: true, distribution } => restore::set_aside(&machine, *distribution),
+        Verb::Clean { keep_data: true, distribution } => restore::clean_keeping_data(&machine, *distribution),
         Verb::Clean { keep_data: false, distribution } => {
             kubernetes::clean_distribution(&machine, *distribution)?;
             restore::delete_cluster_records(&machine)
         }
-        Verb::BackUp => backup::back_up(&machine, &from_stdin("a backup request")?),
+        Verb::BackUp => backup::back_up(&machine, &parse_stdin("a backup request")?),
         Verb::CheckBackup => restore::verify_backup(&machine),
-        Verb::Restore(Again { distribution, node }) => restore::restore_backup(&machine, *distribution, node),
+        Verb::Restore(RecoveryArgs { distribution, node }) => {
+            restore::restore_backup(&machine, *distribution, node)
+        }
         Verb::EncryptionKeys { check: true } => {
-            restore::keys::ensure_keys_match(&machine, &from_stdin("a map of files")?)
+            restore::keys::ensure_keys_match(&machine, &parse_stdin("a map of files")?)
         }
         Verb::EncryptionKeys { check: false } => {
-            restore::keys::write_missing_files(&machine, &from_stdin("a map of files")?)
+            restore::keys::write_missing_files(&machine, &parse_stdin("a map of files")?)
         }
         Verb::EtcdEnd => restore::print_etcd_log_end(&machine),
-        Verb::GoOnAlone(Again { distribution, node }) => restore::go_on_alone(&machine, *distribution, node),
+        Verb::GoOnAlone(RecoveryArgs { distribution, node }) => {
+            restore::continue_as_only_member(&machine, *distribution, node)
+        }
         Verb::Kubeadm { of, arguments } => kubeadm::run_kubeadm(&machine, of.as_ref(), arguments),
         Verb::KubeadmRenew => kubeadm::renew_certificates(&machine),
         Verb::KubeadmEncryptionKey => kubeadm::keys::create_encryption_key(&machine),
         Verb::KubeadmOwnAuthority => {
-            kubeadm::keys::put_authority(&machine, &from_stdin("a certificate and a key")?)
+            kubeadm::keys::install_own_authority(&machine, &parse_stdin("a certificate and a key")?)
         }
-        Verb::K3sRenew => kubernetes::renew_k3s(&machine),
+        Verb::K3sRenew => kubernetes::renew_k3s_certificates(&machine),
         Verb::K0s { turn: k0s::Turn::Begin } => k0s::start_new_cluster(&machine),
-        Verb::K0s { turn: k0s::Turn::Join } => k0s::join_cluster(&machine, &stdin()?.into()),
+        Verb::K0s { turn: k0s::Turn::Join } => k0s::join_cluster(&machine, &read_stdin()?.into()),
         Verb::K0s { turn: k0s::Turn::Stay } => k0s::keep_existing_data(&machine),
-        Verb::K0s { turn: k0s::Turn::LogInAgain } => k0s::log_in_again(&machine, &stdin()?.into()),
+        Verb::K0s { turn: k0s::Turn::LogInAgain } => {
+            k0s::renew_kubelet_certificates(&machine, &read_stdin()?.into())
+        }
         Verb::K0sAuthorities { take: false } => authority::k0s::print_new_authorities(),
         Verb::K0sAuthorities { take: true } => authority::k0s::install_authorities(&machine),
-        Verb::K3sAuthorities { alone } => authority::k3s::replace_authorities(&machine, goal(*alone)),
+        Verb::K3sAuthorities { alone } => authority::k3s::replace_authorities(&machine, choose_goal(*alone)),
         Verb::KubeadmAuthorities { verb } => match verb {
             KubeadmAuthorities::Next { alone } => {
-                authority::kubeadm::print_new_authorities(&machine, goal(*alone))
+                authority::kubeadm::print_new_authorities(&machine, choose_goal(*alone))
             }
             KubeadmAuthorities::Take => authority::kubeadm::install_authorities(&machine),
             KubeadmAuthorities::Complete => authority::kubeadm::complete_rotation_files(&machine),
         },
-        Verb::KubeadmJoin => kubeadm::join_cluster(&machine, &stdin()?),
+        Verb::KubeadmJoin => kubeadm::join_cluster(&machine, &read_stdin()?),
         Verb::Etcdctl { arguments } => kubernetes::run_etcdctl(&machine, arguments),
     }
 }
@@ -391,7 +401,7 @@ fn starts_kubernetes(verb: &Verb) -> bool {
 }
 
 /// The name of the lock that a subcommand must hold, if it needs exclusive access to some data.
-fn find_exclusive_subject(verb: &Verb) -> Option<&'static str> {
+fn find_lock_name(verb: &Verb) -> Option<&'static str> {
     let needs_datastore = matches!(
         verb,
         Verb::Stop { .. } | Verb::Clean { .. } | Verb::CheckBackup | Verb::Restore(_) | Verb::GoOnAlone(_)
@@ -403,20 +413,20 @@ fn find_exclusive_subject(verb: &Verb) -> Option<&'static str> {
     }
 }
 
-fn goal(alone: bool) -> Goal {
+fn choose_goal(alone: bool) -> Goal {
     if alone { Goal::NewAlone } else { Goal::New }
 }
 
-fn confirm(machine: &Machine) -> Result<(), NodeError> {
-    let expected = from_stdin::<Expected>("a machine")?;
+fn confirm_identity(machine: &Machine) -> Result<(), NodeError> {
+    let expected = parse_stdin::<ExpectedMachine>("a machine")?;
     let mut probe = machine.probe()?;
     if expected.erase.iter().any(|path| path == RULE_DISK) {
         link_rule_disk(machine, expected.find_rule_disk(&probe))?;
         probe = machine.probe()?;
     }
-    let differs = expected.differs(&probe);
+    let differs = expected.list_differences(&probe);
     if differs.is_empty() {
-        print!("{}", files::host_key(machine).unwrap_or_default());
+        print!("{}", files::read_host_key(machine).unwrap_or_default());
         return Ok(());
     }
     Err(NodeError::new(ErrorKind::Refused, differs.join("; ")))
@@ -425,7 +435,7 @@ fn confirm(machine: &Machine) -> Result<(), NodeError> {
 /// Links the planned disk to the path that the machine's system was evaluated with. A link from an earlier attempt is removed in
 /// any case.
 fn link_rule_disk(machine: &Machine, device: Option<&str>) -> Result<(), NodeError> {
-    let link = machine.at(RULE_DISK);
+    let link = machine.resolve_path(RULE_DISK);
     let _ = std::fs::remove_file(&link);
     let Some(device) = device else { return Ok(()) };
     let linked = link
@@ -435,16 +445,16 @@ fn link_rule_disk(machine: &Machine, device: Option<&str>) -> Result<(), NodeErr
     linked.map_err(|error| failed(format!("could not link {RULE_DISK} to {device}")).because(error))
 }
 
-fn stdin() -> Result<String, NodeError> {
+fn read_stdin() -> Result<String, NodeError> {
     let mut text = String::new();
     let read = std::io::stdin().lock().read_to_string(&mut text);
     read.map_err(|error| NodeError::new(ErrorKind::File, "could not read stdin").because(error))?;
     Ok(text)
 }
 
-fn from_stdin<T: serde::de::DeserializeOwned>(what: &str) -> Result<T, NodeError> {
+fn parse_stdin<T: serde::de::DeserializeOwned>(what: &str) -> Result<T, NodeError> {
     // The error does not contain the input, which may have been meant for another program, and may be secret.
-    serde_json::from_str(&stdin()?)
+    serde_json::from_str(&read_stdin()?)
         .map_err(|_| NodeError::new(ErrorKind::Usage, format!("stdin is not {what}")))
 }
 
@@ -452,13 +462,13 @@ fn failed(message: impl Into<String>) -> NodeError {
     NodeError::new(ErrorKind::Failed, message)
 }
 
-fn system(path: &str) -> Result<StorePath, String> {
+fn parse_system(path: &str) -> Result<StorePath, String> {
     let name = path.strip_prefix("/nix/store/").unwrap_or_default();
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"+-._?=".contains(&b);
     let fits = !name.is_empty() && name.bytes().all(plain);
     if fits { Ok(StorePath::new(path)) } else { Err("it is not a path in /nix/store".to_owned()) }
 }
 
-fn distribution(text: &str) -> Result<Distribution, String> {
-    Distribution::named(text).ok_or_else(|| "there is no such distribution".to_owned())
+fn parse_distribution(text: &str) -> Result<Distribution, String> {
+    Distribution::from_name(text).ok_or_else(|| "there is no such distribution".to_owned())
 }

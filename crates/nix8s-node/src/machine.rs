@@ -12,7 +12,7 @@ use crate::file;
 use nix8s_core::model::StorePath;
 use nix8s_core::observed::Probe;
 use nix8s_core::switch;
-use nix8s_core::switch::Boot;
+use nix8s_core::switch::BootFiles;
 use nix8s_core::switch::Inhibitors;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::on_node;
@@ -44,7 +44,7 @@ impl Machine {
     }
 
     /// Resolves an absolute path on the machine against the root directory.
-    pub fn at(&self, path: &str) -> PathBuf {
+    pub fn resolve_path(&self, path: &str) -> PathBuf {
         self.root.join(path.trim_start_matches('/'))
     }
 
@@ -59,19 +59,19 @@ impl Machine {
     }
 
     /// The system that runs.
-    pub fn running(&self) -> Result<StorePath, NodeError> {
-        self.system_at(RUNNING)
+    pub fn running_system(&self) -> Result<StorePath, NodeError> {
+        self.resolve_system_link(RUNNING)
             .ok_or_else(|| failed(format!("{RUNNING} is not a link to a system: this is not NixOS")))
     }
 
     /// The system that boots by default, if the profile has one.
-    pub fn default(&self) -> Option<StorePath> {
-        self.system_at(PROFILE)
+    pub fn default_system(&self) -> Option<StorePath> {
+        self.resolve_system_link(PROFILE)
     }
 
     /// Resolves a symlink to the store path of a system. The store is below the same root directory.
-    fn system_at(&self, link: &str) -> Option<StorePath> {
-        let found = fs::canonicalize(self.at(link)).ok()?;
+    fn resolve_system_link(&self, link: &str) -> Option<StorePath> {
+        let found = fs::canonicalize(self.resolve_path(link)).ok()?;
         let root = fs::canonicalize(&self.root).ok()?;
         let path = Path::new("/").join(found.strip_prefix(root).ok()?);
         path.starts_with("/nix/store").then(|| StorePath::new(&path.display().to_string()))
@@ -86,26 +86,27 @@ impl Machine {
     }
 
     /// The kernel and initrd that were booted.
-    pub fn booted(&self) -> Boot {
-        self.boot(&self.at(BOOTED))
+    pub fn read_booted_kernel(&self) -> BootFiles {
+        self.read_boot_links(&self.resolve_path(BOOTED))
     }
 
     /// The kernel and initrd that a system would boot.
-    pub fn boot_of(&self, system: &StorePath) -> Boot {
-        self.boot(&self.at(system.as_str()))
+    pub fn read_system_kernel(&self, system: &StorePath) -> BootFiles {
+        self.read_boot_links(&self.resolve_path(system.as_str()))
     }
 
     /// Whether NixOS would refuse to switch from the running system to `wanted` without a reboot. As in NixOS, an unreadable
     /// `switch-inhibitors` file does not prevent the switch.
-    pub fn is_inhibited(&self, wanted: &StorePath) -> bool {
+    pub fn is_switch_inhibited(&self, wanted: &StorePath) -> bool {
         let of = |system: &str| -> Inhibitors {
-            let text = fs::read_to_string(self.at(system).join("switch-inhibitors")).unwrap_or_default();
+            let text =
+                fs::read_to_string(self.resolve_path(system).join("switch-inhibitors")).unwrap_or_default();
             serde_json::from_str(&text).unwrap_or_default()
         };
         switch::is_inhibited(&of(RUNNING), &of(wanted.as_str()))
     }
 
-    fn boot(&self, system: &Path) -> Boot {
+    fn read_boot_links(&self, system: &Path) -> BootFiles {
         let link = |name: &str| {
             let at = system.join(name);
             match fs::read_link(&at) {
@@ -113,22 +114,22 @@ impl Machine {
                 Err(_) => fs::read_to_string(&at).ok(),
             }
         };
-        Boot { links: ["kernel", "initrd", "kernel-modules", "kernel-params"].map(link).to_vec() }
+        BootFiles { links: ["kernel", "initrd", "kernel-modules", "kernel-params"].map(link).to_vec() }
     }
 
     /// Writes a file atomically, with mode 0600. The file is durable when this returns.
     pub fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        self.write_as(path, file::PRIVATE, bytes)
+        self.write_with_mode(path, file::PRIVATE, bytes)
     }
 
     /// Writes a file atomically. The file has this mode from the moment that it appears.
-    pub fn write_as(&self, path: &str, mode: u32, bytes: &[u8]) -> io::Result<()> {
-        file::replace(&self.at(path), mode, bytes)
+    pub fn write_with_mode(&self, path: &str, mode: u32, bytes: &[u8]) -> io::Result<()> {
+        file::replace(&self.resolve_path(path), mode, bytes)
     }
 
     /// Runs a program that must succeed.
     pub fn run(&self, argv: &[&str]) -> Result<(), NodeError> {
-        match self.status(argv)? {
+        match self.run_for_status(argv)? {
             0 => Ok(()),
             status => Err(failed(format!("{} exited with status {status}", argv[0]))),
         }
@@ -136,16 +137,16 @@ impl Machine {
 
     /// Runs a program, and returns its exit status. Its output goes to stderr, because stdout is reserved for the response to
     /// nix8s.
-    pub fn status(&self, argv: &[&str]) -> Result<i32, NodeError> {
-        self.status_with(argv, io::stderr().into())
+    pub fn run_for_status(&self, argv: &[&str]) -> Result<i32, NodeError> {
+        self.run_redirected(argv, io::stderr().into())
     }
 
     /// Runs a program whose stdout is the response to nix8s, and returns its exit status.
-    pub fn answer_with(&self, argv: &[&str]) -> Result<i32, NodeError> {
-        self.status_with(argv, Stdio::inherit())
+    pub fn run_with_stdout(&self, argv: &[&str]) -> Result<i32, NodeError> {
+        self.run_redirected(argv, Stdio::inherit())
     }
 
-    fn status_with(&self, argv: &[&str], stdout: Stdio) -> Result<i32, NodeError> {
+    fn run_redirected(&self, argv: &[&str], stdout: Stdio) -> Result<i32, NodeError> {
         let cannot = |error| failed(format!("could not run {}", argv[0])).because(error);
         let mut command = Command::new(argv[0]);
         command.args(&argv[1..]).env("PATH", build_search_path(std::env::var("PATH").ok().as_deref()));
@@ -154,7 +155,7 @@ impl Machine {
     }
 
     /// The output of a program; `None` if it fails.
-    pub fn output_of(&self, argv: &[&str]) -> Option<String> {
+    pub fn capture_stdout(&self, argv: &[&str]) -> Option<String> {
         let mut command = Command::new(argv[0]);
         command.args(&argv[1..]).env("PATH", build_search_path(std::env::var("PATH").ok().as_deref()));
         let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
@@ -165,7 +166,7 @@ impl Machine {
     /// the ssh connection. Returns the exit status and the last lines of output. The output goes to the journal, and is printed
     /// from there. `--pipe` of systemd-run is not used: the pipe breaks with the connection, and programs die when they cannot
     /// write to it.
-    pub fn service(
+    pub fn run_as_service(
         &self,
         unit: &str,
         properties: &[&str],
@@ -184,9 +185,9 @@ impl Machine {
             unit,
             &identifier,
         ];
-        let status = self.status(&[&how[..], properties, argv].concat())?;
+        let status = self.run_for_status(&[&how[..], properties, argv].concat())?;
         // Nothing depends on the result, and a rollback must not wait for a journal that hangs.
-        let _ = self.status(&["timeout", "10", "journalctl", "--sync"]);
+        let _ = self.run_for_status(&["timeout", "10", "journalctl", "--sync"]);
         let identifier = format!("--identifier={name}");
         let show = [
             "timeout",
@@ -199,14 +200,14 @@ impl Machine {
             LINES,
             &identifier,
         ];
-        let log = self.output_of(&show).unwrap_or_default();
+        let log = self.capture_stdout(&show).unwrap_or_default();
         // The ssh connection may be gone.
         let _ = io::stderr().write_all(log.as_bytes());
         Ok((status, last_lines(&log)))
     }
 
     /// The last lines that a unit has logged since the machine booted.
-    pub fn end_of_log(&self, unit: &str) -> String {
+    pub fn read_log_tail(&self, unit: &str) -> String {
         let show = [
             "timeout",
             "10",
@@ -219,7 +220,7 @@ impl Machine {
             "--unit",
             unit,
         ];
-        last_lines(&self.output_of(&show).unwrap_or_default())
+        last_lines(&self.capture_stdout(&show).unwrap_or_default())
     }
 }
 

@@ -8,7 +8,7 @@ pub const TURN_FILE: &str = "/var/lib/nix8s/turn";
 
 /// Whether the running system has the user's own Kubernetes units.
 pub fn is_installed(machine: &Machine) -> bool {
-    machine.at("/etc/nix8s/own-kubernetes").exists()
+    machine.resolve_path("/etc/nix8s/own-kubernetes").exists()
 }
 
 /// Lets the user's units create the cluster or join it.

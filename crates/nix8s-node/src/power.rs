@@ -15,7 +15,7 @@ use crate::error::NodeError;
 
 /// A marker file that exists while the machine is about to reboot or shut down, so that nothing else starts in the last seconds.
 /// The file is gone after the boot.
-pub const BOOTS: &str = "/run/nix8s/boots";
+pub const SHUTDOWN_MARKER: &str = "/run/nix8s/boots";
 
 /// Reboots the machine if it still has this boot ID. The caller repeats the command until the machine answers with another boot
 /// ID.
@@ -24,12 +24,12 @@ pub fn reboot(machine: &Machine, boot: &str) -> Result<(), NodeError> {
         println!("{HAS_REBOOTED}");
         return Ok(());
     }
-    end_boot(machine, "reboot")
+    schedule_shutdown(machine, "reboot")
 }
 
 /// Shuts the machine down. The kubelet delays the shutdown until it has stopped its pods.
 pub fn power_off(machine: &Machine) -> Result<(), NodeError> {
-    end_boot(machine, "poweroff")
+    schedule_shutdown(machine, "poweroff")
 }
 
 /// Broadcasts the magic packet: six bytes 0xff, and the MAC address 16 times. Nothing acknowledges the packet, so it is sent three times.
@@ -49,17 +49,19 @@ pub fn reboot_soon(machine: &Machine) -> Result<(), NodeError> {
     schedule_systemctl(machine, "reboot")
 }
 
-fn end_boot(machine: &Machine, verb: &str) -> Result<(), NodeError> {
+fn schedule_shutdown(machine: &Machine, verb: &str) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
-    if let Some(switch) = record::pending_switch(machine)? {
+    if let Some(switch) = record::read_pending_switch(machine)? {
         let message = format!("a switch to {} is still waiting for confirmation", switch.to);
         return Err(NodeError::new(ErrorKind::Refused, message));
     }
-    if machine.at(BOOTS).exists() { Ok(()) } else { schedule_systemctl(machine, verb) }
+    if machine.resolve_path(SHUTDOWN_MARKER).exists() { Ok(()) } else { schedule_systemctl(machine, verb) }
 }
 
 fn schedule_systemctl(machine: &Machine, verb: &str) -> Result<(), NodeError> {
-    machine.write(BOOTS, b"").map_err(|error| failed(format!("could not write {BOOTS}")).because(error))?;
+    machine
+        .write(SHUTDOWN_MARKER, b"")
+        .map_err(|error| failed(format!("could not write {SHUTDOWN_MARKER}")).because(error))?;
     let scheduled = machine.run(&[
         "systemd-run",
         "--quiet",
@@ -74,7 +76,7 @@ fn schedule_systemctl(machine: &Machine, verb: &str) -> Result<(), NodeError> {
         verb,
     ]);
     if scheduled.is_err() {
-        let _ = fs::remove_file(machine.at(BOOTS));
+        let _ = fs::remove_file(machine.resolve_path(SHUTDOWN_MARKER));
     }
     scheduled
 }

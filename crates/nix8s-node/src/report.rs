@@ -20,10 +20,10 @@ use crate::error::NodeError;
 
 /// How long the report is retried, which is a token's default lifetime. The machine may get its address late, and the server may
 /// be restarting.
-const TRYING: Duration = Duration::from_secs(600);
+const RETRY_PERIOD: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_secs(3);
 /// How long the server may take to answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many bytes of a response are read. The boot server's responses are shorter.
 const ANSWER_MAX: u64 = 4096;
 
@@ -39,7 +39,7 @@ enum Next {
 
 /// Sends the report, if the kernel command line contains the boot server's address.
 pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), NodeError> {
-    let read = |path| std::fs::read_to_string(machine.at(path));
+    let read = |path| std::fs::read_to_string(machine.resolve_path(path));
     let arguments = read("/proc/cmdline").unwrap_or_default();
     let Some(to) = parse_receiver(&arguments) else { return Ok(()) };
     let key = "/etc/ssh/ssh_host_ed25519_key.pub";
@@ -50,13 +50,13 @@ pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), No
     let body = serde_json::to_string(&Report { hardware, host_key, is_installed }).expect("plain data");
     let (began, mut said) = (Instant::now(), String::new());
     loop {
-        match send(&to, &body) {
+        match send_report(&to, &body) {
             Ok(Next::Wait) => return Ok(()),
             Ok(Next::Reboot(why)) => {
                 eprintln!("This machine restarts: {why}.");
-                return machine.run(&[&machine.at(REBOOT).to_string_lossy()]);
+                return machine.run(&[&machine.resolve_path(REBOOT).to_string_lossy()]);
             }
-            Err(error) if began.elapsed() < TRYING && !is_final(&error) => {
+            Err(error) if began.elapsed() < RETRY_PERIOD && !is_final(&error) => {
                 if std::mem::replace(&mut said, error.to_string()) != said {
                     eprintln!("Could not send the report to the boot server {} yet: {said}", to.address);
                 }
@@ -75,11 +75,11 @@ fn is_final(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData)
 }
 
-fn send(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
+fn send_report(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
     let Receiver { address, path, pin } = to;
     let socket = address.parse().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    let stream = TcpStream::connect_timeout(&socket, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let stream = TcpStream::connect_timeout(&socket, RESPONSE_TIMEOUT)?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     let (mut stream, length) = (tls::connect_pinned(stream, pin)?, body.len());
     let head = format!(
         "Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nConnection: close"

@@ -53,5 +53,5 @@ pub fn cancel_timers(machine: &Machine, nonce: &str) {
     // A timer that no longer exists needs no stopping.
     let timers =
         [window_timer_name(nonce), confirmation_timer_name(nonce)].map(|unit| format!("{unit}.timer"));
-    let _ = machine.status(&["systemctl", "stop", &timers[0], &timers[1]]);
+    let _ = machine.run_for_status(&["systemctl", "stop", &timers[0], &timers[1]]);
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use nix8s_core::digest;
 use nix8s_core::model::SecretFile;
-use nix8s_core::secret::user_files::Parcel;
+use nix8s_core::secret::user_files::SecretFileBundle;
 
 use crate::error::NodeError;
 use crate::failed;
@@ -25,8 +25,8 @@ const DIGEST: &str = "/var/lib/nix8s/secret-files/digest";
 const STALE_UNITS: &str = "/run/nix8s-stale-units";
 
 /// Writes the files of the parcel, and deletes the files of earlier parcels.
-pub fn write_parcel(machine: &Machine, parcel: &Parcel) -> Result<(), NodeError> {
-    let earlier: Vec<SecretFile> = fs::read(machine.at(FILES))
+pub fn write_parcel(machine: &Machine, parcel: &SecretFileBundle) -> Result<(), NodeError> {
+    let earlier: Vec<SecretFile> = fs::read(machine.resolve_path(FILES))
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok())
         .unwrap_or_default();
@@ -34,14 +34,18 @@ pub fn write_parcel(machine: &Machine, parcel: &Parcel) -> Result<(), NodeError>
     let obsolete: Vec<&SecretFile> =
         earlier.iter().filter(|file| wanted.iter().all(|other| other.path != file.path)).collect();
     let has_content = |file: &SecretFile, content: &str| {
-        fs::read(machine.at(&file.path)).is_ok_and(|bytes| bytes == content.as_bytes())
+        fs::read(machine.resolve_path(&file.path)).is_ok_and(|bytes| bytes == content.as_bytes())
     };
     for (file, content) in
         parcel.files.iter().filter(|(file, _)| earlier.iter().all(|other| other.path != file.path))
     {
         // Files in nix8s's own directory may be replaced, because users used to write the keys of k3s's S3 bucket there by hand.
         let may_replace = has_content(file, content) || file.path.starts_with("/var/lib/nix8s/");
-        if machine.at(&file.path).symlink_metadata().is_ok_and(|found| found.is_symlink() || !may_replace) {
+        if machine
+            .resolve_path(&file.path)
+            .symlink_metadata()
+            .is_ok_and(|found| found.is_symlink() || !may_replace)
+        {
             return Err(failed(format!(
                 "{} exists, and nix8s has not written it: move the file away, or choose another path",
                 file.path
@@ -50,7 +54,7 @@ pub fn write_parcel(machine: &Machine, parcel: &Parcel) -> Result<(), NodeError>
     }
     let changed =
         parcel.files.iter().filter(|(file, content)| !has_content(file, content)).map(|(file, _)| file);
-    note_stale_units(machine, changed.flat_map(|file| &file.units), &wanted)?;
+    record_stale_units(machine, changed.flat_map(|file| &file.units), &wanted)?;
     let record = |files: &[&SecretFile]| {
         write_record(machine, FILES, &serde_json::to_string(files).expect("plain data"))
     };
@@ -81,7 +85,7 @@ fn write_record(machine: &Machine, path: &str, text: &str) -> Result<(), NodeErr
 }
 
 fn delete_file(machine: &Machine, path: &str) -> Result<(), NodeError> {
-    match fs::remove_file(machine.at(path)) {
+    match fs::remove_file(machine.resolve_path(path)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(failed(format!("could not delete {path}")).because(error))
         }
@@ -94,13 +98,13 @@ fn write_file(machine: &Machine, file: &SecretFile, content: &str) -> Result<(),
         let id = name
             .parse()
             .ok()
-            .or_else(|| machine.output_of(&["getent", database, name])?.split(':').nth(2)?.parse().ok());
+            .or_else(|| machine.capture_stdout(&["getent", database, name])?.split(':').nth(2)?.parse().ok());
         id.ok_or_else(|| {
             failed(format!("could not write {}: /etc/{database} has no entry {name}", file.path))
         })
     };
     let (owner, path) =
-        ((find_id("passwd", &file.owner)?, find_id("group", &file.group)?), machine.at(&file.path));
+        ((find_id("passwd", &file.owner)?, find_id("group", &file.group)?), machine.resolve_path(&file.path));
     make_parents(&path)
         .and_then(|()| file::replace_with_owner(&path, file.mode, Some(owner), content.as_bytes()))
         .map_err(|error| failed(format!("could not write {}", file.path)).because(error))
@@ -118,16 +122,16 @@ fn make_parents(path: &Path) -> io::Result<()> {
 /// it. A failed unit may have failed because of the file.
 fn needs_restart(machine: &Machine, unit: &str) -> bool {
     machine
-        .output_of(&["systemctl", "show", "--property=ActiveState", "--value", "--", unit])
+        .capture_stdout(&["systemctl", "show", "--property=ActiveState", "--value", "--", unit])
         .is_none_or(|state| state.trim() != "inactive")
 }
 
-fn note_stale_units<'a>(
+fn record_stale_units<'a>(
     machine: &Machine,
     changed: impl Iterator<Item = &'a String>,
     wanted: &[&SecretFile],
 ) -> Result<(), NodeError> {
-    let noted = fs::read_to_string(machine.at(STALE_UNITS)).unwrap_or_default();
+    let noted = fs::read_to_string(machine.resolve_path(STALE_UNITS)).unwrap_or_default();
     let kept = wanted
         .iter()
         .flat_map(|file| &file.units)
@@ -145,7 +149,7 @@ fn note_stale_units<'a>(
 /// Restarts the units whose secret files have changed. With `forget`, checks that these units are active, and deletes their list
 /// instead.
 pub fn settle_units(machine: &Machine, forget: bool) -> Result<(), NodeError> {
-    for unit in fs::read_to_string(machine.at(STALE_UNITS))
+    for unit in fs::read_to_string(machine.resolve_path(STALE_UNITS))
         .unwrap_or_default()
         .lines()
         .filter(|unit| needs_restart(machine, unit))
@@ -180,16 +184,19 @@ mod tests {
                 machines: BTreeSet::new(),
             };
             let files = paths.iter().map(|path| (describe(path), "value".to_owned())).collect();
-            write_parcel(&machine, &Parcel { digest: paths.first().map(|_| "digest".to_owned()), files })
+            write_parcel(
+                &machine,
+                &SecretFileBundle { digest: paths.first().map(|_| "digest".to_owned()), files },
+            )
         };
         deliver(&["/etc/a", "/srv/app/b"]).unwrap();
-        assert_eq!(machine.at("/srv/app/b").metadata().unwrap().mode() & 0o777, 0o440);
-        fs::write(machine.at("/etc/foreign"), "data").unwrap();
-        assert!(deliver(&["/etc/foreign"]).is_err() && machine.at("/etc/a").exists());
+        assert_eq!(machine.resolve_path("/srv/app/b").metadata().unwrap().mode() & 0o777, 0o440);
+        fs::write(machine.resolve_path("/etc/foreign"), "data").unwrap();
+        assert!(deliver(&["/etc/foreign"]).is_err() && machine.resolve_path("/etc/a").exists());
         deliver(&["/srv/app/b"]).unwrap();
-        assert!(!machine.at("/etc/a").exists());
+        assert!(!machine.resolve_path("/etc/a").exists());
         deliver(&[]).unwrap();
-        assert!(!machine.at("/srv/app/b").exists() && !machine.at(FILES).exists());
-        assert_eq!(fs::read_to_string(machine.at("/etc/foreign")).unwrap(), "data");
+        assert!(!machine.resolve_path("/srv/app/b").exists() && !machine.resolve_path(FILES).exists());
+        assert_eq!(fs::read_to_string(machine.resolve_path("/etc/foreign")).unwrap(), "data");
     }
 }

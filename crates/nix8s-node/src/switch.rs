@@ -8,20 +8,20 @@ use std::fs;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
 use nix8s_core::switch;
-use nix8s_core::switch::Activated;
+use nix8s_core::switch::ActivationMethod;
+use nix8s_core::switch::ActivationResult;
 use nix8s_core::switch::AfterBoot;
-use nix8s_core::switch::Back;
-use nix8s_core::switch::Confirmed;
+use nix8s_core::switch::ConfirmationResult;
 use nix8s_core::switch::PendingSwitch;
+use nix8s_core::switch::RollbackMethod;
 use nix8s_core::switch::SwitchResult;
-use nix8s_core::switch::Way;
 
 use super::failed;
 use super::loader;
-use super::loader::VARIABLES;
+use super::loader::SWITCH_ENVIRONMENT;
 use super::loader::make_default;
 use super::machine::Machine;
-use super::power::BOOTS;
+use super::power::SHUTDOWN_MARKER;
 use super::power::reboot_soon;
 use super::record;
 use super::rollback;
@@ -29,16 +29,16 @@ use crate::error::ErrorKind;
 use crate::error::NodeError;
 
 /// The directory of the GC roots that keep the previous and the new system while they may still be needed.
-const ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
+const GC_ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
 
 /// How a system is switched to.
 #[derive(Debug, clap::Args)]
 pub struct SwitchArgs {
     /// The system
-    #[arg(value_parser = super::system)]
+    #[arg(value_parser = super::parse_system)]
     system: StorePath,
     /// When to reboot
-    #[arg(long, value_parser = reboot, default_value = "never")]
+    #[arg(long, value_parser = parse_reboot, default_value = "never")]
     reboot: Reboot,
     /// Who may confirm: the client that sends this
     #[arg(long, required_unless_present_any = ["without_rollback", "boot_only"])]
@@ -53,11 +53,11 @@ pub struct SwitchArgs {
     #[arg(long, requires = "nonce")]
     test: bool,
     /// How long it waits for its confirmation, in seconds
-    #[arg(long, default_value_t = switch::BOOTED_WITHIN)]
+    #[arg(long, default_value_t = switch::BOOT_CONFIRM_TIMEOUT_S)]
     window: u64,
 }
 
-fn reboot(text: &str) -> Result<Reboot, String> {
+fn parse_reboot(text: &str) -> Result<Reboot, String> {
     match text {
         "auto" => Ok(Reboot::Auto),
         "always" => Ok(Reboot::Always),
@@ -70,12 +70,12 @@ fn refused(message: impl Into<String>) -> NodeError {
     NodeError::new(ErrorKind::Refused, message)
 }
 
-fn activation(nonce: &str) -> String {
+fn activation_unit_name(nonce: &str) -> String {
     format!("nix8s-activate-{nonce}")
 }
 
 /// The unit that activates the previous system.
-const BACK: &str = "nix8s-activate-back";
+const ROLLBACK_UNIT: &str = "nix8s-activate-back";
 
 /// The path of this program, for units that run it later.
 pub(super) fn find_own_program() -> Result<String, NodeError> {
@@ -87,7 +87,7 @@ pub(super) fn find_own_program() -> Result<String, NodeError> {
 /// Sets up the rollback and activates a system; the confirmation is a separate command.
 pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeError> {
     let to = &args.system;
-    let activate = machine.at(to.as_str()).join("bin/switch-to-configuration");
+    let activate = machine.resolve_path(to.as_str()).join("bin/switch-to-configuration");
     if !activate.is_file() {
         return Err(failed(format!("{to} is not a NixOS system, or is not on this machine")));
     }
@@ -100,36 +100,41 @@ pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeErr
         Err(error) => return Err(error),
     }
     if args.boot_only {
-        return only_boot(machine, to);
+        return set_boot_default_only(machine, to);
     }
-    let (booted, wanted) = (machine.booted(), machine.boot_of(to));
-    let way = switch::choose_activation(args.reboot, &booted, &wanted, machine.is_inhibited(to));
-    let Some(nonce) = &args.nonce else { return without_rollback(machine, to, way) };
+    let (booted, wanted) = (machine.read_booted_kernel(), machine.read_system_kernel(to));
+    let way = switch::choose_activation(args.reboot, &booted, &wanted, machine.is_switch_inhibited(to));
+    let Some(nonce) = &args.nonce else { return switch_without_rollback(machine, to, way) };
     if nonce.is_empty() || !nonce.bytes().all(|b| b.is_ascii_alphanumeric()) {
         return Err(NodeError::new(ErrorKind::Usage, "a nonce can only contain letters and digits"));
     }
-    let unconfirmed = arm(machine, args, nonce, way)?;
+    let unconfirmed = arm_rollback(machine, args, nonce, way)?;
     match way {
-        Way::Live => live(machine, &unconfirmed, args.reboot),
-        Way::Boot | Way::Later => boot(machine, &unconfirmed),
+        ActivationMethod::Live => switch_live(machine, &unconfirmed, args.reboot),
+        ActivationMethod::Boot | ActivationMethod::Later => reboot_into_system(machine, &unconfirmed),
     }
 }
 
 /// Sets up the automatic rollback: from here on, the machine rolls back by itself.
-fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<PendingSwitch, NodeError> {
+fn arm_rollback(
+    machine: &Machine,
+    args: &SwitchArgs,
+    nonce: &str,
+    way: ActivationMethod,
+) -> Result<PendingSwitch, NodeError> {
     let _lock = record::lock(machine)?;
-    if let Some(other) = record::pending_switch(machine)? {
+    if let Some(other) = record::read_pending_switch(machine)? {
         let message = format!("a switch to {} is still waiting for confirmation", other.to);
         return Err(refused(message));
     }
-    if machine.at(BOOTS).exists() {
+    if machine.resolve_path(SHUTDOWN_MARKER).exists() {
         return Err(refused("this machine is about to reboot"));
     }
-    let from = machine.running()?;
+    let from = machine.running_system()?;
     let unconfirmed = PendingSwitch {
         nonce: nonce.to_owned(),
         to: args.system.clone(),
-        default: machine.default().unwrap_or_else(|| from.clone()),
+        default: machine.default_system().unwrap_or_else(|| from.clone()),
         from,
         way,
         test: args.test,
@@ -140,8 +145,8 @@ fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<Pe
         window: args.window,
         boot: machine.boot_id()?,
     };
-    keep(machine, "from", &unconfirmed.from)?;
-    keep(machine, "to", &unconfirmed.to)?;
+    add_gc_root(machine, "from", &unconfirmed.from)?;
+    add_gc_root(machine, "to", &unconfirmed.to)?;
     record::record_pending_switch(machine, &unconfirmed)?;
     if let Err(error) = rollback::start_timer(
         machine,
@@ -160,9 +165,9 @@ fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<Pe
 }
 
 /// Protects a system from garbage collection.
-fn keep(machine: &Machine, name: &str, system: &StorePath) -> Result<(), NodeError> {
-    let cannot = |error: std::io::Error| failed(format!("could not write {ROOTS}/{name}")).because(error);
-    let directory = machine.at(ROOTS);
+fn add_gc_root(machine: &Machine, name: &str, system: &StorePath) -> Result<(), NodeError> {
+    let cannot = |error: std::io::Error| failed(format!("could not write {GC_ROOTS}/{name}")).because(error);
+    let directory = machine.resolve_path(GC_ROOTS);
     fs::create_dir_all(&directory).map_err(cannot)?;
     let new = directory.join(format!(".{name}.{}", std::process::id()));
     std::os::unix::fs::symlink(system.as_str(), &new).map_err(cannot)?;
@@ -170,30 +175,30 @@ fn keep(machine: &Machine, name: &str, system: &StorePath) -> Result<(), NodeErr
 }
 
 /// Activates a system without rebooting. The default for booting does not change until the confirmation.
-fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Result<(), NodeError> {
+fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Result<(), NodeError> {
     let activated = activate(machine, unconfirmed)?;
     // An activation that hung and was stopped by the rollback has the same exit status as a successful activation.
     if !has_unconfirmed_switch(machine, &unconfirmed.nonce)? {
-        return went_back(machine, unconfirmed);
+        return fail_as_rolled_back(machine, unconfirmed);
     }
     match activated {
-        Activated::Yes => Ok(()),
-        Activated::WithFailedUnits => {
+        ActivationResult::Yes => Ok(()),
+        ActivationResult::WithFailedUnits => {
             eprintln!("some units failed; the health checks decide whether that matters");
             Ok(())
         }
-        Activated::NeedsBoot => {
-            let way = if reboot == Reboot::Never { Way::Later } else { Way::Boot };
+        ActivationResult::NeedsBoot => {
+            let way = if reboot == Reboot::Never { ActivationMethod::Later } else { ActivationMethod::Boot };
             let unconfirmed = PendingSwitch { way, ..unconfirmed.clone() };
             {
                 let _lock = record::lock(machine)?;
                 record::record_pending_switch(machine, &unconfirmed)?;
             }
-            boot(machine, &unconfirmed)
+            reboot_into_system(machine, &unconfirmed)
         }
-        Activated::No(why) => {
-            go_back(machine, &unconfirmed.nonce, &why)?;
-            went_back(machine, unconfirmed)
+        ActivationResult::No(why) => {
+            roll_back_with_reason(machine, &unconfirmed.nonce, &why)?;
+            fail_as_rolled_back(machine, unconfirmed)
         }
     }
 }
@@ -204,15 +209,17 @@ fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Resul
 pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<(), NodeError> {
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
     let Some(_lock) = record::try_lock(machine)? else { return Ok(()) };
-    let unconfirmed = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
+    let unconfirmed = record::read_pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
     let went_well = status.map(|status| switch::parse_activation_status(status, ""));
-    if let (Some(unconfirmed), Some(Activated::Yes | Activated::WithFailedUnits)) = (unconfirmed, went_well) {
+    if let (Some(unconfirmed), Some(ActivationResult::Yes | ActivationResult::WithFailedUnits)) =
+        (unconfirmed, went_well)
+    {
         record::record_pending_switch(machine, &PendingSwitch { activated: true, ..unconfirmed.clone() })?;
         rollback::start_timer(
             machine,
             &unconfirmed,
             &rollback::confirmation_timer_name(nonce),
-            unconfirmed.window.min(switch::CONFIRMED_WITHIN),
+            unconfirmed.window.min(switch::LIVE_CONFIRM_TIMEOUT_S),
         )?;
     }
     Ok(())
@@ -221,38 +228,41 @@ pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>
 /// Whether a switch is still unconfirmed; waits for a rollback in progress.
 fn has_unconfirmed_switch(machine: &Machine, nonce: &str) -> Result<bool, NodeError> {
     let _lock = record::lock(machine)?;
-    Ok(record::pending_switch(machine)?.is_some_and(|unconfirmed| unconfirmed.nonce == nonce))
+    Ok(record::read_pending_switch(machine)?.is_some_and(|unconfirmed| unconfirmed.nonce == nonce))
 }
 
 /// Activates a system in a systemd service, which survives this process and its connection.
-fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Activated, NodeError> {
+fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<ActivationResult, NodeError> {
     let activate = format!("{}/bin/switch-to-configuration", unconfirmed.to);
     // With the minus sign, a failure to record the result does not make the activation fail.
     let after =
         format!("--property=ExecStopPost=-{} on-node activated {}", find_own_program()?, unconfirmed.nonce);
-    let properties = [&VARIABLES[..], &[&after]].concat();
-    let (status, log) =
-        machine.service(&activation(&unconfirmed.nonce), &properties, &[&activate, "test"])?;
+    let properties = [&SWITCH_ENVIRONMENT[..], &[&after]].concat();
+    let (status, log) = machine.run_as_service(
+        &activation_unit_name(&unconfirmed.nonce),
+        &properties,
+        &[&activate, "test"],
+    )?;
     Ok(switch::parse_activation_status(status, &log))
 }
 
 /// Reboots into a system if the switch needs that.
-fn boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
-    if unconfirmed.way != Way::Boot {
+fn reboot_into_system(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
+    if unconfirmed.way != ActivationMethod::Boot {
         return Ok(());
     }
-    let once = match start_with_next_boot(machine, unconfirmed) {
+    let once = match select_for_next_boot(machine, unconfirmed) {
         Ok(once) => once,
         Err(error) => {
-            go_back(machine, &unconfirmed.nonce, &error.to_string())?;
-            return went_back(machine, unconfirmed);
+            roll_back_with_reason(machine, &unconfirmed.nonce, &error.to_string())?;
+            return fail_as_rolled_back(machine, unconfirmed);
         }
     };
     let _lock = record::lock(machine)?;
     // The switch may have been rolled back while the boot loader was written: then the new system must not boot.
-    if record::pending_switch(machine)?.is_none_or(|other| other.nonce != unconfirmed.nonce) {
+    if record::read_pending_switch(machine)?.is_none_or(|other| other.nonce != unconfirmed.nonce) {
         make_default(machine, &unconfirmed.default)?;
-        return went_back(machine, unconfirmed);
+        return fail_as_rolled_back(machine, unconfirmed);
     }
     record::record_pending_switch(machine, &PendingSwitch { once, ..unconfirmed.clone() })?;
     reboot_soon(machine)?;
@@ -262,9 +272,9 @@ fn boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError>
 /// Selects the new system for the next boot only, and the previous system for all other boots: if the new system does not come up,
 /// restarting the machine is enough. If the boot loader does not support that, this returns `false`, and only the rollback selects
 /// the previous system again.
-fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<bool, NodeError> {
+fn select_for_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<bool, NodeError> {
     if unconfirmed.to != unconfirmed.default {
-        if loader::start_once(machine, &unconfirmed.to, &unconfirmed.default)? {
+        if loader::prepare_one_shot_boot(machine, &unconfirmed.to, &unconfirmed.default)? {
             return Ok(true);
         }
         eprintln!(
@@ -278,61 +288,68 @@ fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Resul
 }
 
 /// Always returns the error for a switch that was rolled back, with the recorded reason.
-fn went_back(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
+fn fail_as_rolled_back(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
     let ended = record::read_switch_result(machine)?.filter(|ended| ended.nonce == unconfirmed.nonce);
     let why = ended.and_then(|ended| ended.back).unwrap_or_else(|| "it is rolling back".to_owned());
     Err(NodeError::new(ErrorKind::RolledBack, why))
 }
 
 /// Makes a system the default for booting. The running system does not change, so no rollback is needed.
-fn only_boot(machine: &Machine, to: &StorePath) -> Result<(), NodeError> {
+fn set_boot_default_only(machine: &Machine, to: &StorePath) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
-    if let Some(other) = record::pending_switch(machine)? {
+    if let Some(other) = record::read_pending_switch(machine)? {
         return Err(refused(format!("a switch to {} is still waiting for confirmation", other.to)));
     }
-    keep(machine, "to", to)?;
+    add_gc_root(machine, "to", to)?;
     make_default(machine, to)?;
     Ok(())
 }
 
 /// Activates a system that is known to work, without automatic rollback.
-fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<(), NodeError> {
+fn switch_without_rollback(
+    machine: &Machine,
+    to: &StorePath,
+    way: ActivationMethod,
+) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
-    if let Some(unconfirmed) = record::pending_switch(machine)? {
+    if let Some(unconfirmed) = record::read_pending_switch(machine)? {
         rollback::cancel_timers(machine, &unconfirmed.nonce);
         stop_activation(machine, &unconfirmed.nonce);
         record::record_switch_result(machine, &unconfirmed, Some("a rollback was requested".to_owned()))?;
     }
     make_default(machine, to)?;
     let activate = format!("{to}/bin/switch-to-configuration");
-    let live = if way == Way::Live {
-        let (status, log) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
+    let live = if way == ActivationMethod::Live {
+        let (status, log) =
+            machine.run_as_service(ROLLBACK_UNIT, &SWITCH_ENVIRONMENT, &[&activate, "test"])?;
         switch::parse_activation_status(status, &log)
     } else {
-        Activated::NeedsBoot
+        ActivationResult::NeedsBoot
     };
     match live {
-        Activated::Yes | Activated::WithFailedUnits => Ok(()),
-        Activated::NeedsBoot => {
+        ActivationResult::Yes | ActivationResult::WithFailedUnits => Ok(()),
+        ActivationResult::NeedsBoot => {
             reboot_soon(machine)?;
             Ok(())
         }
-        Activated::No(why) => Err(failed(why)),
+        ActivationResult::No(why) => Err(failed(why)),
     }
 }
 
 /// Stops an activation: if it hangs, it holds the lock of switch-to-configuration.
 fn stop_activation(machine: &Machine, nonce: &str) {
-    let _ = machine.status(&["systemctl", "stop", &format!("{}.service", activation(nonce))]);
+    let _ =
+        machine.run_for_status(&["systemctl", "stop", &format!("{}.service", activation_unit_name(nonce))]);
 }
 
 /// Confirms the new system: it becomes the default for booting, and the rollback is cancelled.
 pub fn confirm_switch(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
     resume_after_reboot(machine)?;
     let _lock = record::lock(machine)?;
-    let (unconfirmed, ended) = (record::pending_switch(machine)?, record::read_switch_result(machine)?);
-    match switch::decide_confirmation(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
-        Confirmed::Now => {
+    let (unconfirmed, ended) = (record::read_pending_switch(machine)?, record::read_switch_result(machine)?);
+    match switch::decide_confirmation(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running_system()?)
+    {
+        ConfirmationResult::Now => {
             let unconfirmed = unconfirmed.expect("only an unconfirmed switch can be confirmed");
             if !unconfirmed.test {
                 // If this is interrupted, the rollback restores the previous default.
@@ -346,22 +363,22 @@ pub fn confirm_switch(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
             rollback::cancel_timers(machine, nonce);
             Ok(())
         }
-        Confirmed::Already => {
+        ConfirmationResult::Already => {
             rollback::cancel_timers(machine, nonce);
             Ok(())
         }
-        Confirmed::TooLate(why) => Err(NodeError::new(ErrorKind::RolledBack, why)),
-        Confirmed::Lost(why) => Err(refused(why)),
-        Confirmed::NotYet => Err(failed("the system is not running yet")),
-        Confirmed::Unknown => Err(refused("no switch is waiting for this confirmation")),
+        ConfirmationResult::TooLate(why) => Err(NodeError::new(ErrorKind::RolledBack, why)),
+        ConfirmationResult::Lost(why) => Err(refused(why)),
+        ConfirmationResult::NotYet => Err(failed("the system is not running yet")),
+        ConfirmationResult::Unknown => Err(refused("no switch is waiting for this confirmation")),
     }
 }
 
 /// Confirms a system whose switch was started by a run of nix8s that has ended.
 pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
     resume_after_reboot(machine)?;
-    let running = machine.running()?;
-    let unconfirmed = record::pending_switch(machine)?
+    let running = machine.running_system()?;
+    let unconfirmed = record::read_pending_switch(machine)?
         .filter(|unconfirmed| {
             unconfirmed.to == *system && switch::only_lacks_confirmation(unconfirmed, &running)
         })
@@ -371,41 +388,43 @@ pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Result<(), NodeErr
 
 /// Rolls a switch back. The timer calls this when no confirmation has arrived.
 pub fn roll_back(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
-    go_back(machine, nonce, "it was not confirmed over a new connection")?;
+    roll_back_with_reason(machine, nonce, "it was not confirmed over a new connection")?;
     Ok(())
 }
 
-fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
+fn roll_back_with_reason(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
-    let Some(unconfirmed) = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce)
+    let Some(unconfirmed) =
+        record::read_pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce)
     else {
         return Ok(());
     };
     stop_activation(machine, nonce);
-    match switch::choose_rollback(&unconfirmed, &machine.running()?) {
-        Back::Activate => {
+    match switch::choose_rollback(&unconfirmed, &machine.running_system()?) {
+        RollbackMethod::Activate => {
             let activate = format!("{}/bin/switch-to-configuration", unconfirmed.from);
-            let outcome = machine.service(BACK, &VARIABLES, &[&activate, "test"]).map_or_else(
-                |error| Activated::No(error.to_string()),
-                |(status, log)| switch::parse_activation_status(status, &log),
-            );
+            let outcome =
+                machine.run_as_service(ROLLBACK_UNIT, &SWITCH_ENVIRONMENT, &[&activate, "test"]).map_or_else(
+                    |error| ActivationResult::No(error.to_string()),
+                    |(status, log)| switch::parse_activation_status(status, &log),
+                );
             if unconfirmed.confirming {
-                loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
+                loader::roll_back_default(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
             // If the disk is full, the next boot finds the result by itself.
             let noted = record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()));
-            if let Activated::NeedsBoot | Activated::No(_) = outcome {
+            if let ActivationResult::NeedsBoot | ActivationResult::No(_) = outcome {
                 // The previous system is the default for booting.
                 reboot_soon(machine)?;
             }
             noted?;
         }
-        Back::Nothing => {
-            loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
+        RollbackMethod::Nothing => {
+            loader::roll_back_default(machine, &unconfirmed.default, &unconfirmed.to)?;
             record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()))?;
         }
-        Back::Reboot => {
-            match loader::return_to(machine, &unconfirmed.default, &unconfirmed.to) {
+        RollbackMethod::Reboot => {
+            match loader::roll_back_default(machine, &unconfirmed.default, &unconfirmed.to) {
                 Ok(()) => record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()))?,
                 // A system that came up only partly may fail to write the boot loader. The previous system boots next anyway, and
                 // finishes the rollback.
@@ -425,23 +444,24 @@ pub fn resume_after_reboot(machine: &Machine) -> Result<(), NodeError> {
     let boot = machine.boot_id()?;
     // This first check must not take the lock: an activation starts the boot units too, and the rollback, which holds the lock,
     // waits for the activation.
-    if record::last_pending_switch(machine)?.is_none_or(|unconfirmed| unconfirmed.boot == boot) {
+    if record::read_last_pending_switch(machine)?.is_none_or(|unconfirmed| unconfirmed.boot == boot) {
         return Ok(());
     }
     let _lock = record::lock(machine)?;
-    let Some(unconfirmed) = record::pending_switch(machine)? else {
+    let Some(unconfirmed) = record::read_pending_switch(machine)? else {
         // The switch had ended, but the power failed before the removal of this file was durable.
-        if record::last_pending_switch(machine)?.is_some() {
+        if record::read_last_pending_switch(machine)?.is_some() {
             record::remove_pending_switch(machine)?;
         }
         return Ok(());
     };
-    match switch::decide_after_boot(&unconfirmed, &machine.running()?, &boot) {
+    match switch::decide_after_boot(&unconfirmed, &machine.running_system()?, &boot) {
         AfterBoot::Nothing => {}
         AfterBoot::Waits => {
             let unit = rollback::window_timer_name(&unconfirmed.nonce);
             // The timer may run already, if an earlier call was interrupted.
-            if machine.status(&["systemctl", "--quiet", "is-active", &format!("{unit}.timer")])? != 0 {
+            if machine.run_for_status(&["systemctl", "--quiet", "is-active", &format!("{unit}.timer")])? != 0
+            {
                 rollback::start_timer(machine, &unconfirmed, &unit, unconfirmed.window)?;
             }
             record::record_pending_switch(machine, &PendingSwitch { boot, has_booted: true, ..unconfirmed })?;
@@ -449,19 +469,21 @@ pub fn resume_after_reboot(machine: &Machine) -> Result<(), NodeError> {
         AfterBoot::WentBack => {
             // If another system was made the default since then, that was on purpose.
             if machine
-                .default()
+                .default_system()
                 .is_none_or(|default| default == unconfirmed.to || default == unconfirmed.default)
             {
-                loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
+                loader::roll_back_default(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
             let lost = switch::is_lost(&unconfirmed, record::read_switch_result(machine)?.as_ref());
             let why = match lost {
                 true => "the machine rebooted before the new system was confirmed (first time)",
-                false if unconfirmed.way == Way::Boot && !unconfirmed.has_booted => "it did not come up",
+                false if unconfirmed.way == ActivationMethod::Boot && !unconfirmed.has_booted => {
+                    "it did not come up"
+                }
                 false => "the machine rebooted before the new system was confirmed (second time)",
             };
             let PendingSwitch { nonce, to, .. } = unconfirmed;
-            record::end_as(machine, &SwitchResult { nonce, to, back: Some(why.to_owned()), lost })?;
+            record::finish_switch(machine, &SwitchResult { nonce, to, back: Some(why.to_owned()), lost })?;
         }
     }
     Ok(())

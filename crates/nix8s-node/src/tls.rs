@@ -32,7 +32,8 @@ use rustls::version::TLS13;
 /// When the connection is closed.
 pub fn connect_pinned(stream: TcpStream, pin: &str) -> io::Result<impl Read + Write + use<>> {
     let provider = default_provider();
-    let verifier = Pinned { pin: pin.to_owned(), algorithms: provider.signature_verification_algorithms };
+    let verifier =
+        PinnedVerifier { pin: pin.to_owned(), algorithms: provider.signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[&TLS13]);
     let builder = builder.map_err(io::Error::other)?.dangerous();
     let config = builder.with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
@@ -41,12 +42,12 @@ pub fn connect_pinned(stream: TcpStream, pin: &str) -> io::Result<impl Read + Wr
 }
 
 #[derive(Debug)]
-struct Pinned {
+struct PinnedVerifier {
     pin: String,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

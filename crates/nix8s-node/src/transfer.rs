@@ -48,7 +48,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 pub fn print_missing_paths(machine: &Machine, paths: &[String]) -> Result<(), NodeError> {
     let check = ["nix-store", "--check-validity", "--print-invalid"];
     match machine
-        .answer_with(&check.into_iter().chain(paths.iter().map(String::as_str)).collect::<Vec<_>>())?
+        .run_with_stdout(&check.into_iter().chain(paths.iter().map(String::as_str)).collect::<Vec<_>>())?
     {
         0 => Ok(()),
         status => Err(failed(format!("nix-store exited with status {status}"))),
@@ -92,7 +92,7 @@ pub fn receive_paths(machine: &Machine, (transfer, key): (Transfer, String)) -> 
         let (batch, rest) = left.split_at(count_batch(left));
         let imported = import_batch(machine, batch, &mut stream);
         // The next transfer deletes the directory if that fails now.
-        let _ = fs::remove_dir_all(machine.at(CACHE));
+        let _ = fs::remove_dir_all(machine.resolve_path(CACHE));
         imported?;
         left = rest;
     }
@@ -119,7 +119,7 @@ fn import_batch(
     batch: &[(StorePath, PathInfo)],
     stream: &mut impl Read,
 ) -> Result<(), NodeError> {
-    let cache = machine.at(CACHE);
+    let cache = machine.resolve_path(CACHE);
     // A killed transfer leaves its last batch behind.
     let _ = fs::remove_dir_all(&cache);
     fs::DirBuilder::new()

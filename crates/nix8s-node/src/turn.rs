@@ -19,15 +19,15 @@ use crate::failed;
 use crate::machine::Machine;
 
 /// How long a command waits for the lock: a little longer than the ten minutes for which a restore waits for the API server.
-const PATIENCE: Duration = Duration::from_secs(660);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(660);
 
 /// Waits until no earlier command holds the lock for this subject. The lock is held until the returned file is closed.
 pub fn wait_for_turn(machine: &Machine, subject: &str) -> Result<File, NodeError> {
-    let path = machine.at(&format!("/run/nix8s-{subject}.lock"));
+    let path = machine.resolve_path(&format!("/run/nix8s-{subject}.lock"));
     let cannot = |error: io::Error| failed(format!("could not lock {}", path.display())).because(error);
     let ticket = std::process::id().to_string();
     let (lock, begun) = (join_queue(&path, &ticket).map_err(cannot)?, Instant::now());
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < LOCK_TIMEOUT {
         match try_turn(&lock, &path, &ticket).map_err(cannot)? {
             Turn::Granted => return Ok(lock),
             Turn::Busy => std::thread::sleep(Duration::from_millis(200)),

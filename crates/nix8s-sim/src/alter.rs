@@ -28,7 +28,7 @@ pub fn power_on(world: &mut World, name: &MachineName) {
 }
 
 /// Replaces the disk that holds a control plane's etcd data with a blank disk.
-pub fn lose_data(world: &mut World, name: &MachineName) {
+pub fn lose_etcd_data(world: &mut World, name: &MachineName) {
     if let Some(host) = world.host_mut(name) {
         host.kube.datastore = None;
     }
@@ -38,7 +38,7 @@ pub fn lose_data(world: &mut World, name: &MachineName) {
 /// Disconnects a machine from the computer that runs nix8s and from the other machines, each for a number of
 /// milliseconds.
 pub fn disconnect_machine(world: &mut World, name: &MachineName, operator: Ms, peers: Ms) {
-    world.cut(name, operator, peers);
+    world.disconnect(name, operator, peers);
 }
 
 /// Repairs the network of a machine.
@@ -71,7 +71,7 @@ pub fn delete_node(world: &mut World, name: &MachineName) {
 }
 
 /// Puts another operating system on a machine's first disk and starts it.
-pub fn foreign_os(world: &mut World, name: &MachineName, os: &str) {
+pub fn install_foreign_os(world: &mut World, name: &MachineName, os: &str) {
     let Some(host) = world.host_mut(name) else { return };
     if let Some(disk) = host.disks.iter_mut().find(|d| !d.data) {
         disk.content = Content::Foreign(os.to_owned());
@@ -97,7 +97,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
     let version = world.fleet.version.clone();
     let Some(kind) = world.system_of(name, &version) else { return };
     let path = kind.system.path.clone();
-    world.know_system(kind);
+    world.record_system(kind);
     let Some(host) = world.host_mut(name) else { return };
     for disk in host.disks.iter_mut().filter(|d| !d.data) {
         disk.content = Content::Managed("by hand".to_owned());
@@ -119,7 +119,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
 }
 
 /// Leaves a machine in the state of an installation that was interrupted after erasing the disk.
-pub fn half_install(world: &mut World, name: &MachineName) {
+pub fn interrupt_installation(world: &mut World, name: &MachineName) {
     let Some(host) = world.host_mut(name) else { return };
     for disk in host.disks.iter_mut().filter(|d| !d.data) {
         disk.content = Content::Managed("half".to_owned());
@@ -137,7 +137,7 @@ pub fn replace_machine(world: &mut World, name: &MachineName) {
 }
 
 /// Adds a Node that nix8s does not manage, as a copy of the Node `like`.
-pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
+pub fn add_foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
     if let Some(node) = world.nodes.get(like) {
         let mut node = node.clone();
         node.uid = format!("foreign-{}", node.uid);
@@ -148,21 +148,21 @@ pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
 }
 
 /// Replaces a machine with a new machine that has blank disks and runs an installer.
-pub fn replace_blank(world: &mut World, machine: &nix8s_core::model::Machine) {
+pub fn replace_with_blank_machine(world: &mut World, machine: &nix8s_core::model::Machine) {
     let before = world.hosts.get(&machine.name);
     let seed = world.seed.wrapping_add(crate::random::hash_text(before.map_or("", |m| &m.uuid)));
     // Failures of systems are recorded by machine name, so they stay after the hardware was replaced, until
     // an installation.
     let failed = before.map(|m| m.failed.clone()).unwrap_or_default();
     let up_at = world.now;
-    let host = crate::make::host_for(seed, machine);
+    let host = crate::make::create_host(seed, machine);
     world.add_host(crate::world::host::Host { uuid: format!("new-{}", host.uuid), up_at, failed, ..host });
 }
 
 /// Replaces a machine's system disk with a blank disk. The machine then runs an installer.
-pub fn new_system_disk(world: &mut World, machine: &nix8s_core::model::Machine) {
+pub fn replace_system_disk(world: &mut World, machine: &nix8s_core::model::Machine) {
     let Some(before) = world.hosts.get(&machine.name).cloned() else { return };
-    replace_blank(world, machine);
+    replace_with_blank_machine(world, machine);
     if let Some(host) = world.host_mut(&machine.name) {
         let is_new = |disk: &crate::world::host::SimDisk| !disk.data;
         let new = host.disks.iter().filter(|disk| is_new(disk)).cloned();

@@ -33,15 +33,15 @@ impl SimClock {
     }
 
     /// The current time.
-    pub fn ms(&self) -> Ms {
+    pub fn now_ms(&self) -> Ms {
         let jumped = || (self.start.elapsed().as_secs_f64() * 1000.0).round() as Ms;
         self.base + self.paced.as_ref().map_or_else(jumped, Paced::elapsed)
     }
 
     /// Waits for a number of virtual milliseconds.
-    pub async fn pass(&self, ms: Ms) {
+    pub async fn sleep_ms(&self, ms: Ms) {
         match &self.paced {
-            Some(paced) => paced.pass(ms).await,
+            Some(paced) => paced.sleep_ms(ms).await,
             None => tokio::time::sleep(Duration::from_secs_f64(ms.max(0) as f64 / 1000.0)).await,
         }
     }
@@ -50,11 +50,11 @@ impl SimClock {
 #[async_trait]
 impl Clock for SimClock {
     fn now(&self) -> Timestamp {
-        Timestamp::from_millisecond(self.ms()).unwrap_or(Timestamp::MAX)
+        Timestamp::from_millisecond(self.now_ms()).unwrap_or(Timestamp::MAX)
     }
 
     async fn sleep(&self, duration: Duration) {
-        self.pass(Ms::try_from(duration.as_millis()).unwrap_or(Ms::MAX / 2)).await;
+        self.sleep_ms(Ms::try_from(duration.as_millis()).unwrap_or(Ms::MAX / 2)).await;
     }
 }
 
@@ -66,15 +66,15 @@ mod tests {
     async fn virtual_time_jumps_when_nothing_runs() {
         let clock = SimClock::new(1000, None);
         clock.sleep(Duration::from_secs(3600)).await;
-        assert_eq!(clock.ms(), 3_601_000);
+        assert_eq!(clock.now_ms(), 3_601_000);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_pace_makes_a_minute_a_second() {
         let clock = SimClock::new(0, Some(1.0));
         let begun = Instant::now();
-        clock.pass(180_000).await;
-        assert_eq!((clock.ms(), begun.elapsed().as_secs()), (180_000, 3));
+        clock.sleep_ms(180_000).await;
+        assert_eq!((clock.now_ms(), begun.elapsed().as_secs()), (180_000, 3));
     }
 
     #[tokio::test]
@@ -82,15 +82,15 @@ mod tests {
         let clock = SimClock::new(0, Some(600.0));
         let work = async {
             for _ in 0..3 {
-                clock.pass(1000).await;
+                clock.sleep_ms(1000).await;
                 // Half an hour at this pace.
                 std::thread::sleep(Duration::from_millis(50));
             }
         };
         tokio::select! {
             biased;
-            () = clock.pass(60_000) => panic!("it timed out at {}", clock.ms()),
-            () = work => assert_eq!(clock.ms(), 3000),
+            () = clock.sleep_ms(60_000) => panic!("it timed out at {}", clock.now_ms()),
+            () = work => assert_eq!(clock.now_ms(), 3000),
         }
     }
 
@@ -98,14 +98,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_wait_that_is_not_polled_does_not_stop_the_others() {
         let clock = SimClock::new(0, Some(1.0));
-        let mut early = std::pin::pin!(clock.pass(1000));
+        let mut early = std::pin::pin!(clock.sleep_ms(1000));
         tokio::select! {
             biased;
             () = &mut early => panic!("no time has passed"),
             () = std::future::ready(()) => {}
         }
-        clock.pass(5000).await;
+        clock.sleep_ms(5000).await;
         early.await;
-        assert_eq!(clock.ms(), 5000);
+        assert_eq!(clock.now_ms(), 5000);
     }
 }

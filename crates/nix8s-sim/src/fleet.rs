@@ -7,9 +7,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::model::BUILT_IN;
+use nix8s_core::model::BUILT_IN_PHASES;
 use nix8s_core::model::Backup;
-use nix8s_core::model::Body;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Concurrency;
 use nix8s_core::model::Disks;
@@ -19,7 +18,6 @@ use nix8s_core::model::Ha;
 use nix8s_core::model::HaMode;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Moment;
 use nix8s_core::model::NodeMeta;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Parts;
@@ -32,6 +30,8 @@ use nix8s_core::model::Role;
 use nix8s_core::model::RunsOn;
 use nix8s_core::model::Scope;
 use nix8s_core::model::Script;
+use nix8s_core::model::ScriptBody;
+use nix8s_core::model::ScriptTrigger;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Strategy;
 use nix8s_core::model::Transition;
@@ -57,7 +57,7 @@ pub struct Shape {
 }
 
 /// Parses a name that this file generated.
-fn name(text: &str) -> MachineName {
+fn parse_name(text: &str) -> MachineName {
     text.parse().expect("made of letters, digits and dashes")
 }
 
@@ -72,13 +72,13 @@ pub fn build_machine(role: Role, at: u32) -> Machine {
     let own = at + 10_000 * role as u32;
     let ip = IpAddr::V4(Ipv4Addr::from(0x0a00_0000 + 256 + own));
     let part = |what: &str| format!("{:016x}", hash_text(&format!("{what} {kind}")));
-    let full = name(&format!("sim-{member}"));
+    let full = parse_name(&format!("sim-{member}"));
     Machine {
         ip: Some(ip),
-        ssh: Ssh::root_at(Some(ip.to_string())),
+        ssh: Ssh::for_root(Some(ip.to_string())),
         disks: Arc::new(Disks { main: Some("/dev/sda".to_owned()), ..Disks::default() }),
-        parts: Arc::new(Parts::each(part)),
-        ..Machine::bare(full, member.parse().expect("made of letters and digits"), role)
+        parts: Arc::new(Parts::from_fn(part)),
+        ..Machine::with_defaults(full, member.parse().expect("made of letters and digits"), role)
     }
 }
 
@@ -94,7 +94,7 @@ pub fn build_cluster(shape: &Shape) -> Cluster {
     // kubeadm always gets a virtual IP: without it, a kubeadm cluster can never lose its first control plane.
     let is_kubeadm = shape.distribution == Distribution::Kubeadm;
     let vip = (shape.control_planes > 1 || is_kubeadm).then_some(IpAddr::V4(Ipv4Addr::new(10, 255, 0, 1)));
-    let usual = Cluster::bare("sim", machines);
+    let usual = Cluster::with_defaults("sim", machines);
     Cluster {
         // Clusters with several control planes are backed up before an upgrade.
         backup: Backup { is_on: shape.control_planes > 1, ..Backup::default() },
@@ -157,7 +157,7 @@ pub fn generate_cluster(random: &mut Random) -> Cluster {
     let names: Vec<MachineName> = cluster.machines.keys().cloned().collect();
     for name in names {
         let machine = Arc::make_mut(cluster.machines.get_mut(&name).expect("just listed"));
-        vary(machine, random);
+        randomise_machine(machine, random);
     }
     if random.chance(350) {
         cluster.bootstrap.scripts = generate_scripts(random, "1");
@@ -168,14 +168,21 @@ pub fn generate_cluster(random: &mut Random) -> Cluster {
 /// Generates random scripts, in the order of a resolved configuration: the scripts of phases are sorted by the order of their
 /// phase.
 pub fn generate_scripts(random: &mut Random, content: &str) -> Vec<Script> {
-    let phases =
-        BUILT_IN.iter().map(|(name, order)| Moment::Phase { name: (*name).to_owned(), order: *order });
+    let phases = BUILT_IN_PHASES
+        .iter()
+        .map(|(name, order)| ScriptTrigger::Phase { name: (*name).to_owned(), order: *order });
     let hooks = HOOKS.iter().cloned();
     let mut scripts = Vec::new();
     for (at, when) in hooks.chain(phases).enumerate() {
         for scope in [Scope::Cluster, Scope::Node] {
             if random.chance(200) {
-                scripts.push(script(random, format!("s{at}-{scope:?}"), when.clone(), scope, content));
+                scripts.push(generate_script(
+                    random,
+                    format!("s{at}-{scope:?}"),
+                    when.clone(),
+                    scope,
+                    content,
+                ));
             }
         }
     }
@@ -183,21 +190,27 @@ pub fn generate_scripts(random: &mut Random, content: &str) -> Vec<Script> {
 }
 
 /// The moments at which generated hooks run.
-const HOOKS: &[Moment] = &[
-    Moment::Before(Transition::Provision),
-    Moment::After(Transition::Provision),
-    Moment::Before(Transition::Join),
-    Moment::After(Transition::Join),
-    Moment::Before(Transition::Drain),
-    Moment::After(Transition::Drain),
-    Moment::Before(Transition::Update),
-    Moment::After(Transition::Update),
-    Moment::After(Transition::Delete),
-    Moment::OnError,
+const HOOKS: &[ScriptTrigger] = &[
+    ScriptTrigger::Before(Transition::Provision),
+    ScriptTrigger::After(Transition::Provision),
+    ScriptTrigger::Before(Transition::Join),
+    ScriptTrigger::After(Transition::Join),
+    ScriptTrigger::Before(Transition::Drain),
+    ScriptTrigger::After(Transition::Drain),
+    ScriptTrigger::Before(Transition::Update),
+    ScriptTrigger::After(Transition::Update),
+    ScriptTrigger::After(Transition::Delete),
+    ScriptTrigger::OnError,
 ];
 
-fn script(random: &mut Random, name: String, when: Moment, scope: Scope, content: &str) -> Script {
-    let early = matches!(when, Moment::Before(Transition::Provision) | Moment::OnError);
+fn generate_script(
+    random: &mut Random,
+    name: String,
+    when: ScriptTrigger,
+    scope: Scope,
+    content: &str,
+) -> Script {
+    let early = matches!(when, ScriptTrigger::Before(Transition::Provision) | ScriptTrigger::OnError);
     let place =
         if scope == Scope::Node && !early && random.chance(300) { RunsOn::Node } else { RunsOn::Local };
     Script {
@@ -209,7 +222,7 @@ fn script(random: &mut Random, name: String, when: Moment, scope: Scope, content
         nodes: None,
         on: None,
         place,
-        body: Body::Text("true".to_owned()),
+        body: ScriptBody::Text("true".to_owned()),
         deps: BTreeSet::new(),
         condition: None,
         timeout: Duration::from_secs(300),
@@ -218,7 +231,7 @@ fn script(random: &mut Random, name: String, when: Moment, scope: Scope, content
     }
 }
 
-fn vary(machine: &mut Machine, random: &mut Random) {
+fn randomise_machine(machine: &mut Machine, random: &mut Random) {
     if random.chance(200) {
         let disks = Arc::make_mut(&mut machine.disks);
         disks.data = vec!["/dev/sdb".to_owned(), "/dev/sdc".to_owned()];

@@ -67,7 +67,7 @@ enum Record<'a> {
 }
 
 /// How much time may pass without a line: a restart sets the clock back by no more than this.
-const TIME_LINE: Ms = 5_000;
+const WRITE_INTERVAL_MAX: Ms = 5_000;
 
 impl Journal {
     /// Reads the world, if the directory has one; an incomplete last line is ignored.
@@ -105,7 +105,7 @@ impl Journal {
             any = true;
             world.now = line.t;
             for record in line.r {
-                take_in(&mut world, record);
+                apply_record(&mut world, record);
             }
         }
         world.update_earlier_digests();
@@ -122,7 +122,7 @@ impl Journal {
         let (path, temporary) = (dir.join(FILE), dir.join(format!("{FILE}.new")));
         let write = || {
             let mut file = File::create(&temporary)?;
-            file.write_all(&encode(world.now, everything(world)))?;
+            file.write_all(&encode(world.now, list_all_records(world)))?;
             file.sync_all()?;
             std::fs::rename(&temporary, &path)?;
             OpenOptions::new().append(true).open(&path)
@@ -142,7 +142,7 @@ impl Journal {
     }
 
     /// Fails if a change could not be written.
-    pub(crate) fn holds(&self) -> io::Result<()> {
+    pub(crate) fn ensure_written(&self) -> io::Result<()> {
         match &self.broken {
             None => Ok(()),
             Some((kind, error)) => Err(io::Error::new(*kind, error.clone())),
@@ -150,12 +150,12 @@ impl Journal {
     }
 
     /// Writes all changes as one line.
-    pub(crate) fn write(&mut self, world: &mut World) {
-        if !world.has_changed() && world.now < self.written + TIME_LINE {
+    pub(crate) fn write_changes(&mut self, world: &mut World) {
+        if !world.has_changed() && world.now < self.written + WRITE_INTERVAL_MAX {
             return;
         }
         let keys = world.take_changed();
-        let records = keys.into_iter().map(|key| record(world, key)).collect();
+        let records = keys.into_iter().map(|key| build_record(world, key)).collect();
         self.written = world.now;
         if self.broken.is_none()
             && let Err(error) = self.file.write_all(&encode(world.now, records))
@@ -171,7 +171,7 @@ fn encode(t: Ms, r: Vec<Record<'_>>) -> Vec<u8> {
     line
 }
 
-fn record(world: &World, key: Key) -> Record<'_> {
+fn build_record(world: &World, key: Key) -> Record<'_> {
     match key {
         Key::Common => Record::Common(Box::new(Cow::Borrowed(&world.common))),
         Key::Count => Record::Count(world.common.count),
@@ -197,7 +197,7 @@ fn record(world: &World, key: Key) -> Record<'_> {
     }
 }
 
-fn everything(world: &World) -> Vec<Record<'_>> {
+fn list_all_records(world: &World) -> Vec<Record<'_>> {
     let keys = [Key::Common, Key::Secrets]
         .into_iter()
         .chain(world.common.built.iter().cloned().map(Key::Built))
@@ -206,10 +206,10 @@ fn everything(world: &World) -> Vec<Record<'_>> {
         .chain(world.pods.keys().cloned().map(Key::Pod))
         .chain(world.systems.keys().cloned().map(Key::System))
         .chain(world.dues.keys().copied().map(Key::Due));
-    std::iter::once(Record::Seed(world.seed)).chain(keys.map(|key| record(world, key))).collect()
+    std::iter::once(Record::Seed(world.seed)).chain(keys.map(|key| build_record(world, key))).collect()
 }
 
-fn take_in(world: &mut World, record: Record<'_>) {
+fn apply_record(world: &mut World, record: Record<'_>) {
     match record {
         Record::Seed(seed) => world.seed = seed,
         Record::Common(common) => {
@@ -269,11 +269,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let mut world = world();
         let mut journal = Journal::create(dir.path(), &world).expect("there is room");
-        journal.holds().expect("it is whole");
+        journal.ensure_written().expect("it is whole");
         journal.file = OpenOptions::new().append(true).open("/dev/full").expect("Linux has it");
-        world.now += TIME_LINE;
-        journal.write(&mut world);
-        let error = journal.holds().expect_err("nothing more may be remembered");
+        world.now += WRITE_INTERVAL_MAX;
+        journal.write_changes(&mut world);
+        let error = journal.ensure_written().expect_err("nothing more may be remembered");
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert!(error.to_string().contains(FILE), "{error}");
     }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::CORDON_ANNOTATION;
 use nix8s_core::observed::Cordon;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedNode;
 use nix8s_core::observed::PAUSED_ANNOTATION;
-use nix8s_engine::port::Evicted;
+use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;
 use nix8s_engine::port::Objects;
@@ -40,13 +40,13 @@ impl SimKube {
         takes: (u64, u64),
         f: impl FnOnce(&mut World) -> Result<R, KubeError>,
     ) -> Result<R, KubeError> {
-        let ms = self.shared.with(|w| {
+        let ms = self.shared.with_world(|w| {
             let at = w.now;
-            w.check.called(format!("{at} api: {what} {about}"));
-            w.seconds("api", takes.0, takes.1) + 100
+            w.check.record_call(format!("{at} api: {what} {about}"));
+            w.random_duration("api", takes.0, takes.1) + 100
         });
-        self.shared.moment().await;
-        let fault = self.shared.fault(&format!("api: {what} {about}"));
+        self.shared.pass_kill_point().await;
+        let fault = self.shared.draw_call_fault(&format!("api: {what} {about}"));
         match fault {
             Some(CallFault::Fails) => {
                 return Err(KubeError::Refused {
@@ -54,41 +54,41 @@ impl SimKube {
                 });
             }
             Some(CallFault::LostBefore) => {
-                self.shared.pass(10 * SECOND).await;
+                self.shared.sleep_ms(10 * SECOND).await;
                 return Err(KubeError::Unreachable);
             }
-            Some(CallFault::Slow | CallFault::Hangs) => self.shared.pass(30 * SECOND).await,
+            Some(CallFault::Slow | CallFault::Hangs) => self.shared.sleep_ms(30 * SECOND).await,
             Some(CallFault::LostAfter) | None => {}
         }
-        self.shared.pass(ms).await;
-        let result = self.shared.with(|w| {
-            if w.api_answers() && w.is_api_forwarded() { f(w) } else { Err(KubeError::Unreachable) }
+        self.shared.sleep_ms(ms).await;
+        let result = self.shared.with_world(|w| {
+            if w.is_api_reachable() && w.is_api_forwarded() { f(w) } else { Err(KubeError::Unreachable) }
         });
-        self.shared.moment().await;
+        self.shared.pass_kill_point().await;
         if fault == Some(CallFault::LostAfter) { Err(KubeError::Unreachable) } else { result }
     }
 }
 
 #[async_trait]
 impl Kube for SimKube {
-    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ObservedApi, KubeError> {
         self.call("look", "", (0, 1), |w| {
-            w.schedule();
+            w.schedule_pods();
             let nodes: std::collections::BTreeMap<_, _> =
-                w.nodes.iter().map(|(name, node)| (name.clone(), node.seen())).collect();
+                w.nodes.iter().map(|(name, node)| (name.clone(), node.to_node_seen())).collect();
             let foreign = nodes.iter().filter(|(_, n)| n.cordon == Cordon::Foreign);
             w.check.foreign_cordons = foreign.map(|(name, _)| name.clone()).collect();
             let etcd = w.common.etcd.as_ref();
             let kubeadm = etcd.and_then(|etcd| etcd.version.clone());
             let endpoint = etcd.and_then(|etcd| etcd.endpoint.clone());
             let platforms = w.common.platforms.clone();
-            Ok(ApiSeen { nodes, platforms, kubeadm, endpoint, ..ApiSeen::default() })
+            Ok(ObservedApi { nodes, platforms, kubeadm, endpoint, ..ObservedApi::default() })
         })
         .await
     }
 
-    async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
-        self.call("node", node.as_str(), (0, 1), |w| Ok(w.nodes.get(node).map(Node::seen))).await
+    async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {
+        self.call("node", node.as_str(), (0, 1), |w| Ok(w.nodes.get(node).map(Node::to_node_seen))).await
     }
 
     async fn cordon(&self, node: &MachineName, owner: &str) -> Result<(), KubeError> {
@@ -120,7 +120,7 @@ impl Kube for SimKube {
                 node.unschedulable = None;
                 node.annotations.remove(CORDON_ANNOTATION);
             }
-            w.schedule();
+            w.schedule_pods();
             Ok(())
         })
         .await
@@ -138,15 +138,15 @@ impl Kube for SimKube {
             } else if was {
                 node.unschedulable = None;
             }
-            w.schedule();
+            w.schedule_pods();
             Ok(())
         })
         .await
     }
 
-    async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
+    async fn list_pods_to_evict(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
         self.call("pods", node.as_str(), (0, 1), |w| {
-            w.schedule();
+            w.schedule_pods();
             let there = w.pods.values().filter(|p| p.node.as_ref() == Some(node));
             Ok(there
                 .map(|p| {
@@ -167,18 +167,18 @@ impl Kube for SimKube {
         .await
     }
 
-    async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError> {
+    async fn evict(&self, pod: &Pod) -> Result<EvictionOutcome, KubeError> {
         self.call("evict", &pod.name, (0, 1), |w| {
             let Some(found) = w.pods.get(&pod.name).filter(|p| p.node.is_some() && !p.going) else {
-                return Ok(Evicted::Gone);
+                return Ok(EvictionOutcome::Gone);
             };
-            if let Some(budget) = w.held_by(found) {
+            if let Some(budget) = w.find_blocking_budget(found) {
                 let (at, node) = (w.now, found.node.clone());
                 w.check.trouble.extend(node.map(|node| (node, at)));
-                return Ok(Evicted::Held { budget });
+                return Ok(EvictionOutcome::Held { budget });
             }
             w.evict(&pod.name);
-            Ok(Evicted::Going)
+            Ok(EvictionOutcome::Going)
         })
         .await
     }
@@ -188,17 +188,15 @@ impl Kube for SimKube {
             match w.nodes.get(node) {
                 None => return Ok(()),
                 Some(found) if found.uid != uid => {
-                    return Err(KubeError::Refused {
-                        message: format!("node {node} has a different uid"),
-                    });
+                    return Err(KubeError::Refused { message: format!("node {node} has a different uid") });
                 }
                 Some(_) => {}
             }
-            w.check_left(node, "its Node was deleted");
+            w.check_has_left_etcd(node, "its Node was deleted");
             w.check_affected(node);
             w.remove_node(node);
             w.lose_pods(node);
-            w.schedule();
+            w.schedule_pods();
             Ok(())
         })
         .await
@@ -229,7 +227,7 @@ impl Kube for SimKube {
             if !w.nodes.contains_key(node) {
                 return Err(not_found(node));
             }
-            w.check_leave(node);
+            w.check_member_removal(node);
             w.remove_member(node);
             Ok(())
         })

@@ -82,7 +82,7 @@ pub struct Simulation {
 pub fn open_simulation(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io::Result<Simulation> {
     let mut world = match Journal::read(dir, fleet)? {
         Some(world) => world,
-        None => make::world(fleet, options.seed, BEGINNING),
+        None => make::create_world(fleet, options.seed, BEGINNING),
     };
     if let Some(at) = options.not_before {
         world.advance(at.as_millisecond());
@@ -90,7 +90,7 @@ pub fn open_simulation(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io
     make::add_missing_hosts(&mut world);
     world.begin_faults(options.faults, fault::HORIZON);
     // Each command gets other faults; otherwise a failed call would fail forever.
-    let faults = Faults::new(options.faults, random::mix_bits(world.seed ^ world.fresh()));
+    let faults = Faults::new(options.faults, random::mix_bits(world.seed ^ world.next_id()));
     let journal = Journal::create(dir, &world)?;
     world.take_changed();
     let death = std::env::var("NIX8S_SIM_KILL_AT")
@@ -120,24 +120,24 @@ impl Simulation {
             clock: Arc::clone(&self.shared.clock) as Arc<dyn nix8s_engine::port::Clock>,
             store: Arc::new(store::SimStore { inner: store, shared: shared() }),
             // Each run gets different nonces and ids, like a real run.
-            rng: Arc::new(SimRng(Mutex::new(self.shared.with(|w| w.random("rng"))))),
+            rng: Arc::new(SimRng(Mutex::new(self.shared.with_world(|w| w.random("rng"))))),
         }
     }
 
     /// Accesses the world, to read it or for [`alter`].
-    pub fn with<R>(&self, f: impl FnOnce(&mut World) -> R) -> R {
-        self.shared.with(f)
+    pub fn with_world<R>(&self, f: impl FnOnce(&mut World) -> R) -> R {
+        self.shared.with_world(f)
     }
 
     /// Tells the check what the user has approved for the next run; without this, rules about approval are
     /// not checked.
-    pub fn new_run(&self, approval: &Approval) {
-        self.shared.with(|w| w.check.new_run(approval, w.now));
+    pub fn start_run(&self, approval: &Approval) {
+        self.shared.with_world(|w| w.check.start_run(approval, w.now));
     }
 
     /// The violations of rules so far.
     pub fn violations(&self) -> Vec<Violation> {
-        self.shared.with(|w| w.check.violations.clone())
+        self.shared.with_world(|w| w.check.violations.clone())
     }
 
     /// Ends the work of a command: stores the current state of the world without its history.
@@ -157,7 +157,7 @@ impl Simulation {
 struct SimRng(Mutex<Random>);
 
 impl Rng for SimRng {
-    fn next(&self) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).bits()
+    fn next_u64(&self) -> u64 {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).next_bits()
     }
 }

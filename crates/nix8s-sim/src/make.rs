@@ -27,9 +27,9 @@ use crate::world::pod::Workload;
 const TERABYTE: u64 = 1_000_204_886_016;
 
 /// The hardware of one machine: it is powered on, has blank disks, and answers as an installer.
-pub fn host_for(seed: u64, machine: &Machine) -> Host {
+pub fn create_host(seed: u64, machine: &Machine) -> Host {
     let mut random = Random::new(seed, machine.name.as_str());
-    let bits = random.bits();
+    let bits = random.next_bits();
     let uuid = format!(
         "{:08x}-{:04x}-4{:03x}-8{:03x}-{:012x}",
         bits >> 32,
@@ -41,7 +41,7 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
     let own = hash_text(machine.name.as_str()).to_be_bytes();
     let mac = machine.mac.unwrap_or_else(|| MacAddr::new([0x52, 0x54, own[0], own[1], own[2], own[3]]));
     let disks = &machine.disks;
-    let system = disks.erased(EraseScope::System).map(|path| (path.to_owned(), false));
+    let system = disks.list_erased(EraseScope::System).map(|path| (path.to_owned(), false));
     let mut all: Vec<SimDisk> = Vec::new();
     for (path, data) in system.chain(disks.data.iter().map(|path| (path.clone(), true))) {
         if all.iter().any(|d| d.paths.contains(&path)) {
@@ -95,10 +95,10 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
 }
 
 /// A world for a configuration: every machine answers as an installer and has blank disks.
-pub fn world(fleet: &Arc<Cluster>, seed: u64, now: Ms) -> World {
+pub fn create_world(fleet: &Arc<Cluster>, seed: u64, now: Ms) -> World {
     let mut world = World::new(Arc::clone(fleet), seed, now);
     add_missing_hosts(&mut world);
-    world.common_mut().workloads = workloads(fleet);
+    world.common_mut().workloads = create_workloads(fleet);
     world
 }
 
@@ -110,16 +110,16 @@ pub fn add_missing_hosts(world: &mut World) {
     world.awaits_name = false;
     for machine in fleet.machines.values() {
         // Terraform and Lima create their own machines.
-        if world.hosts.contains_key(&machine.name) || machine.provisioner.creates() {
+        if world.hosts.contains_key(&machine.name) || machine.provisioner.creates_machines() {
             continue;
         }
-        let there = machine.ssh.host.as_deref().and_then(|host| world.at_address(host)).cloned();
+        let there = machine.ssh.host.as_deref().and_then(|host| world.machine_at_address(host)).cloned();
         match there.filter(|there| !fleet.machines.contains_key(there)) {
             Some(there) if world.is_member(&there) => world.awaits_name = true,
-            Some(there) => world.rename(&there, &machine.name),
+            Some(there) => world.rename_host(&there, &machine.name),
             None => {
-                world.add_host(host_for(world.seed, machine));
-                if machine.provisioner.takes_over() {
+                world.add_host(create_host(world.seed, machine));
+                if machine.provisioner.adopts_machines() {
                     alter::install_by_hand(world, &machine.name);
                 }
             }
@@ -128,7 +128,7 @@ pub fn add_missing_hosts(world: &mut World) {
 }
 
 /// The workloads of a cluster: enough to give drains something to do, and never more than a rollout can move.
-pub fn workloads(fleet: &Cluster) -> Vec<Workload> {
+pub fn create_workloads(fleet: &Cluster) -> Vec<Workload> {
     let nodes = fleet.machines.values().filter(|m| m.role != Role::None).count();
     let mut all = Vec::new();
     if nodes >= 2 {

@@ -20,7 +20,7 @@ use crate::kube::SimKube;
 use crate::world::World;
 
 /// Kinds without a namespace. Every kind exists in the simulation.
-const OF_THE_CLUSTER: &[&str] = &[
+const CLUSTER_SCOPED_KINDS: &[&str] = &[
     "Namespace",
     "Node",
     "PersistentVolume",
@@ -40,13 +40,13 @@ const OF_THE_CLUSTER: &[&str] = &[
 pub fn render_objects(world: &World) -> Printed {
     let set = |set: &ObjectSet| {
         let objects = match &set.source {
-            ObjectSource::Objects(objects) => objects.iter().cloned().map(without_secrets).collect(),
+            ObjectSource::Objects(objects) => objects.iter().cloned().map(redact_secret).collect(),
             // The placeholder is named after its set, because the simulation recognises a pod network by that name.
             _ => vec![json!({
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
                 "metadata": { "name": set.name },
-                "data": { "from": digest::of(format!("{:?}", set.source).as_bytes()) },
+                "data": { "from": digest::short_sha256(format!("{:?}", set.source).as_bytes()) },
             })],
         };
         PrintedSet { name: set.name.clone(), objects, ..PrintedSet::default() }
@@ -55,16 +55,16 @@ pub fn render_objects(world: &World) -> Printed {
 }
 
 /// Replaces the values of a Secret with their digests, so that the simulated world holds no secrets.
-fn without_secrets(mut object: Value) -> Value {
+fn redact_secret(mut object: Value) -> Value {
     let is_secret = object["kind"] == "Secret";
     for key in ["data", "stringData"].into_iter().filter(|_| is_secret) {
         let values = object.get_mut(key).and_then(Value::as_object_mut).into_iter().flatten();
-        values.for_each(|(_, value)| *value = digest::of(value.to_string().as_bytes()).into());
+        values.for_each(|(_, value)| *value = digest::short_sha256(value.to_string().as_bytes()).into());
     }
     object
 }
 
-fn key(id: &ObjectId) -> String {
+fn format_object_key(id: &ObjectId) -> String {
     format!("{} {id}", id.kind.group())
 }
 
@@ -85,8 +85,8 @@ fn with_status(mut object: Value) -> Value {
 
 #[async_trait]
 impl Objects for SimKube {
-    async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
-        let is_in_cluster = OF_THE_CLUSTER.contains(&kind.kind.as_str());
+    async fn find_scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
+        let is_in_cluster = CLUSTER_SCOPED_KINDS.contains(&kind.kind.as_str());
         Ok(Some(if is_in_cluster { Scope::Cluster } else { Scope::Namespaced }))
     }
 
@@ -99,10 +99,10 @@ impl Objects for SimKube {
         let is_listed = |object: &&Value| {
             let has = |(key, value): (&str, &str)| object["metadata"]["labels"][key] == value;
             let is_here = |id: ObjectId| {
-                id.kind.is(kind.group(), &kind.kind)
+                id.kind.is_kind(kind.group(), &kind.kind)
                     && (namespace.is_none() || id.namespace.as_deref() == namespace)
             };
-            ObjectId::of(object).is_ok_and(is_here)
+            ObjectId::from_object(object).is_ok_and(is_here)
                 && labels.split(',').filter_map(|label| label.split_once('=')).all(has)
         };
         self.call("list", &kind.kind, (0, 1), |w| {
@@ -113,30 +113,31 @@ impl Objects for SimKube {
 
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {
         self.call("get", &id.to_string(), (0, 1), |w| {
-            Ok(w.common.objects.get(&key(id)).cloned().map(with_status))
+            Ok(w.common.objects.get(&format_object_key(id)).cloned().map(with_status))
         })
         .await
     }
 
     async fn apply(&self, object: &Value, how: ApplyOptions) -> Result<Value, KubeError> {
-        let id = ObjectId::of(object).map_err(|why| KubeError::Refused { message: why.to_string() })?;
+        let id =
+            ObjectId::from_object(object).map_err(|why| KubeError::Refused { message: why.to_string() })?;
         let what = if how.is_dry_run { "try" } else { "apply" };
         self.call(what, &id.to_string(), (0, 1), |w| {
-            let there = w.common.objects.get(&key(&id));
+            let there = w.common.objects.get(&format_object_key(&id));
             let uid = there.and_then(|there| there["metadata"]["uid"].as_str().map(str::to_owned));
             let mut after = object.clone();
             // Only nix8s changes objects in the simulation, so it owns every field.
-            let fields = json!({ "f:all": digest::of(object.to_string().as_bytes()) });
+            let fields = json!({ "f:all": digest::short_sha256(object.to_string().as_bytes()) });
             let entry = json!({ "manager": FIELD_MANAGER, "operation": "Apply", "fieldsV1": fields });
             after["metadata"]["managedFields"] = json!([entry]);
             after["metadata"]["uid"] = match (uid, how.is_dry_run) {
                 (Some(uid), _) => uid.into(),
                 (None, true) => Value::Null,
-                (None, false) => format!("object-{}", w.fresh()).into(),
+                (None, false) => format!("object-{}", w.next_id()).into(),
             };
             if !how.is_dry_run {
-                w.common_mut().objects.insert(key(&id), after.clone());
-                w.applied(&id.name);
+                w.common_mut().objects.insert(format_object_key(&id), after.clone());
+                w.start_network_if_applied(&id.name);
             }
             Ok(after)
         })
@@ -145,7 +146,7 @@ impl Objects for SimKube {
 
     async fn set_owners(&self, id: &ObjectId, _live: &Value, owners: &[Value]) -> Result<(), KubeError> {
         self.call("own", &id.to_string(), (0, 1), |w| {
-            if let Some(there) = w.common_mut().objects.get_mut(&key(id)) {
+            if let Some(there) = w.common_mut().objects.get_mut(&format_object_key(id)) {
                 there["metadata"]["managedFields"] = owners.into();
             }
             Ok(())
@@ -155,8 +156,12 @@ impl Objects for SimKube {
 
     async fn delete(&self, id: &ObjectId, uid: &str) -> Result<(), KubeError> {
         self.call("delete", &id.to_string(), (0, 1), |w| {
-            if w.common.objects.get(&key(id)).is_some_and(|there| there["metadata"]["uid"] == uid) {
-                w.common_mut().objects.remove(&key(id));
+            if w.common
+                .objects
+                .get(&format_object_key(id))
+                .is_some_and(|there| there["metadata"]["uid"] == uid)
+            {
+                w.common_mut().objects.remove(&format_object_key(id));
             }
             Ok(())
         })

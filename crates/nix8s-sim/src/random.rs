@@ -28,19 +28,19 @@ impl Random {
     }
 
     /// The next 64 bits.
-    pub fn bits(&mut self) -> u64 {
+    pub fn next_bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mix_bits(self.0)
     }
 
     /// A number from `low` to `high`, including both.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        low + self.bits() % (high.saturating_sub(low) + 1)
+        low + self.next_bits() % (high.saturating_sub(low) + 1)
     }
 
     /// True with a probability of `permille` in a thousand.
     pub fn chance(&mut self, permille: u64) -> bool {
-        self.bits() % 1000 < permille
+        self.next_bits() % 1000 < permille
     }
 
     /// One of several items; `None` if there are none.
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn a_stream_depends_on_seed_and_purpose_alone() {
-        let first = |seed, purpose| Random::new(seed, purpose).bits();
+        let first = |seed, purpose| Random::new(seed, purpose).next_bits();
         assert_eq!(first(1, "a"), first(1, "a"));
         assert_ne!(first(1, "a"), first(1, "b"));
         assert_ne!(first(1, "a"), first(2, "a"));

@@ -23,7 +23,7 @@ pub struct Shared {
     faults: Mutex<Faults>,
     journal: Option<Mutex<Journal>>,
     store: Mutex<Option<Arc<dyn Store>>>,
-    life: Mutex<Life>,
+    life: Mutex<ProcessState>,
     died: Notify,
 }
 
@@ -38,13 +38,13 @@ pub enum Death {
     Kill(u64),
 }
 
-struct Life {
+struct ProcessState {
     moments: u64,
     death: Death,
     dead: bool,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -62,19 +62,19 @@ impl Shared {
             faults: Mutex::new(faults),
             journal: journal.map(Mutex::new),
             store: Mutex::new(None),
-            life: Mutex::new(Life { moments: 0, death, dead: false }),
+            life: Mutex::new(ProcessState { moments: 0, death, dead: false }),
             died: Notify::new(),
         }
     }
 
     /// Accesses the current world, and stores what changed.
-    pub fn with<R>(&self, f: impl FnOnce(&mut World) -> R) -> R {
-        let mut world = locked(&self.world);
-        world.advance(self.clock.ms());
+    pub fn with_world<R>(&self, f: impl FnOnce(&mut World) -> R) -> R {
+        let mut world = lock_ignoring_poison(&self.world);
+        world.advance(self.clock.now_ms());
         let result = f(&mut world);
-        world.take_note();
+        world.record_interruptions();
         if let Some(journal) = &self.journal {
-            locked(journal).write(&mut world);
+            lock_ignoring_poison(journal).write_changes(&mut world);
         } else {
             world.take_changed();
         }
@@ -82,36 +82,36 @@ impl Shared {
     }
 
     /// Fails if the world could not be stored. All changes after such a failure are lost when this process ends.
-    pub(crate) fn holds(&self) -> std::io::Result<()> {
-        self.journal.as_ref().map_or(Ok(()), |journal| locked(journal).holds())
+    pub(crate) fn ensure_written(&self) -> std::io::Result<()> {
+        self.journal.as_ref().map_or(Ok(()), |journal| lock_ignoring_poison(journal).ensure_written())
     }
 
     /// Stores the current state of the world without its history.
     pub(crate) fn compact(&self) -> std::io::Result<()> {
-        let world = locked(&self.world);
-        self.journal.as_ref().map_or(Ok(()), |journal| locked(journal).compact(&world))
+        let world = lock_ignoring_poison(&self.world);
+        self.journal.as_ref().map_or(Ok(()), |journal| lock_ignoring_poison(journal).compact(&world))
     }
 
     /// Waits for a time. Never returns after the process was killed.
-    pub(crate) async fn pass(&self, ms: Ms) {
+    pub(crate) async fn sleep_ms(&self, ms: Ms) {
         if ms > 0 {
-            self.clock.pass(ms).await;
+            self.clock.sleep_ms(ms).await;
         }
-        if locked(&self.life).dead {
+        if lock_ignoring_poison(&self.life).dead {
             std::future::pending::<()>().await;
         }
     }
 
     /// Passes one of the two kill points of a call. Never returns if the process is killed there.
-    pub(crate) async fn moment(&self) {
-        if self.moment_now() {
+    pub(crate) async fn pass_kill_point(&self) {
+        if self.check_kill_point() {
             std::future::pending::<()>().await;
         }
     }
 
     /// Passes a kill point in a call that cannot wait. Returns whether the process was killed.
-    pub(crate) fn moment_now(&self) -> bool {
-        let mut life = locked(&self.life);
+    pub(crate) fn check_kill_point(&self) -> bool {
+        let mut life = lock_ignoring_poison(&self.life);
         if life.dead {
             return true;
         }
@@ -132,7 +132,7 @@ impl Shared {
     }
 
     /// Waits until the ports have stopped answering.
-    pub async fn death(&self) {
+    pub async fn wait_for_death(&self) {
         while !self.is_dead() {
             self.died.notified().await;
         }
@@ -140,42 +140,42 @@ impl Shared {
 
     /// Whether the ports have stopped answering.
     pub fn is_dead(&self) -> bool {
-        locked(&self.life).dead
+        lock_ignoring_poison(&self.life).dead
     }
 
     /// Makes the ports answer again, until the next death.
     pub fn revive(&self, death: Death) {
-        *locked(&self.life) = Life { moments: 0, death, dead: false };
+        *lock_ignoring_poison(&self.life) = ProcessState { moments: 0, death, dead: false };
     }
 
     /// The fault of the next call in a stream; `None` once the world's time of faults is over.
-    pub(crate) fn fault(&self, stream: &str) -> Option<CallFault> {
-        let mut faults = locked(&self.faults);
-        let fault = faults.of_call(stream)?;
+    pub(crate) fn draw_call_fault(&self, stream: &str) -> Option<CallFault> {
+        let mut faults = lock_ignoring_poison(&self.faults);
+        let fault = faults.draw_call_fault(stream)?;
         self.fault_happens(stream, &faults).then_some(fault)
     }
 
     /// The fault of the next write of state.
-    pub(crate) fn state_fault(&self) -> Option<CallFault> {
-        let mut faults = locked(&self.faults);
-        let fault = faults.of_state()?;
+    pub(crate) fn draw_state_fault(&self) -> Option<CallFault> {
+        let mut faults = lock_ignoring_poison(&self.faults);
+        let fault = faults.draw_state_fault()?;
         self.fault_happens("state", &faults).then_some(fault)
     }
 
     fn fault_happens(&self, stream: &str, faults: &Faults) -> bool {
-        let world = locked(&self.world);
-        let go_on = self.clock.ms() < world.common.faults_until;
-        let call = || format!("call {} of {stream}", faults.calls(stream));
+        let world = lock_ignoring_poison(&self.world);
+        let go_on = self.clock.now_ms() < world.common.faults_until;
+        let call = || format!("call {} of {stream}", faults.count_calls(stream));
         go_on && world.tape.as_ref().is_none_or(|tape| tape.happens(&call()))
     }
 
     pub(crate) fn set_store(&self, store: Arc<dyn Store>) {
-        *locked(&self.store) = Some(store);
+        *lock_ignoring_poison(&self.store) = Some(store);
     }
 
     /// The kubeconfig in the state directory, if it can be read.
-    pub(crate) fn kept_kubeconfig(&self) -> Option<String> {
-        let store = locked(&self.store).clone()?;
+    pub(crate) fn read_stored_kubeconfig(&self) -> Option<String> {
+        let store = lock_ignoring_poison(&self.store).clone()?;
         let bytes = store.read("k8s/kubeconfig").ok()??;
         String::from_utf8(bytes).ok()
     }

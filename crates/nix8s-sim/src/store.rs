@@ -18,17 +18,17 @@ pub struct SimStore {
 }
 
 impl SimStore {
-    fn around(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-        if self.shared.moment_now() {
+    fn write_with_faults(&self, write: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        if self.shared.check_kill_point() {
             return Err(io::Error::other("the process is dead"));
         }
-        self.shared.holds()?;
-        let fault = self.shared.state_fault();
+        self.shared.ensure_written()?;
+        let fault = self.shared.draw_state_fault();
         if fault == Some(CallFault::Fails) {
             return Err(io::Error::other("no space left on device (simulated)"));
         }
         write()?;
-        if self.shared.moment_now() {
+        if self.shared.check_kill_point() {
             return Err(io::Error::other("the process is dead"));
         }
         if fault == Some(CallFault::LostAfter) {
@@ -44,21 +44,21 @@ impl Store for SimStore {
     }
 
     fn append(&self, events: &[Event]) -> io::Result<()> {
-        let before = self.inner.end();
-        let appended = self.around(|| self.inner.append(events));
+        let before = self.inner.log_end();
+        let appended = self.write_with_faults(|| self.inner.append(events));
         // A write that was reported as failed may have succeeded: then the next run reads it.
-        if appended.is_err() && self.inner.end() == before {
+        if appended.is_err() && self.inner.log_end() == before {
             return appended;
         }
         for event in events {
             if let What::Started { effect } = &event.what {
-                self.shared.with(|w| w.check_intent(effect));
+                self.shared.with_world(|w| w.check_intent(effect));
             }
             if let What::Failed { effect, .. } = &event.what
                 && let Some(machine) = effect.machine()
             {
                 // After any error, nix8s may have given up the step until the user runs a command.
-                self.shared.with(|w| {
+                self.shared.with_world(|w| {
                     let now = w.now;
                     w.check.trouble.insert(machine.clone(), now);
                 });
@@ -66,18 +66,18 @@ impl Store for SimStore {
             if let What::Failed { effect, failure } = &event.what
                 && let (Some(machine), Some(system)) = (effect.machine(), &failure.bad_system)
             {
-                self.shared.with(|w| w.gates_failed(machine, system));
+                self.shared.with_world(|w| w.record_failed_health_checks(machine, system));
             }
         }
         appended
     }
 
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
-        self.inner.events_after(place)
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
+        self.inner.read_events_after(place)
     }
 
-    fn end(&self) -> Option<StoreLocation> {
-        self.inner.end()
+    fn log_end(&self) -> Option<StoreLocation> {
+        self.inner.log_end()
     }
 
     fn take_warnings(&self) -> Vec<String> {
@@ -97,15 +97,15 @@ impl Store for SimStore {
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        self.around(|| self.inner.write(path, bytes))
+        self.write_with_faults(|| self.inner.write(path, bytes))
     }
 
     fn write_all(&self, files: &[(String, Vec<u8>)]) -> io::Result<()> {
-        self.around(|| self.inner.write_all(files))
+        self.write_with_faults(|| self.inner.write_all(files))
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        self.around(|| self.inner.remove(path))
+        self.write_with_faults(|| self.inner.remove(path))
     }
 
     fn list(&self, path: &str) -> io::Result<Vec<String>> {

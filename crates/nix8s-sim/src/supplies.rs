@@ -20,11 +20,12 @@ use crate::world::secret::render_value;
 impl Simulation {
     /// The world's secrets, and the backup with this name.
     pub fn open_supplies(&self, backup: Option<&str>) -> Supplies {
-        let values = self.with(|world| read_secrets(world));
+        let values = self.with_world(|world| read_secrets(world));
         // A simulated key is its own public key.
-        let publics = values.publics(|key| Ok::<_, ()>(key.expose().to_owned())).unwrap_or_default();
+        let publics =
+            values.derive_public_keys(|key| Ok::<_, ()>(key.expose().to_owned())).unwrap_or_default();
         Supplies {
-            backup: self.with(|world| world.find_backup(backup?).map(open_backup)).map(Arc::new),
+            backup: self.with_world(|world| world.find_backup(backup?).map(open_backup)).map(Arc::new),
             secrets: Some(Arc::new(DecryptedSecrets { values, publics, file: Box::new(self.clone()) })),
         }
     }
@@ -57,10 +58,10 @@ pub fn open_backup(backup: &Backup) -> DecryptedBackup {
 
 impl SecretsFile for Simulation {
     fn update(&self, change: &(dyn Fn(&mut ClusterSecrets) + Sync)) -> Result<(), String> {
-        if self.shared().moment_now() || self.shared().state_fault().is_some() {
+        if self.shared().check_kill_point() || self.shared().draw_state_fault().is_some() {
             return Err("could not write the secrets file (simulated)".to_owned());
         }
-        self.with(|world| {
+        self.with_world(|world| {
             let mut secrets = read_secrets(world);
             change(&mut secrets);
             for (secret, _) in secrets.values.iter().filter(|(_, value)| value.before.is_none()) {

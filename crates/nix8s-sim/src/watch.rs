@@ -43,7 +43,7 @@ pub struct Outages {
 impl Outages {
     /// Records whether the service is available now. `back` is the latest time at which the service returned, if that was before
     /// `now`.
-    fn note(&mut self, now: Ms, is_there: bool, back: Ms) {
+    fn record_availability(&mut self, now: Ms, is_there: bool, back: Ms) {
         match (is_there, self.since) {
             (true, Some(since)) => {
                 let lasted = back.clamp(since, now) - since;
@@ -61,25 +61,25 @@ impl Outages {
     }
 
     /// Counts a running outage until now.
-    fn closed(mut self, now: Ms) -> Self {
-        self.note(now, true, now);
+    fn close_at(mut self, now: Ms) -> Self {
+        self.record_availability(now, true, now);
         self
     }
 }
 
 impl Watch {
     /// Counts running outages until now.
-    pub fn closed(mut self, now: Ms) -> Self {
-        self.api = self.api.closed(now);
+    pub fn close_at(mut self, now: Ms) -> Self {
+        self.api = self.api.close_at(now);
         for outages in self.workloads.values_mut() {
-            *outages = outages.closed(now);
+            *outages = outages.close_at(now);
         }
         self
     }
 
-    fn note(&mut self, world: &World) {
+    fn record_world(&mut self, world: &World) {
         let now = world.now;
-        self.note_api(world, now);
+        self.record_api(world, now);
         let mut down = 0;
         let mut taken = 0;
         for (name, node) in &world.nodes {
@@ -100,34 +100,34 @@ impl Watch {
         for workload in &world.common.workloads {
             let pods = world.pods.values().filter(|p| p.workload == workload.name);
             // No event marks the moment at which a pod becomes ready, so the change is noticed later.
-            let ready = pods.filter(|p| world.serves(p)).map(|p| p.ready_at).min();
+            let ready = pods.filter(|p| world.is_serving(p)).map(|p| p.ready_at).min();
             let outages = match self.workloads.get_mut(&workload.name) {
                 Some(outages) => outages,
                 None => self.workloads.entry(workload.name.clone()).or_default(),
             };
             let back = ready.filter(|at| outages.since.is_some_and(|since| *at > since)).unwrap_or(now);
-            outages.note(now, ready.is_some(), back);
+            outages.record_availability(now, ready.is_some(), back);
         }
     }
 
-    fn note_api(&mut self, world: &World, now: Ms) {
+    fn record_api(&mut self, world: &World, now: Ms) {
         let failing = world.common.api_failing;
         let has_quorum = world.has_quorum();
         // No event marks the moment in which the API server stops failing either.
         let back = if self.quorum_was_lost { now } else { failing };
         self.quorum_was_lost = !has_quorum;
-        self.api.note(now, has_quorum && now >= failing, back);
+        self.api.record_availability(now, has_quorum && now >= failing, back);
     }
 }
 
 impl World {
     /// Updates the record of interruptions after a change to the world.
-    pub(crate) fn take_note(&mut self) {
+    pub(crate) fn record_interruptions(&mut self) {
         if !self.has_changed() {
             return;
         }
         if let Some(mut watch) = self.watch.take() {
-            watch.note(self);
+            watch.record_world(self);
             self.watch = Some(watch);
         }
     }
@@ -140,13 +140,13 @@ mod tests {
     #[test]
     fn an_outage_starts_only_after_something_was_available() {
         let mut outages = Outages::default();
-        outages.note(5, false, 5);
-        outages.note(10, true, 10);
-        outages.note(20, false, 20);
-        outages.note(25, false, 25);
-        outages.note(50, true, 30);
-        outages.note(60, false, 60);
-        let outages = outages.closed(65);
+        outages.record_availability(5, false, 5);
+        outages.record_availability(10, true, 10);
+        outages.record_availability(20, false, 20);
+        outages.record_availability(25, false, 25);
+        outages.record_availability(50, true, 30);
+        outages.record_availability(60, false, 60);
+        let outages = outages.close_at(65);
         assert_eq!((outages.count, outages.longest, outages.total), (2, 10, 15));
     }
 }

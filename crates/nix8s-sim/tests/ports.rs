@@ -10,19 +10,19 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::event::What;
 use nix8s_core::model::Action;
-use nix8s_core::model::BUILT_IN;
-use nix8s_core::model::Body;
+use nix8s_core::model::BUILT_IN_PHASES;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
-use nix8s_core::model::Moment;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Repeat;
 use nix8s_core::model::RunsOn;
 use nix8s_core::model::Scope;
 use nix8s_core::model::Script;
+use nix8s_core::model::ScriptBody;
+use nix8s_core::model::ScriptTrigger;
 use nix8s_core::model::Transition;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::observed::Os;
 use nix8s_core::plan::Wait;
 use nix8s_core::tool::k3s;
@@ -55,7 +55,7 @@ fn cluster(control_planes: u32) -> Arc<Cluster> {
 /// Installs every machine and waits until all are up.
 async fn installed(cluster: &Cluster, ports: &Ports) {
     for machine in cluster.machines.values() {
-        let mark = Mark {
+        let mark = IdentityMark {
             cluster: "sim".to_owned(),
             machine: machine.name.to_string(),
             installation: "1".to_owned(),
@@ -89,11 +89,11 @@ async fn a_world_opened_again_is_as_it_was_left() {
     installed(&cluster, &ports).await;
     let init = ports.exec.run(&k3s::init_cluster(machine)).await.unwrap();
     assert_eq!(init.status, 0);
-    let left = before.with(|w| w.hosts.clone());
+    let left = before.with_world(|w| w.hosts.clone());
     drop((before, ports));
 
     let after = nix8s_sim::open_simulation(dir.path(), &cluster, OPTIONS).unwrap();
-    assert_eq!(after.with(|w| w.hosts.clone()), left);
+    assert_eq!(after.with_world(|w| w.hosts.clone()), left);
     let ports = after.ports(Arc::new(Memory::new()));
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
     let seen = ports.kube.inspect().await.unwrap();
@@ -119,14 +119,14 @@ async fn every_byte_prefix_of_the_journal_opens() {
 #[tokio::test(start_paused = true)]
 async fn a_second_cluster_is_noticed() {
     let cluster = cluster(3);
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
-    sim.new_run(&Approval::default());
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    sim.start_run(&Approval::default());
     let ports = sim.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
     for machine in cluster.machines.values().take(2) {
         ports.exec.run(&k3s::init_cluster(machine)).await.unwrap();
         ports.clock.sleep(std::time::Duration::from_secs(60)).await;
-        sim.with(|_| ());
+        sim.with_world(|_| ());
     }
     let rules: Vec<&str> = sim.violations().iter().map(|v| v.rule).collect();
     assert_eq!(rules, ["r3"]);
@@ -135,8 +135,8 @@ async fn a_second_cluster_is_noticed() {
 #[tokio::test(start_paused = true)]
 async fn erasing_an_installed_machine_without_approval_is_noticed() {
     let cluster = cluster(1);
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
-    sim.new_run(&Approval::default());
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    sim.start_run(&Approval::default());
     let ports = sim.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
     assert!(sim.violations().is_empty(), "a blank machine may be erased");
@@ -145,7 +145,7 @@ async fn erasing_an_installed_machine_without_approval_is_noticed() {
     assert_eq!(rules, ["r2"]);
 }
 
-fn script(when: Moment, scope: Scope) -> Script {
+fn script(when: ScriptTrigger, scope: Scope) -> Script {
     Script {
         name: "s".to_owned(),
         when,
@@ -153,7 +153,7 @@ fn script(when: Moment, scope: Scope) -> Script {
         nodes: None,
         on: None,
         place: RunsOn::Local,
-        body: Body::Text("true".to_owned()),
+        body: ScriptBody::Text("true".to_owned()),
         deps: Default::default(),
         condition: None,
         timeout: std::time::Duration::from_secs(300),
@@ -169,8 +169,8 @@ async fn broken_by(script: Script, times: u32) -> Vec<&'static str> {
     let mut cluster = (*cluster(1)).clone();
     cluster.bootstrap.scripts.push(script.clone());
     let cluster = Arc::new(cluster);
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
-    sim.new_run(&Approval::default());
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    sim.start_run(&Approval::default());
     let ports = sim.ports(Arc::new(Memory::new()));
     let machine = cluster.machines.values().next().filter(|_| script.scope == Scope::Node);
     let about = script::ScriptContext {
@@ -189,15 +189,15 @@ async fn broken_by(script: Script, times: u32) -> Vec<&'static str> {
 
 #[tokio::test(start_paused = true)]
 async fn a_hook_that_runs_twice_is_noticed() {
-    let hook = || script(Moment::Before(Transition::Provision), Scope::Node);
+    let hook = || script(ScriptTrigger::Before(Transition::Provision), Scope::Node);
     assert!(broken_by(hook(), 1).await.is_empty());
     assert_eq!(broken_by(hook(), 2).await, ["s1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_phase_that_begins_too_early_is_noticed() {
-    let (name, order) = BUILT_IN[0];
-    let early = || script(Moment::Phase { name: name.to_owned(), order }, Scope::Cluster);
+    let (name, order) = BUILT_IN_PHASES[0];
+    let early = || script(ScriptTrigger::Phase { name: name.to_owned(), order }, Scope::Cluster);
     assert!(broken_by(early(), 1).await.is_empty());
     assert_eq!(broken_by(early(), 0).await, ["s2"]);
 }
@@ -206,7 +206,7 @@ async fn a_phase_that_begins_too_early_is_noticed() {
 async fn a_probe_reports_the_state_of_a_machine() {
     let cluster = cluster(1);
     let machine = cluster.machines.values().next().unwrap();
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
     let ports = sim.ports(Arc::new(Memory::new()));
     let probe = || async {
         let output = ports.exec.run(&on_node::probe(machine)).await.unwrap();
@@ -223,9 +223,9 @@ async fn a_probe_reports_the_state_of_a_machine() {
 #[tokio::test(start_paused = true)]
 async fn an_unknown_command_is_an_error() {
     let cluster = cluster(1);
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
     let ports = sim.ports(Arc::new(Memory::new()));
-    let command = nix8s_core::tool::Command::here(["rm", "-rf", "/"], nix8s_core::tool::SHORT);
+    let command = nix8s_core::tool::Command::local(["rm", "-rf", "/"], nix8s_core::tool::SHORT_TIMEOUT);
     let output = ports.exec.run(&command).await.unwrap();
     assert_eq!(output.status, 127);
     assert!(output.stderr.contains("does not know this command"), "{}", output.stderr);
@@ -239,7 +239,7 @@ async fn converge(
     asked: Option<What>,
 ) -> Vec<Wait> {
     let approval = Approval::default();
-    sim.new_run(&approval);
+    sim.start_run(&approval);
     let ports = sim.ports(Arc::clone(store) as _);
     if let Some(what) = asked {
         let journal = Journal::open(ports.store.clone(), ports.clock.clone(), "person".to_owned());
@@ -267,7 +267,7 @@ async fn a_cluster_without_upgrades_outlives_its_certificates() {
     for distribution in [Distribution::K3s, Distribution::Kubeadm, Distribution::K0s] {
         let shape = fleet::Shape { control_planes: 3, workers: 1, others: 0, distribution, minor: 34 };
         let cluster = fleet::build_cluster(&shape);
-        let made = nix8s_sim::make::world(&Arc::new(cluster.clone()), 7, nix8s_sim::BEGINNING);
+        let made = nix8s_sim::make::create_world(&Arc::new(cluster.clone()), 7, nix8s_sim::BEGINNING);
         let sim = Simulation::new(made, OPTIONS);
         let store = Arc::new(Memory::new());
         assert_eq!(converge(&cluster, &sim, &store, None).await, []);
@@ -279,7 +279,7 @@ async fn a_cluster_without_upgrades_outlives_its_certificates() {
             let ends = w.hosts.values().filter_map(|host| host.kube.certificates_end);
             ends.map(|end| (end - w.now) / (24 * 3600 * 1000)).collect::<Vec<_>>()
         };
-        let left = sim.with(left);
+        let left = sim.with_world(left);
         assert_eq!(left.len(), if distribution == Distribution::K3s { 4 } else { 3 });
         assert!(left.iter().all(|days| *days >= 364), "{distribution}: {left:?}");
     }
@@ -289,25 +289,25 @@ async fn a_cluster_without_upgrades_outlives_its_certificates() {
 async fn a_reboot_activates_a_boot_system_and_ends_a_tested_one() {
     for action in [Action::Boot, Action::Test] {
         let mut cluster = (*cluster(1)).clone();
-        let made = nix8s_sim::make::world(&Arc::new(cluster.clone()), 7, nix8s_sim::BEGINNING);
+        let made = nix8s_sim::make::create_world(&Arc::new(cluster.clone()), 7, nix8s_sim::BEGINNING);
         let sim = Simulation::new(made, OPTIONS);
         let store = Arc::new(Memory::new());
         assert_eq!(converge(&cluster, &sim, &store, None).await, []);
         let name = cluster.machines.keys().next().unwrap().clone();
-        let is = || sim.with(|w| w.hosts[&name].installed.clone().unwrap());
+        let is = || sim.with_world(|w| w.hosts[&name].installed.clone().unwrap());
         let before = is().running;
         for machine in cluster.machines.values_mut() {
             Arc::make_mut(&mut Arc::make_mut(machine).parts).kernel = "another".to_owned();
         }
         let new = Arc::new(cluster.clone());
-        sim.with(|w| w.set_fleet(new));
+        sim.with_world(|w| w.set_fleet(new));
         let asked = What::Rebuild { machine: name.clone(), action: Some(action) };
         let waits = converge(&cluster, &sim, &store, Some(asked)).await;
         assert_eq!(waits.iter().map(|wait| wait.cause).collect::<Vec<_>>(), [Cause::AsAsked], "{action:?}");
         let (runs, starts) = (is().running, is().default);
         assert_eq!((runs == before, starts == before), (action == Action::Boot, action == Action::Test));
 
-        sim.with(|w| nix8s_sim::alter::power_on(w, &name));
+        sim.with_world(|w| nix8s_sim::alter::power_on(w, &name));
         let waits = converge(&cluster, &sim, &store, None).await;
         assert_eq!(is().running, starts, "{action:?}: whatever it starts into is left at that");
         assert_eq!(waits.len(), usize::from(action == Action::Test), "{waits:?}");
@@ -318,16 +318,16 @@ async fn a_reboot_activates_a_boot_system_and_ends_a_tested_one() {
 async fn taking_a_cluster_down_may_clean_only_its_own_machines() {
     let cluster = cluster(1);
     let machine = cluster.machines.values().next().unwrap();
-    let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
+    let sim = Simulation::new(nix8s_sim::make::create_world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
     let ports = sim.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
     assert_eq!(ports.exec.run(&k3s::init_cluster(machine)).await.unwrap().status, 0);
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
-    sim.new_run(&Approval { destroy: true, ..Approval::default() });
+    sim.start_run(&Approval { destroy: true, ..Approval::default() });
     let clean = on_node::remove_kubernetes_state(machine, Distribution::K3s);
     assert_eq!(ports.exec.run(&clean).await.unwrap().status, 0);
     assert_eq!(sim.violations(), []);
-    sim.with(|w| {
+    sim.with_world(|w| {
         let installed = w.host_mut(&machine.name).unwrap().installed.as_mut().unwrap();
         installed.mark.as_mut().unwrap().cluster = "other".to_owned();
     });

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
 use nix8s_core::plan::rule::RuleRow;
-use nix8s_core::plan::rule::take_out;
+use nix8s_core::plan::rule::disable_rule;
 use nix8s_sim::explore;
 use nix8s_sim::explore::Problem;
 use nix8s_sim::explore::Scope;
@@ -70,7 +70,7 @@ fn first_notice(row: &RuleRow, most: u64) -> Option<Noticed> {
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                take_out(Some(row.rule));
+                disable_rule(Some(row.rule));
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= begin + most || seed >= first.load(Ordering::Relaxed) {
@@ -84,18 +84,18 @@ fn first_notice(row: &RuleRow, most: u64) -> Option<Noticed> {
         }
     });
     let seed = first.into_inner();
-    take_out(Some(row.rule));
+    disable_rule(Some(row.rule));
     let how = notice(row, seed);
-    take_out(None);
+    disable_rule(None);
     how.map(|how| Noticed { seed, how })
 }
 
 /// Other effects of the disabled rule: where to look if its violation is not noticed.
 fn instead(row: &RuleRow, most: u64) -> String {
     let finding = (0..most.min(INSTEAD_MAX)).find_map(|seed| {
-        take_out(Some(row.rule));
+        disable_rule(Some(row.rule));
         let without = explore::run(seed, Settings::default());
-        take_out(None);
+        disable_rule(None);
         without.err().filter(|_| explore::run(seed, Settings::default()).is_ok())
     });
     finding.map_or_else(String::new, |finding| format!("; instead: {finding}"))
@@ -129,13 +129,13 @@ const SHRUNK: &[u8] = &[5, 8];
 #[test]
 fn a_reduced_finding_still_breaks_the_same_rule() {
     for row in RULES.iter().filter(|row| SHRUNK.contains(&row.number)) {
-        take_out(Some(row.rule));
+        disable_rule(Some(row.rule));
         let seed =
             (0..SEEDS_MAX).find(|seed| notice(row, *seed).is_some()).expect("the other test found one");
         let finding = explore::run(seed, Settings::default()).expect_err("it was just found");
         let shrunk = shrink_finding(&finding, Settings::default(), TRIES_MAX).expect("the seed shows it");
         let again = replay_shrunk(seed, Settings::default(), &shrunk.life).expect_err("it still shows it");
-        take_out(None);
+        disable_rule(None);
         let Shrunk { life, before, tried, .. } = shrunk;
         println!(
             "rule {}: seed {seed}: {before} decisions to {:?} in {tried} lives",

@@ -103,7 +103,7 @@ pub fn import_latest_record(
         let locked = if state.is_locked() {
             Some(Arc::clone(state))
         } else {
-            state_dir::try_to_plan(cx, &cluster.name, "plan")?
+            state_dir::try_open_locked(cx, &cluster.name, "plan")?
         };
         let Some(locked) = locked else { return Ok(()) };
         let mut world = open_for_import(cx, cluster, &locked)?;
@@ -151,7 +151,7 @@ pub fn prepare_run(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -
 }
 
 fn warn(cx: &Cx<'_>, text: &str) {
-    cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(text)));
+    cx.out.print_message(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(text)));
 }
 
 /// Observes a running cluster that this computer has never observed.
@@ -165,12 +165,13 @@ pub fn ensure_observed(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(), CliErr
 }
 
 fn observe_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &StateDir) -> Result<(), CliError> {
-    let has_members = has_file(state, layout::SHARED) && !state_dir::read_history(state)?.machines.is_empty();
+    let has_members =
+        has_file(state, layout::SHARED_RECORD) && !state_dir::read_history(state)?.machines.is_empty();
     if !has_members && !has_file(state, layout::KUBECONFIG) {
         return Ok(());
     }
-    let Some(state) = state_dir::try_to_plan(cx, &cluster.name, "status")? else { return Ok(()) };
-    cx.out.say(&format!("Reading the state of {} from its machines.", cluster.name));
+    let Some(state) = state_dir::try_open_locked(cx, &cluster.name, "status")? else { return Ok(()) };
+    cx.out.print_message(&format!("Reading the state of {} from its machines.", cluster.name));
     // Without Nix, everything but the wanted systems is still known.
     if let Err(error) = systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?) {
         warn(cx, &error.to_string());
@@ -245,7 +246,9 @@ pub fn share_request<T>(
     let is_reachable = exchange_record(cx, &cluster)?;
     let result = request()?;
     if !(is_reachable && exchange_record(cx, &cluster)?) {
-        cx.out.say("No control plane could record this command, so run the next `apply` on this computer.");
+        cx.out.print_message(
+            "No control plane could record this command, so run the next `apply` on this computer.",
+        );
     }
     Ok(result)
 }
@@ -253,7 +256,7 @@ pub fn share_request<T>(
 /// Exchanges the shared record with the control planes. Returns whether they have the record now, or will get it from the process
 /// that holds the lock.
 fn exchange_record(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<bool, CliError> {
-    let Some(state) = state_dir::try_to_plan(cx, &cluster.name, "node")? else { return Ok(true) };
+    let Some(state) = state_dir::try_open_locked(cx, &cluster.name, "node")? else { return Ok(true) };
     if !may_be_installed(cx, cluster, &state) {
         return Ok(false);
     }
@@ -264,7 +267,7 @@ fn exchange_record(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<bool, CliError
             let mut journal = open_journal(world)?;
             let mut sharing = Sharing::open(world, &journal, Direction::Both)?;
             let copies = sharing::fetch_existing_copies(world, journal.history()).await;
-            marker::take_in(&*state, cluster, &mut journal)?;
+            marker::record_markers(&*state, cluster, &mut journal)?;
             sharing.exchange(world, &mut journal, copies).await?;
             environment.close().map(|()| sharing.is_published())
         };

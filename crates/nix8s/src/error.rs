@@ -61,7 +61,7 @@ impl Exit {
 
     /// The more severe of two results, for commands that do several things: a refusal is more severe than success, and
     /// a failure more severe than a refusal.
-    pub fn graver(self, other: Self) -> Self {
+    pub fn max_by_severity(self, other: Self) -> Self {
         let rank = |exit| match exit {
             Self::Done => 0,
             Self::Changes => 1,
@@ -164,7 +164,7 @@ impl ErrorKind {
     ];
 
     /// The code, from `N8S-0200` on, and a short title.
-    fn row(self) -> (&'static str, &'static str) {
+    fn code_and_title(self) -> (&'static str, &'static str) {
         match self {
             Self::Usage => ("N8S-0200", "the command line is wrong"),
             Self::Configuration => ("N8S-0201", "the configuration has errors or cannot be read"),
@@ -190,12 +190,12 @@ impl ErrorKind {
     }
 
     pub fn code(self) -> &'static str {
-        self.row().0
+        self.code_and_title().0
     }
 
     /// A short title.
     pub fn title(self) -> &'static str {
-        self.row().1
+        self.code_and_title().1
     }
 
     /// The exit code of a command that ends with this error.

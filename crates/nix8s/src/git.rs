@@ -10,7 +10,6 @@ use std::io::Read;
 use std::os::unix::process::CommandExt as _;
 use std::path::Component;
 use std::path::Path;
-use std::path::PathBuf;
 use std::process::Child;
 use std::process::Command;
 use std::process::Stdio;
@@ -45,11 +44,11 @@ pub struct Repository {
 }
 
 /// The time limits for a Git command that transfers no commits, and for a fetch.
-const ASK: Duration = Duration::from_secs(60);
-const FETCH: Duration = Duration::from_secs(900);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The file that names the source and the commit of a checkout.
-const MARK: &str = ".git/nix8s-commit";
+const CHECKOUT_MARKER: &str = ".git/nix8s-commit";
 
 /// The protocols that the operator allows: only those that reach another computer.
 const PROTOCOLS: &str = "https:http:ssh:git";
@@ -75,7 +74,7 @@ impl Repository {
         }
         // An annotated tag is an object of its own; `^{}` is the commit that the tag points to.
         let peeled = format!("{name}^{{}}");
-        let output = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
+        let output = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], COMMAND_TIMEOUT)?;
         let lines: Vec<(&str, &str)> = output.lines().filter_map(|line| line.split_once('\t')).collect();
         let order = [
             format!("refs/tags/{name}^{{}}"),
@@ -98,7 +97,7 @@ impl Repository {
     /// # Errors
     /// When there is no such reference, or when the repository does not answer and no earlier commit is known.
     pub fn resolve_commit_or_last(&self, directory: &Path) -> Result<(String, Option<CliError>), CliError> {
-        let asked = digest::of(format!("{} {:?}", self.url, self.reference).as_bytes());
+        let asked = digest::short_sha256(format!("{} {:?}", self.url, self.reference).as_bytes());
         let last = directory.with_extension("commit");
         match self.resolve_commit(directory) {
             Ok(commit) => {
@@ -121,7 +120,7 @@ impl Repository {
     /// When git refuses.
     pub fn track_files(&self, directory: &Path, files: &[&str]) -> Result<(), CliError> {
         let arguments = [&["add", "--intent-to-add", "--force", "--"], files].concat();
-        self.run(directory, &arguments, ASK).map(drop)
+        self.run(directory, &arguments, COMMAND_TIMEOUT).map(drop)
     }
 
     /// Whether a committed Nix file has a relative path that ends with this name, such as `../NAME` or `${self}/NAME`.
@@ -130,7 +129,7 @@ impl Repository {
         self.run(
             directory,
             &["grep", "--files-with-matches", "--null", "--extended-regexp", &pattern, "HEAD"],
-            ASK,
+            COMMAND_TIMEOUT,
         )
         .is_ok_and(|files| files.contains(".nix\0"))
     }
@@ -140,7 +139,7 @@ impl Repository {
     /// # Errors
     /// When the commit has no such file.
     pub fn read_committed_file(&self, directory: &Path, name: &str) -> Result<String, CliError> {
-        self.run(directory, &["show", &format!("HEAD:./{name}")], ASK)
+        self.run(directory, &["show", &format!("HEAD:./{name}")], COMMAND_TIMEOUT)
     }
 
     /// Makes `directory` hold exactly the files of a commit. Returns `false` if that commit was already checked out.
@@ -151,18 +150,19 @@ impl Repository {
         if self.find_checked_out(directory).is_some_and(|known| known == commit) {
             return Ok(false);
         }
-        let (mark, signers) = (directory.join(MARK), self.find_credential("signers").map(Redacted::expose));
+        let (mark, signers) =
+            (directory.join(CHECKOUT_MARKER), self.find_credential("signers").map(Redacted::expose));
         let failed = |error: io::Error| {
             CliError::new(ErrorKind::File, format!("could not write {}", directory.display())).because(error)
         };
         file::make_directory(directory).map_err(failed)?;
-        self.run(directory, &["init", "--quiet"], ASK)?;
+        self.run(directory, &["init", "--quiet"], COMMAND_TIMEOUT)?;
         self.fetch(commit, directory)?;
         signers.map(|signers| self.verify_signature(directory, commit, signers)).transpose()?;
         // Until this commit is accepted, the marker names no commit.
         fs::write(&mark, "").map_err(failed)?;
-        self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
-        self.refuse_links_out(directory)?;
+        self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], COMMAND_TIMEOUT)?;
+        self.refuse_escaping_links(directory)?;
         fs::write(&mark, format!("{} {commit}", self.digest_source())).map_err(failed)?;
         Ok(true)
     }
@@ -173,13 +173,13 @@ impl Repository {
     }
 
     fn find_checked_out(&self, directory: &Path) -> Option<String> {
-        let mark = fs::read_to_string(directory.join(MARK)).ok()?;
+        let mark = fs::read_to_string(directory.join(CHECKOUT_MARKER)).ok()?;
         Some(mark.strip_prefix(&self.digest_source())?.trim().to_owned())
     }
 
     /// The digest of the URL and the signers, so that a checkout is verified again when the signers change.
     fn digest_source(&self) -> String {
-        digest::of(
+        digest::short_sha256(
             [self.url.as_str(), self.find_credential("signers").map_or("", Redacted::expose)]
                 .concat()
                 .as_bytes(),
@@ -188,8 +188,8 @@ impl Repository {
 
     /// Refuses a commit with a symbolic link that points outside the checkout, for example to the secrets of other clusters, and
     /// removes the link.
-    fn refuse_links_out(&self, directory: &Path) -> Result<(), CliError> {
-        let files = self.run(directory, &["ls-files", "--stage", "-z"], ASK)?;
+    fn refuse_escaping_links(&self, directory: &Path) -> Result<(), CliError> {
+        let files = self.run(directory, &["ls-files", "--stage", "-z"], COMMAND_TIMEOUT)?;
         let links =
             files.split('\0').filter_map(|file| Some(file.strip_prefix("120000 ")?.split_once('\t')?.1));
         let root = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
@@ -204,7 +204,11 @@ impl Repository {
             return Ok(());
         }
         out.iter().for_each(|link| drop(fs::remove_file(root.join(link))));
-        let message = format!("{} contains symbolic links that point outside the repository: {}", self.redact_url(), out.join(", "));
+        let message = format!(
+            "{} contains symbolic links that point outside the repository: {}",
+            self.redact_url(),
+            out.join(", ")
+        );
         Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
     }
 
@@ -213,11 +217,12 @@ impl Repository {
     fn fetch(&self, commit: &str, directory: &Path) -> Result<(), CliError> {
         let fetch = |how: &[&str], what: &[&str]| {
             let words = [&["fetch", "--quiet", "--no-tags"], how, &["--", &self.url], what].concat();
-            self.run(directory, &words, FETCH)
+            self.run(directory, &words, FETCH_TIMEOUT)
         };
         let Err(refused) = fetch(&["--depth=1"], &[commit]) else { return Ok(()) };
-        let is_there =
-            || self.run(directory, &["cat-file", "-e", &format!("{commit}^{{commit}}")], ASK).is_ok();
+        let is_there = || {
+            self.run(directory, &["cat-file", "-e", &format!("{commit}^{{commit}}")], COMMAND_TIMEOUT).is_ok()
+        };
         let named = self.reference.as_deref().filter(|name| !is_commit(name)).unwrap_or("HEAD");
         let all = ["+refs/heads/*:refs/nix8s/heads/*", "+refs/tags/*:refs/nix8s/tags/*"];
         let is_fetched = (fetch(&["--depth=1"], &[named]).is_ok() && is_there())
@@ -232,19 +237,23 @@ impl Repository {
     pub fn restore_files(&self, directory: &Path, names: &[String]) -> Result<(), CliError> {
         for name in names {
             let path = format!("./{name}");
-            if self.run(directory, &["checkout", "--quiet", "HEAD", "--", &path], ASK).is_err() {
-                self.run(directory, &["rm", "--quiet", "--force", "--ignore-unmatch", "--", &path], ASK)?;
+            if self.run(directory, &["checkout", "--quiet", "HEAD", "--", &path], COMMAND_TIMEOUT).is_err() {
+                self.run(
+                    directory,
+                    &["rm", "--quiet", "--force", "--ignore-unmatch", "--", &path],
+                    COMMAND_TIMEOUT,
+                )?;
             }
         }
         Ok(())
     }
 
     fn run(&self, directory: &Path, arguments: &[&str], limit: Duration) -> Result<String, CliError> {
-        self.run_with(directory, arguments, limit, &[])
+        self.run_with_environment(directory, arguments, limit, &[])
     }
 
     /// Runs git non-interactively. For the operator, git ignores the system's and the user's Git configuration.
-    fn run_with(
+    fn run_with_environment(
         &self,
         directory: &Path,
         arguments: &[&str],
@@ -323,8 +332,7 @@ impl Repository {
                 })
             }
             None => {
-                let message =
-                    format!("git timed out on {} after {} s", self.redact_url(), limit.as_secs());
+                let message = format!("git timed out on {} after {} s", self.redact_url(), limit.as_secs());
                 Err(CliError::new(ErrorKind::ProgramFailed, message))
             }
         }
@@ -345,7 +353,7 @@ impl Repository {
         Ok(format!("-o StrictHostKeyChecking={check} -o UserKnownHostsFile={}", quote_path(&path)))
     }
 
-    /// Writes the Secret's private key to a file, and returns the path. ssh is told to use no other key.
+    /// Writes the Secret's private key to a file, and returns the path. ssh uses no other key.
     fn write_key(&self, directory: &Path) -> io::Result<Option<TempPath>> {
         let Some(key) = self.find_credential("ssh-privatekey") else { return Ok(None) };
         let path = directory.with_extension("key");

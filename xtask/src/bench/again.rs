@@ -54,6 +54,6 @@ pub fn measure_second_apply(scratch: &Scratch, report: &mut Report) {
         }
     });
     if let Some(cost) = cost.transpose() {
-        report.cost(&what, &cost, LIMIT, None);
+        report.add_cost(&what, &cost, LIMIT, None);
     }
 }

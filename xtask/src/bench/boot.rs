@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use super::Report;
 use super::hosts::NAMESPACES;
-use super::hosts::is_possible;
+use super::hosts::can_run_group;
 use super::scratch::Scratch;
 
 /// Programs that the measurement needs, and the Debian packages that contain them.
@@ -24,7 +24,7 @@ const PROGRAMS: &[(&str, &str)] = &[
 
 /// Runs the measurements, if this computer has the programs.
 pub fn measure_network_boot(scratch: &Scratch, report: &mut Report) {
-    if !is_possible("boot", PROGRAMS) {
+    if !can_run_group("boot", PROGRAMS) {
         return;
     }
     let output = Command::new("unshare")
@@ -37,10 +37,16 @@ pub fn measure_network_boot(scratch: &Scratch, report: &mut Report) {
         .output();
     let output = match output {
         Ok(output) => output,
-        Err(why) => return report.row("the boot server", Err(format!("could not run unshare: {why}")), None),
+        Err(why) => {
+            return report.add_row("the boot server", Err(format!("could not run unshare: {why}")), None);
+        }
     };
     report.add_printed_rows(&String::from_utf8_lossy(&output.stdout));
     if !output.status.success() {
-        report.row("the boot server", Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()), None);
+        report.add_row(
+            "the boot server",
+            Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+            None,
+        );
     }
 }

@@ -38,14 +38,14 @@ const TIMES: usize = 21;
 pub fn compare_log_lengths(scratch: &Scratch, report: &mut Report) {
     let [month, decade] = match measure_readers(scratch) {
         Ok(costs) => costs,
-        Err(why) => return report.row("writing and reading ten years of events", Err(why), None),
+        Err(why) => return report.add_row("writing and reading ten years of events", Err(why), None),
     };
     for (what, (month, decade)) in
         ["web page", "events --last 20", "report"].iter().zip(month.iter().zip(decade))
     {
         for (length, cost) in [("one month", month), ("ten years", &decade)] {
-            report.row(&format!("{what}, {length} of events"), Ok(Figure::Time(cost.time)), None);
-            report.row(
+            report.add_row(&format!("{what}, {length} of events"), Ok(Figure::Time(cost.time)), None);
+            report.add_row(
                 &format!("{what}, {length} of events, peak memory"),
                 Ok(Figure::Bytes(cost.memory)),
                 None,
@@ -55,7 +55,7 @@ pub fn compare_log_lengths(scratch: &Scratch, report: &mut Report) {
         let memory = decade.memory as f64 / month.memory as f64;
         for (kind, ratio) in [("time", decade.time.div_duration_f64(month.time)), ("memory", memory)] {
             let row = format!("{what}: {kind} for ten years, relative to one month");
-            report.row(&row, Ok(Figure::Ratio(ratio)), Some(Figure::Ratio(RATIO_MAX)));
+            report.add_row(&row, Ok(Figure::Ratio(ratio)), Some(Figure::Ratio(RATIO_MAX)));
         }
     }
 }
@@ -70,7 +70,7 @@ fn measure_readers(scratch: &Scratch) -> Result<[[Cost; 3]; 2], Failure> {
     let mut costs: [[Vec<Result<Cost, Failure>>; 3]; 2] = Default::default();
     for _ in 0..TIMES {
         for ((config, state), [page, events, report]) in logs.iter().zip(&mut costs) {
-            let command = |words: &[&str]| scratch.simulated(config, state, words);
+            let command = |words: &[&str]| scratch.simulated_command(config, state, words);
             page.push(Ok(measure_page(command(&["run", "--pace", "0.02"]))?));
             events.push(measure::measure_once(&command(&["events", "--last", "20"]), &[0]));
             report.push(measure::measure_once(&command(&["report"]), &[0]));
@@ -88,15 +88,19 @@ fn measure_readers(scratch: &Scratch) -> Result<[[Cost; 3]; 2], Failure> {
 
 /// Installs and updates a simulated cluster, and repeats the events of the update for each month. Returns the configuration.
 fn write_history(scratch: &Scratch, state: &str, months: usize) -> Result<String, Failure> {
-    let config = scratch.config(state, FLEET);
-    let apply =
-        || measure::measure_once(&scratch.simulated(&config, state, &["apply", "--yes", "--quiet"]), &[0]);
-    let path = scratch.state(state).join(format!("{}.sim/events.jsonl", FLEET.last_cluster()));
+    let config = scratch.write_config(state, FLEET);
+    let apply = || {
+        measure::measure_once(
+            &scratch.simulated_command(&config, state, &["apply", "--yes", "--quiet"]),
+            &[0],
+        )
+    };
+    let path = scratch.state_directory(state).join(format!("{}.sim/events.jsonl", FLEET.last_cluster()));
     let explain = |error: io::Error| format!("{}: {error}", path.display());
     apply()?;
     let installation = fs::read_to_string(&path).map_err(explain)?.lines().count();
     let updated =
-        FLEET.yaml().replace("\"1.34\"", "\"1.35\"") + "policy: { interrupt: true, maxAffected: 20 }\n";
+        FLEET.to_yaml().replace("\"1.34\"", "\"1.35\"") + "policy: { interrupt: true, maxAffected: 20 }\n";
     fs::write(&config, updated).map_err(explain)?;
     apply()?;
     let text = fs::read_to_string(&path).map_err(explain)?;

@@ -19,14 +19,14 @@ pub struct Fleet {
 const FIRST_ADDRESS: u32 = u32::from_be_bytes([172, 16, 0, 10]);
 
 /// The number of machines for which the default pod network has room.
-const USUAL_NETWORK: usize = 256;
+const DEFAULT_NETWORK_MACHINES_MAX: usize = 256;
 
 /// The number of control planes in each cluster.
 const CONTROL_PLANES: usize = 3;
 
 impl Fleet {
     /// The number of machines.
-    pub fn machines(self) -> usize {
+    pub fn machine_count(self) -> usize {
         self.clusters * self.machines_per_cluster + self.extra
     }
 
@@ -36,7 +36,7 @@ impl Fleet {
     }
 
     /// The configuration, as YAML.
-    pub fn yaml(self) -> String {
+    pub fn to_yaml(self) -> String {
         let mut yaml = String::from(TEMPLATES);
         let mut address = FIRST_ADDRESS;
         let mut next = || {
@@ -47,7 +47,7 @@ impl Fleet {
             let name = cluster_name(cluster);
             let vip = next();
             let extra = if cluster + 1 == self.clusters { self.extra } else { 0 };
-            let is_large = self.machines_per_cluster + extra > USUAL_NETWORK;
+            let is_large = self.machines_per_cluster + extra > DEFAULT_NETWORK_MACHINES_MAX;
             let network = if is_large { "    network: { podCidr: 10.64.0.0/10 }\n" } else { "" };
             write!(yaml, "  {name}:\n    distribution: k3s\n    version: \"1.34\"\n    ha: {{ vip: {vip} }}\n{network}    members:\n")
                 .expect("a String takes everything");
@@ -88,8 +88,8 @@ mod tests {
     #[test]
     fn a_fleet_has_as_many_machines_as_it_says() {
         let fleet = Fleet { clusters: 3, machines_per_cluster: 5, extra: 1 };
-        let yaml = fleet.yaml();
-        assert_eq!(yaml.matches("ip: ").count(), fleet.machines() + fleet.clusters);
+        let yaml = fleet.to_yaml();
+        assert_eq!(yaml.matches("ip: ").count(), fleet.machine_count() + fleet.clusters);
         assert_eq!(yaml.matches("node: server").count(), 9);
         assert!(yaml.contains("172.16.0.11"));
     }

@@ -25,10 +25,10 @@ const HOSTS: (usize, usize) = (50, 5);
 const MANY: usize = 200;
 
 /// The limit, as a fraction of the time that Ansible needs to ping the same hosts.
-const OF_ANSIBLE: f64 = 1.0 / 3.0;
+const ANSIBLE_RATIO_MAX: f64 = 1.0 / 3.0;
 
 /// The limit, as a fraction of the time that parallel-ssh needs to run `true`, with new connections.
-const OF_PARALLEL_SSH: f64 = 1.0;
+const PARALLEL_SSH_RATIO_MAX: f64 = 1.0;
 
 /// Programs that the measurement needs, and the Debian packages that contain them.
 const PROGRAMS: &[(&str, &str)] = &[
@@ -47,31 +47,35 @@ type Costs = BTreeMap<(String, String), Vec<Result<Cost, Failure>>>;
 
 /// Runs the measurements, if this computer has the programs.
 pub fn measure_hosts(scratch: &Scratch, report: &mut Report) {
-    if !is_possible("hosts", PROGRAMS) {
+    if !can_run_group("hosts", PROGRAMS) {
         return;
     }
-    match tried(scratch, HOSTS.0, HOSTS.1) {
-        Ok(costs) => compared(costs, report),
-        Err(why) => report.row("looking at 50 hosts", Err(why), None),
+    match run_measurement(scratch, HOSTS.0, HOSTS.1) {
+        Ok(costs) => report_comparison(costs, report),
+        Err(why) => report.add_row("looking at 50 hosts", Err(why), None),
     }
     let what = format!("look at {MANY} hosts");
-    match tried(scratch, MANY, 1) {
+    match run_measurement(scratch, MANY, 1) {
         Ok(costs) => {
             for ((_, how), costs) in costs {
                 let cost = compute_median(costs);
-                report.row(&format!("{what}, {how}"), cost.clone().map(|cost| Figure::Time(cost.time)), None);
+                report.add_row(
+                    &format!("{what}, {how}"),
+                    cost.clone().map(|cost| Figure::Time(cost.time)),
+                    None,
+                );
                 let memory = cost.map(|cost| Figure::Bytes(cost.memory));
-                report.row(&format!("{what}, {how}, peak memory"), memory, None);
+                report.add_row(&format!("{what}, {how}, peak memory"), memory, None);
             }
         }
-        Err(why) => report.row(&what, Err(why), None),
+        Err(why) => report.add_row(&what, Err(why), None),
     }
 }
 
 /// Whether this computer has these programs and can create network namespaces. If not, prints that the group is skipped.
-pub fn is_possible(group: &str, programs: &[(&str, &str)]) -> bool {
+pub fn can_run_group(group: &str, programs: &[(&str, &str)]) -> bool {
     let missing: Vec<&str> =
-        programs.iter().filter(|(program, _)| !is_there(program)).map(|(_, package)| *package).collect();
+        programs.iter().filter(|(program, _)| !is_on_path(program)).map(|(_, package)| *package).collect();
     if !missing.is_empty() {
         println!("SKIPPED {group}: it needs Debian's {}", missing.join(", "));
         return false;
@@ -84,7 +88,7 @@ pub fn is_possible(group: &str, programs: &[(&str, &str)]) -> bool {
     may
 }
 
-fn compared(costs: Costs, report: &mut Report) {
+fn report_comparison(costs: Costs, report: &mut Report) {
     let middles: BTreeMap<_, _> =
         costs.into_iter().map(|(key, costs)| (key, compute_median(costs))).collect();
     let of = |what: &str, how: &str| {
@@ -94,23 +98,23 @@ fn compared(costs: Costs, report: &mut Report) {
     for how in ["cold", "warm"] {
         for what in ["nix8s", "ansible", "parallel-ssh"] {
             let time = of(what, how).map(|cost| Figure::Time(cost.time));
-            report.row(&format!("{what} at 50 hosts, {how}"), time, None);
+            report.add_row(&format!("{what} at 50 hosts, {how}"), time, None);
         }
         let part = |other: &str| {
             let (managed, others) = (of("nix8s", how)?, of(other, how)?);
             Ok(Figure::Ratio(managed.time.as_secs_f64() / others.time.as_secs_f64().max(0.001)))
         };
-        report.row(
+        report.add_row(
             &format!("of what ansible takes, {how}"),
             part("ansible"),
-            Some(Figure::Ratio(OF_ANSIBLE)),
+            Some(Figure::Ratio(ANSIBLE_RATIO_MAX)),
         );
-        let limit = (how == "warm").then_some(Figure::Ratio(OF_PARALLEL_SSH));
-        report.row(&format!("of what parallel-ssh takes, {how}"), part("parallel-ssh"), limit);
+        let limit = (how == "warm").then_some(Figure::Ratio(PARALLEL_SSH_RATIO_MAX));
+        report.add_row(&format!("of what parallel-ssh takes, {how}"), part("parallel-ssh"), limit);
     }
 }
 
-fn tried(scratch: &Scratch, hosts: usize, times: usize) -> Result<Costs, Failure> {
+fn run_measurement(scratch: &Scratch, hosts: usize, times: usize) -> Result<Costs, Failure> {
     let directory = scratch.directory().join(format!("hosts-{hosts}"));
     let me = std::env::current_exe().map_err(|why| format!("where is this program? {why}"))?;
     let output = Command::new("unshare")
@@ -151,7 +155,7 @@ pub fn parse_cost(what: &str, cost: &str) -> Result<Cost, Failure> {
     }
 }
 
-fn is_there(program: &str) -> bool {
+fn is_on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).chain(["/usr/sbin".into()]).any(|directory| directory.join(program).exists())
 }

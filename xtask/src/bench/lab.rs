@@ -28,14 +28,14 @@ pub fn compare_restores(scratch: &Scratch, report: &mut Report) {
     const WHAT: &str = "restore of 10000 objects, relative to the steps by hand";
     let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
     let Some(text) = run_lab_test("clusters", "speed::a_restore", &[&binary]) else { return };
-    report.row(WHAT, read_ratio(text, " times as long"), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
+    report.add_row(WHAT, read_ratio(text, " times as long"), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
 }
 
 /// Counts the bytes that this computer sends when 20 hosts get a system that is in no binary cache.
 pub fn count_sent_bytes(_scratch: &Scratch, report: &mut Report) {
     const WHAT: &str = "bytes sent to update 20 machines, relative to the shared files";
     let Some(text) = run_lab_test("hosts", "peers::twenty_machines", &[]) else { return };
-    report.row(WHAT, read_ratio(text, " times as many"), Some(Figure::Ratio(2.0)));
+    report.add_row(WHAT, read_ratio(text, " times as many"), Some(Figure::Ratio(2.0)));
 }
 
 /// Parses the ratio from the first line that ends with a number and this suffix.
@@ -52,13 +52,13 @@ pub fn measure_charts(scratch: &Scratch, report: &mut Report) {
         let text = text.clone()?;
         text.lines().find_map(|line| line.strip_prefix(label)?.parse().ok()).ok_or(text)
     };
-    report.row(
+    report.add_row(
         "plan with 20 unchanged charts, relative to no charts",
         read("plan with charts: ").map(Figure::Ratio),
         Some(Figure::Ratio(2.0)),
     );
-    report.row("idle run without charts", read("idle without charts: ").map(Figure::PercentOfCore), None);
-    report.row(
+    report.add_row("idle run without charts", read("idle without charts: ").map(Figure::PercentOfCore), None);
+    report.add_row(
         "idle run with 20 charts",
         read("idle with charts: ").map(Figure::PercentOfCore),
         Some(Figure::PercentOfCore(1.0)),
@@ -70,7 +70,7 @@ pub fn measure_evaluation(_scratch: &Scratch, report: &mut Report) {
     for (file, name) in [("nix", "speed::"), ("clusters", "plan_speed::")] {
         match run_lab_test(file, name, &[]) {
             Some(Ok(text)) if text.contains("test result: ok") => report.add_printed_rows(&text),
-            Some(Ok(why) | Err(why)) => report.row(name, Err(why), None),
+            Some(Ok(why) | Err(why)) => report.add_row(name, Err(why), None),
             None => {}
         }
     }

@@ -64,7 +64,7 @@ pub fn measure_once<S: AsRef<str>>(command: &[S], accepted: &[i32]) -> Result<Co
     if !accepted.iter().any(|a| i64::from(*a) == status) {
         let last: Vec<&str> = stderr.lines().rev().take(5).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
-        return Err(format!("{}: exit status {status}: {}", shown(&command), last.join(" | ")));
+        return Err(format!("{}: exit status {status}: {}", format_command(&command), last.join(" | ")));
     }
     Ok(Cost {
         time: Duration::from_nanos(answer["nanos"].as_u64().unwrap_or_default()),
@@ -74,7 +74,7 @@ pub fn measure_once<S: AsRef<str>>(command: &[S], accepted: &[i32]) -> Result<Co
 }
 
 /// A command in short form: the program without its directory.
-fn shown(command: &[&str]) -> String {
+fn format_command(command: &[&str]) -> String {
     let mut words = command.to_vec();
     if let Some(program) = words.first_mut() {
         *program = Path::new(*program).file_name().and_then(|name| name.to_str()).unwrap_or(program);

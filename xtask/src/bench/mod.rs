@@ -33,11 +33,11 @@ const TEN_TIMES: Fleet = Fleet { clusters: 1000, machines_per_cluster: 100, extr
 const GROWTH_MAX: f64 = 12.0;
 
 /// The exit statuses of a successful plan, without and with changes.
-const PLANNED: &[i32] = &[0, 2];
+const PLAN_EXIT_CODES: &[i32] = &[0, 2];
 
 /// The timeout of `apply`, in simulated time, which costs nothing. With five installations at once, a thousand machines take half
 /// a day.
-const LONG: &str = "1000h";
+const APPLY_TIMEOUT: &str = "1000h";
 
 /// The time limit for planning again in a new process, which has to read everything again, as the first plan does.
 const REPLAN_COLD: Duration = Duration::from_secs(1);
@@ -50,11 +50,11 @@ struct Group {
 
 /// All groups, in the order in which they run.
 const GROUPS: &[Group] = &[
-    Group { name: "small", run: small },
-    Group { name: "cold", run: cold },
-    Group { name: "replan", run: replan },
-    Group { name: "converged", run: converged },
-    Group { name: "converging", run: converging },
+    Group { name: "small", run: measure_size_and_startup },
+    Group { name: "cold", run: measure_cold_plan },
+    Group { name: "replan", run: measure_replan },
+    Group { name: "converged", run: measure_converged_fleet },
+    Group { name: "converging", run: measure_convergence },
     Group { name: "events", run: events::compare_log_lengths },
     Group { name: "hosts", run: hosts::measure_hosts },
     Group { name: "again", run: again::measure_second_apply },
@@ -101,7 +101,7 @@ struct Report {
 }
 
 impl Report {
-    fn row(&mut self, what: &str, figure: Result<Figure, Failure>, limit: Option<Figure>) {
+    fn add_row(&mut self, what: &str, figure: Result<Figure, Failure>, limit: Option<Figure>) {
         let row = Row { what: what.to_owned(), figure, limit };
         println!("{row}");
         self.rows += 1;
@@ -112,7 +112,7 @@ impl Report {
     fn add_printed_rows(&mut self, text: &str) {
         for line in text.lines() {
             if let [what, unit, value, limit] = line.split('\t').collect::<Vec<_>>()[..] {
-                self.row(
+                self.add_row(
                     what,
                     Figure::parse(unit, value).ok_or_else(|| "no result".to_owned()),
                     Figure::parse(unit, limit),
@@ -122,12 +122,12 @@ impl Report {
     }
 
     /// Reports a time and a memory size.
-    fn cost(&mut self, what: &str, cost: &Result<Cost, Failure>, time: Duration, memory: Option<u64>) {
+    fn add_cost(&mut self, what: &str, cost: &Result<Cost, Failure>, time: Duration, memory: Option<u64>) {
         let figure = cost.clone().map(|cost| Figure::Time(cost.time));
-        self.row(what, figure, Some(Figure::Time(time)));
+        self.add_row(what, figure, Some(Figure::Time(time)));
         if let Ok(cost) = cost {
-            self.row(&format!("{what}, processor time"), Ok(Figure::Time(cost.processor)), None);
-            self.row(
+            self.add_row(&format!("{what}, processor time"), Ok(Figure::Time(cost.processor)), None);
+            self.add_row(
                 &format!("{what}, peak memory"),
                 Ok(Figure::Bytes(cost.memory)),
                 memory.map(Figure::Bytes),
@@ -140,14 +140,14 @@ impl Report {
 const MIB: u64 = 1024 * 1024;
 
 /// Measures the size of the binary and its startup.
-fn small(scratch: &Scratch, report: &mut Report) {
-    report.row(
+fn measure_size_and_startup(scratch: &Scratch, report: &mut Report) {
+    report.add_row(
         "size of the stripped binary",
         scratch.binary_size().map(Figure::Bytes),
         Some(Figure::Bytes(25 * MIB)),
     );
     let version = measure::measure_median(21, &[scratch.binary(), "--version"], &[0]);
-    report.row(
+    report.add_row(
         "nix8s --version",
         version.map(|cost| Figure::Time(cost.time)),
         Some(Figure::Time(Duration::from_millis(10))),
@@ -155,24 +155,27 @@ fn small(scratch: &Scratch, report: &mut Report) {
 }
 
 /// Measures reading and planning without state or cache.
-fn cold(scratch: &Scratch, report: &mut Report) {
+fn measure_cold_plan(scratch: &Scratch, report: &mut Report) {
     let mut times = Vec::new();
     for (fleet, times_run, limit, memory) in [
         (MANY, 5, Duration::from_millis(300), Some(300 * MIB)),
         (TEN_TIMES, 3, Duration::from_secs(3), Some(350 * MIB)),
     ] {
-        let config = scratch.config("cold", fleet);
-        let what = format!("validate {} machines in {} clusters", fleet.machines(), fleet.clusters);
+        let config = scratch.write_config("cold", fleet);
+        let what = format!("validate {} machines in {} clusters", fleet.machine_count(), fleet.clusters);
         let validate = measure::measure_median(times_run, &scratch.command(&config, &["validate"]), &[0]);
-        report.cost(&what, &validate, limit, memory);
-        let what = format!("plan {} blank machines in {} clusters", fleet.machines(), fleet.clusters);
+        report.add_cost(&what, &validate, limit, memory);
+        let what = format!("plan {} blank machines in {} clusters", fleet.machine_count(), fleet.clusters);
         let mut plans = Vec::new();
         for _ in 0..times_run {
-            scratch.forget("cold");
-            plans.push(measure::measure_once(&scratch.simulated(&config, "cold", &["plan"]), PLANNED));
+            scratch.delete_state("cold");
+            plans.push(measure::measure_once(
+                &scratch.simulated_command(&config, "cold", &["plan"]),
+                PLAN_EXIT_CODES,
+            ));
         }
         let plan = measure::compute_median(plans);
-        report.cost(&what, &plan, limit, memory);
+        report.add_cost(&what, &plan, limit, memory);
         times.push([validate, plan]);
     }
     for (which, name) in ["validate", "plan"].iter().enumerate() {
@@ -181,47 +184,58 @@ fn cold(scratch: &Scratch, report: &mut Report) {
                 .clone()
                 .map(|many| Figure::Ratio(many.time.as_secs_f64() / few.time.as_secs_f64()))
         });
-        report.row(&format!("{name}: ten times the machines cost"), ratio, Some(Figure::Ratio(GROWTH_MAX)));
+        report.add_row(
+            &format!("{name}: ten times the machines cost"),
+            ratio,
+            Some(Figure::Ratio(GROWTH_MAX)),
+        );
     }
 }
 
 /// Measures one pass of the reconciliation loop over ten thousand unchanged machines, within one process.
-fn replan(_scratch: &Scratch, report: &mut Report) {
+fn measure_replan(_scratch: &Scratch, report: &mut Report) {
     let took = scratch::run_example("replan");
     let figure = |name: &str| {
         let nanos = took.clone().map(|document| document[name].as_u64().unwrap_or(u64::MAX));
         nanos.map(|nanos| Figure::Time(Duration::from_nanos(nanos)))
     };
     let what = "plan and check again, 10000 machines without change, in the same process";
-    report.row(what, figure("planNanos"), Some(Figure::Time(Duration::from_millis(200))));
-    report.row("the same, including reading the event log and probing simulated machines", figure("runNanos"), None);
+    report.add_row(what, figure("planNanos"), Some(Figure::Time(Duration::from_millis(200))));
+    report.add_row(
+        "the same, including reading the event log and probing simulated machines",
+        figure("runNanos"),
+        None,
+    );
 }
 
 /// Measures ten thousand converged machines: probing them, planning again, and adding a machine.
-fn converged(scratch: &Scratch, report: &mut Report) {
-    let config = scratch.config("many", MANY);
+fn measure_converged_fleet(scratch: &Scratch, report: &mut Report) {
+    let config = scratch.write_config("many", MANY);
     for cluster in 0..MANY.clusters {
         let cluster = fleet::cluster_name(cluster);
-        let apply =
-            scratch.simulated(&config, "many", &["apply", &cluster, "--yes", "--quiet", "--timeout", LONG]);
+        let apply = scratch.simulated_command(
+            &config,
+            "many",
+            &["apply", &cluster, "--yes", "--quiet", "--timeout", APPLY_TIMEOUT],
+        );
         if let Err(why) = measure::measure_once(&apply, &[0]) {
-            report.row("converging 100 clusters, to measure on", Err(why), None);
+            report.add_row("converging 100 clusters, to measure on", Err(why), None);
             return;
         }
     }
-    let status = measure::measure_median(11, &scratch.simulated(&config, "many", &["status"]), &[0]);
-    report.cost("status of 10000 machines", &status, Duration::from_millis(150), None);
+    let status = measure::measure_median(11, &scratch.simulated_command(&config, "many", &["status"]), &[0]);
+    report.add_cost("status of 10000 machines", &status, Duration::from_millis(150), None);
     let plan = measure::measure_median(
         11,
-        &scratch.simulated(&config, "many", &["plan", "--detailed-exitcode"]),
+        &scratch.simulated_command(&config, "many", &["plan", "--detailed-exitcode"]),
         &[0],
     );
     // This opens a hundred simulated worlds, which the loop never does: the promise is about planning, see
     // `replan`.
-    report.cost("plan again in a new process, 10000 machines without change", &plan, REPLAN_COLD, None);
-    let more = scratch.config("many-and-one", Fleet { extra: 1, ..MANY });
-    let touched = scratch.machines_with_steps(&more, "many");
-    report.row(
+    report.add_cost("plan again in a new process, 10000 machines without change", &plan, REPLAN_COLD, None);
+    let more = scratch.write_config("many-and-one", Fleet { extra: 1, ..MANY });
+    let touched = scratch.count_machines_with_steps(&more, "many");
+    report.add_row(
         "machines with steps after adding one machine to 10000",
         touched.map(Figure::Count),
         Some(Figure::Count(1)),
@@ -229,22 +243,22 @@ fn converged(scratch: &Scratch, report: &mut Report) {
 }
 
 /// Measures creating a cluster from blank machines.
-fn converging(scratch: &Scratch, report: &mut Report) {
+fn measure_convergence(scratch: &Scratch, report: &mut Report) {
     let mut times = Vec::new();
     for (machines, times_run) in [(1000, 3), (4500, 1)] {
         let fleet = Fleet { clusters: 1, machines_per_cluster: machines, extra: 0 };
         let state = format!("converge-{machines}");
-        let config = scratch.config(&state, fleet);
+        let config = scratch.write_config(&state, fleet);
         let mut costs = Vec::new();
         for _ in 0..times_run {
-            scratch.forget(&state);
-            let apply = ["apply", &fleet.last_cluster(), "--yes", "--quiet", "--timeout", LONG];
-            costs.push(measure::measure_once(&scratch.simulated(&config, &state, &apply), &[0]));
+            scratch.delete_state(&state);
+            let apply = ["apply", &fleet.last_cluster(), "--yes", "--quiet", "--timeout", APPLY_TIMEOUT];
+            costs.push(measure::measure_once(&scratch.simulated_command(&config, &state, &apply), &[0]));
         }
         times.push(measure::compute_median(costs));
     }
     let limit = Duration::from_secs(10);
-    report.cost("converging 1000 machines from blank", &times[0], limit, None);
+    report.add_cost("converging 1000 machines from blank", &times[0], limit, None);
     let five_times = times[0].as_ref().map_or(limit, |cost| cost.time) * 5;
-    report.cost("converging 4500 machines from blank", &times[1], five_times, None);
+    report.add_cost("converging 4500 machines from blank", &times[1], five_times, None);
 }

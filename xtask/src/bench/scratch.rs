@@ -23,7 +23,7 @@ pub struct Scratch {
 impl Scratch {
     /// Creates the directory and finds the binary.
     pub fn new() -> Result<Self, Failure> {
-        let binary = built("published")?.join("nix8s");
+        let binary = find_profile_directory("published")?.join("nix8s");
         if !binary.is_file() {
             return Err(format!("there is no {}: run `make bench`", binary.display()));
         }
@@ -48,9 +48,9 @@ impl Scratch {
     }
 
     /// Writes a fleet's configuration and returns its path.
-    pub fn config(&self, name: &str, fleet: Fleet) -> String {
-        let path = self.directory.join(format!("{name}-{}.yaml", fleet.machines()));
-        fs::write(&path, fleet.yaml()).expect("the directory was just created");
+    pub fn write_config(&self, name: &str, fleet: Fleet) -> String {
+        let path = self.directory.join(format!("{name}-{}.yaml", fleet.machine_count()));
+        fs::write(&path, fleet.to_yaml()).expect("the directory was just created");
         path.to_string_lossy().into_owned()
     }
 
@@ -60,30 +60,30 @@ impl Scratch {
     }
 
     /// The command line that runs the binary in a simulation without faults, using the state directory with this name.
-    pub fn simulated(&self, config: &str, state: &str, words: &[&str]) -> Vec<String> {
-        let state = self.state(state).to_string_lossy().into_owned();
+    pub fn simulated_command(&self, config: &str, state: &str, words: &[&str]) -> Vec<String> {
+        let state = self.state_directory(state).to_string_lossy().into_owned();
         let mut command = self.command(config, &["--state-dir", &state, "--simulate", "--seed", "1"]);
         command.extend(words);
         command.into_iter().map(str::to_owned).collect()
     }
 
     /// Deletes the state directory with this name.
-    pub fn forget(&self, state: &str) {
-        let state = self.state(state);
+    pub fn delete_state(&self, state: &str) {
+        let state = self.state_directory(state);
         if state.exists() {
             fs::remove_dir_all(state).expect("the benchmark made the state");
         }
     }
 
     /// The path of the state directory with this name.
-    pub fn state(&self, name: &str) -> PathBuf {
+    pub fn state_directory(&self, name: &str) -> PathBuf {
         self.directory.join(format!("state-{name}"))
     }
 
     /// The number of machines for which a plan has steps, now or later, except writing membership data (hosts
     /// and peers change on every machine of the cluster).
-    pub fn machines_with_steps(&self, config: &str, state: &str) -> Result<usize, Failure> {
-        let command = self.simulated(config, state, &["-o", "json", "plan"]);
+    pub fn count_machines_with_steps(&self, config: &str, state: &str) -> Result<usize, Failure> {
+        let command = self.simulated_command(config, state, &["-o", "json", "plan"]);
         let output = Command::new(&command[0])
             .args(&command[1..])
             .stdin(Stdio::null())
@@ -91,7 +91,7 @@ impl Scratch {
             .map_err(|e| format!("could not run plan: {e}"))?;
         let plan: Value = serde_json::from_slice(&output.stdout).map_err(|e| format!("plan -o json: {e}"))?;
         let mut machines = BTreeSet::new();
-        subjects(&plan, &mut machines);
+        collect_step_machines(&plan, &mut machines);
         if machines.is_empty() { Err("the plan has no steps".to_owned()) } else { Ok(machines.len()) }
     }
 }
@@ -104,16 +104,16 @@ impl Drop for Scratch {
 }
 
 /// Collects the machines of every step anywhere in a plan document. A step's id is `<kind>:<machine>`.
-fn subjects(document: &Value, machines: &mut BTreeSet<String>) {
+fn collect_step_machines(document: &Value, machines: &mut BTreeSet<String>) {
     match document {
         Value::Object(fields) => {
             let id = fields.get("id").and_then(Value::as_str).and_then(|id| id.split_once(':'));
             if let Some((_, machine)) = id.filter(|(kind, _)| *kind != "write-membership") {
                 machines.insert(machine.to_owned());
             }
-            fields.values().for_each(|value| subjects(value, machines));
+            fields.values().for_each(|value| collect_step_machines(value, machines));
         }
-        Value::Array(values) => values.iter().for_each(|value| subjects(value, machines)),
+        Value::Array(values) => values.iter().for_each(|value| collect_step_machines(value, machines)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
@@ -129,7 +129,7 @@ pub fn run_example(name: &str) -> Result<Value, Failure> {
 pub fn build_program(name: &str) -> Result<PathBuf, Failure> {
     let output = run_cargo(&["build", "--release", "-p", name])?;
     if output.status.success() {
-        Ok(built("release")?.join(name))
+        Ok(find_profile_directory("release")?.join(name))
     } else {
         Err(format!("could not build {name}: {}", String::from_utf8_lossy(&output.stderr)))
     }
@@ -149,7 +149,7 @@ pub fn run_cargo(arguments: &[&str]) -> Result<Output, Failure> {
 }
 
 /// The target directory of a Cargo profile.
-fn built(profile: &str) -> Result<PathBuf, Failure> {
+fn find_profile_directory(profile: &str) -> Result<PathBuf, Failure> {
     // xtask itself is in `<target>/debug`.
     let me = std::env::current_exe().map_err(|e| format!("where is this program? {e}"))?;
     let target = me.parent().and_then(Path::parent).ok_or("this program is not in a target directory")?;
@@ -167,7 +167,10 @@ mod tests {
         let steps =
             json!([{ "id": "write-membership:a" }, { "id": "install:b" }, { "id": "generate-secrets" }]);
         let mut machines = BTreeSet::new();
-        subjects(&json!({ "plans": [{ "steps": steps, "forecast": [{ "id": "join:b" }] }] }), &mut machines);
+        collect_step_machines(
+            &json!({ "plans": [{ "steps": steps, "forecast": [{ "id": "join:b" }] }] }),
+            &mut machines,
+        );
         assert_eq!(machines, BTreeSet::from(["b".to_owned()]));
     }
 }

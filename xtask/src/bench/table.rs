@@ -42,7 +42,7 @@ impl Figure {
 
     /// A number for comparisons; only figures of the same kind are compared.
     #[expect(clippy::cast_precision_loss, reason = "bytes and counts here are far below 2^52")]
-    fn size(&self) -> f64 {
+    fn as_f64(&self) -> f64 {
         match self {
             Self::Time(time) => time.as_secs_f64(),
             Self::Bytes(bytes) => *bytes as f64,
@@ -58,7 +58,7 @@ impl fmt::Display for Figure {
         let text = match self {
             Self::Time(time) if time.as_secs() >= 1 => format!("{:.2} s", time.as_secs_f64()),
             Self::Time(time) => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
-            Self::Bytes(_) => format!("{:.1} MiB", self.size() / MIB),
+            Self::Bytes(_) => format!("{:.1} MiB", self.as_f64() / MIB),
             Self::Ratio(ratio) => format!("{ratio:.2} times"),
             Self::PercentOfCore(percent) => format!("{percent:.2} % CPU"),
             Self::Count(count) => count.to_string(),
@@ -73,7 +73,7 @@ impl Row {
         match (&self.figure, &self.limit) {
             (Err(_), _) => false,
             (Ok(_), None) => true,
-            (Ok(figure), Some(limit)) => figure.size() <= limit.size(),
+            (Ok(figure), Some(limit)) => figure.as_f64() <= limit.as_f64(),
         }
     }
 }

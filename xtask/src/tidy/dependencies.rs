@@ -184,24 +184,24 @@ const OUT_OF_REACH_OF_CORE: &[&str] =
 
 /// Complains about dependencies that a crate may not have, and about allowed ones that are not used.
 pub fn check(repository: &Repository) -> Vec<String> {
-    let mut complaints = match metadata() {
-        Ok(metadata) => direct(&metadata, ALLOWED),
+    let mut complaints = match read_metadata() {
+        Ok(metadata) => check_direct_dependencies(&metadata, ALLOWED),
         Err(why) => vec![format!("cargo metadata: {why}")],
     };
     match repository.file("Cargo.lock") {
         Some(lock) => {
-            let reached = closure(&lock.text, ALLOWED[0].package, ALLOWED[0].others);
+            let reached = find_transitive_dependencies(&lock.text, ALLOWED[0].package, ALLOWED[0].others);
             for name in OUT_OF_REACH_OF_CORE.iter().filter(|name| reached.contains(**name)) {
                 complaints.push(format!("nix8s-core reaches {name} through its dependencies"));
             }
         }
         None => complaints.push("there is no Cargo.lock".to_owned()),
     }
-    complaints.extend(reasons(repository));
+    complaints.extend(check_reasons(repository));
     complaints
 }
 
-fn metadata() -> Result<Value, String> {
+fn read_metadata() -> Result<Value, String> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let arguments = ["metadata", "--format-version", "1", "--no-deps", "--offline"];
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
@@ -217,7 +217,7 @@ fn metadata() -> Result<Value, String> {
 }
 
 /// Compares the direct dependencies of each package with the allowed ones.
-fn direct(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
+fn check_direct_dependencies(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
     let packages: Vec<&Value> = metadata["packages"].as_array().into_iter().flatten().collect();
     let managed: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
     let mut complaints = Vec::new();
@@ -254,7 +254,7 @@ fn direct(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
 
 /// The transitive dependencies of a package through these direct dependencies, according to the lock file. The lock file adds the
 /// version to a name that has several versions: ` "digest 0.11.3",`.
-fn closure<'a>(lock: &'a str, package: &str, roots: &[&str]) -> BTreeSet<&'a str> {
+fn find_transitive_dependencies<'a>(lock: &'a str, package: &str, roots: &[&str]) -> BTreeSet<&'a str> {
     let mut graph: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for entry in lock.split("[[package]]").skip(1) {
         let value = |key: &str| {
@@ -282,7 +282,7 @@ fn closure<'a>(lock: &'a str, package: &str, roots: &[&str]) -> BTreeSet<&'a str
 }
 
 /// Requires that third-party dependencies of the workspace have a reason.
-fn reasons(repository: &Repository) -> Vec<String> {
+fn check_reasons(repository: &Repository) -> Vec<String> {
     /// Crates that every Rust programmer knows.
     const OBVIOUS: &[&str] = &["proptest", "serde", "serde_json", "thiserror", "tokio", "futures-util"];
     let Some(manifest) = repository.file("Cargo.toml") else {
@@ -308,7 +308,7 @@ mod tests {
 
     fn complaints(dependencies: &Value) -> Vec<String> {
         let packages = json!([{ "name": "a", "dependencies": dependencies }]);
-        direct(&json!({ "packages": packages }), ONLY)
+        check_direct_dependencies(&json!({ "packages": packages }), ONLY)
     }
 
     #[test]
@@ -325,7 +325,10 @@ mod tests {
         let allowed = [row("a", &["lab"]), row("lab", &[])];
         let with = |kind: Value| {
             let a = json!({ "name": "a", "dependencies": [{ "name": "lab", "kind": kind }] });
-            direct(&json!({ "packages": [a, { "name": "lab", "dependencies": [] }] }), &allowed)
+            check_direct_dependencies(
+                &json!({ "packages": [a, { "name": "lab", "dependencies": [] }] }),
+                &allowed,
+            )
         };
         assert_eq!(with(json!("dev")), Vec::<String>::new());
         assert_eq!(with(Value::Null)[0], "a depends on lab, which it may not");
@@ -364,7 +367,10 @@ dependencies = [
 ]
 "#;
         // Dependencies of its tests do not count, nor do those of another version of a package.
-        assert_eq!(closure(lock, "core", &["b", "c"]), BTreeSet::from(["b", "c", "tokio"]));
+        assert_eq!(
+            find_transitive_dependencies(lock, "core", &["b", "c"]),
+            BTreeSet::from(["b", "c", "tokio"])
+        );
     }
 
     #[test]
@@ -372,7 +378,7 @@ dependencies = [
         let manifest =
             "[workspace.dependencies]\nclap = \"4\" # the command line\nmio = \"1\"\n\n[profile.dev]\n";
         assert_eq!(
-            reasons(&with(&[("Cargo.toml", manifest)])),
+            check_reasons(&with(&[("Cargo.toml", manifest)])),
             ["Cargo.toml: mio does not say why it is here"]
         );
     }

@@ -10,7 +10,7 @@ const EXEMPT: &[&str] = &["report/sample.rs"];
 /// Complains about `json!` in code that prints output.
 pub fn check(repository: &Repository) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in repository.ending(".rs").filter(|file| !file.path.ends_with("/tests.rs")) {
+    for file in repository.files_with_suffix(".rs").filter(|file| !file.path.ends_with("/tests.rs")) {
         let Some(path) = file.path.strip_prefix("crates/nix8s/src/") else { continue };
         let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
         if !is_in(&PRINTING) || is_in(EXEMPT) {

@@ -9,10 +9,10 @@ use crate::repository::Repository;
 /// Complains about relative links to files, directories and headings that do not exist.
 pub fn check(repository: &Repository) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in repository.ending(".md") {
+    for file in repository.files_with_suffix(".md") {
         for (line, number) in prose_lines(&file.text) {
             for target in find_link_targets(line) {
-                if let Some(why) = wrong(repository, &file.path, target) {
+                if let Some(why) = find_link_problem(repository, &file.path, target) {
                     complaints.push(format!("{}:{number}: {target}: {why}", file.path));
                 }
             }
@@ -36,19 +36,19 @@ pub fn find_link_targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split_once(')').map(|(target, _)| target))
 }
 
-fn wrong(repository: &Repository, from: &str, target: &str) -> Option<&'static str> {
+fn find_link_problem(repository: &Repository, from: &str, target: &str) -> Option<&'static str> {
     if target.contains("://") || target.starts_with("mailto:") {
         return None;
     }
     let (path, heading) = target.split_once('#').unwrap_or((target, ""));
-    let path = if path.is_empty() { PathBuf::from(from) } else { relative_to(from, path) };
+    let path = if path.is_empty() { PathBuf::from(from) } else { resolve_link(from, path) };
     let name = path.to_string_lossy();
     let Some(file) = repository.file(&name) else {
         let directory = format!("{name}/");
         let is_directory = repository.files.iter().any(|file| file.path.starts_with(&directory));
         return if is_directory && heading.is_empty() { None } else { Some("there is no such file") };
     };
-    if heading.is_empty() || headings(&file.text).any(|found| found == heading) {
+    if heading.is_empty() || heading_anchors(&file.text).any(|found| found == heading) {
         None
     } else {
         Some("there is no such heading")
@@ -56,7 +56,7 @@ fn wrong(repository: &Repository, from: &str, target: &str) -> Option<&'static s
 }
 
 /// Resolves a path in a document, relative to the root.
-pub fn relative_to(from: &str, path: &str) -> PathBuf {
+pub fn resolve_link(from: &str, path: &str) -> PathBuf {
     let mut found = Path::new(from).parent().unwrap_or(Path::new("")).to_owned();
     for part in Path::new(path).components() {
         match part {
@@ -72,7 +72,7 @@ pub fn relative_to(from: &str, path: &str) -> PathBuf {
 
 /// Anchors of a document's headings, as code hosts generate them: lower case, dashes for spaces, no
 /// punctuation.
-fn headings(text: &str) -> impl Iterator<Item = String> {
+fn heading_anchors(text: &str) -> impl Iterator<Item = String> {
     prose_lines(text).filter(|(line, _)| line.starts_with('#')).map(|(line, _)| {
         let title = line.trim_start_matches('#').trim().to_lowercase();
         let kept = title.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));

@@ -16,32 +16,32 @@ const ROWS: &[(&str, &[&str])] = &[
 
 /// Complains about source files that are not compiled, and about rows that are missing in their list.
 pub fn check(repository: &Repository) -> Vec<String> {
-    let mut complaints = orphans(repository);
+    let mut complaints = find_orphans(repository);
     for (directory, others) in ROWS {
-        rows(repository, directory, others, &mut complaints);
+        check_rows(repository, directory, others, &mut complaints);
     }
     complaints
 }
 
-fn orphans(repository: &Repository) -> Vec<String> {
+fn find_orphans(repository: &Repository) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in repository.ending(".rs").filter(|file| file.path.contains("/src/")) {
-        orphan(repository, file, &mut complaints);
+    for file in repository.files_with_suffix(".rs").filter(|file| file.path.contains("/src/")) {
+        check_module_is_declared(repository, file, &mut complaints);
     }
     complaints
 }
 
 /// The directory of a path, and its name without the extension.
-fn parts(path: &str) -> (&str, &str) {
+fn split_path(path: &str) -> (&str, &str) {
     let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
     (directory, name.trim_end_matches(".rs"))
 }
 
-fn orphan(repository: &Repository, file: &File, complaints: &mut Vec<String>) {
-    let (directory, name) = parts(&file.path);
+fn check_module_is_declared(repository: &Repository, file: &File, complaints: &mut Vec<String>) {
+    let (directory, name) = split_path(&file.path);
     let (directory, module) = match name {
         "lib" | "main" => return,
-        "mod" => parts(directory),
+        "mod" => split_path(directory),
         other => (directory, other),
     };
     if directory.ends_with("/src/bin") {
@@ -57,14 +57,14 @@ fn orphan(repository: &Repository, file: &File, complaints: &mut Vec<String>) {
     }
 }
 
-fn rows(repository: &Repository, directory: &str, others: &[&str], complaints: &mut Vec<String>) {
+fn check_rows(repository: &Repository, directory: &str, others: &[&str], complaints: &mut Vec<String>) {
     let list = format!("{directory}/mod.rs");
     let Some(list) = repository.file(&list) else {
         complaints.push(format!("{list}: there is no such list"));
         return;
     };
-    for file in repository.ending(".rs") {
-        let (within, name) = parts(&file.path);
+    for file in repository.files_with_suffix(".rs") {
+        let (within, name) = split_path(&file.path);
         if within != directory || name == "mod" || others.contains(&name) {
             continue;
         }
@@ -87,9 +87,9 @@ mod tests {
         let lib = ("a/src/lib.rs", "//! A.\nmod b;\nmod c;\n");
         let repository =
             with(&[lib, ("a/src/b.rs", ""), ("a/src/c/mod.rs", "mod d;\n"), ("a/src/c/d.rs", "")]);
-        assert_eq!(orphans(&repository), Vec::<String>::new());
+        assert_eq!(find_orphans(&repository), Vec::<String>::new());
         let repository = with(&[lib, ("a/src/b.rs", ""), ("a/src/c/mod.rs", ""), ("a/src/c/d.rs", "")]);
-        assert_eq!(orphans(&repository).len(), 1);
+        assert_eq!(find_orphans(&repository).len(), 1);
     }
 
     #[test]
@@ -97,9 +97,9 @@ mod tests {
         let list = ("x/src/verb/mod.rs", "mod plan;\nmod shared;\nconst VERBS: &[Verb] = &[plan::VERB];\n");
         let files = [list, ("x/src/verb/plan.rs", ""), ("x/src/verb/shared.rs", "")];
         let mut complaints = Vec::new();
-        rows(&with(&files), "x/src/verb", &["shared"], &mut complaints);
+        check_rows(&with(&files), "x/src/verb", &["shared"], &mut complaints);
         assert_eq!(complaints, Vec::<String>::new());
-        rows(&with(&files), "x/src/verb", &[], &mut complaints);
+        check_rows(&with(&files), "x/src/verb", &[], &mut complaints);
         assert_eq!(complaints.len(), 1);
     }
 }

@@ -8,12 +8,12 @@ use crate::repository::Repository;
 /// Documents about the code. Other documents name files of users and machines.
 const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/development/decisions.md"];
 /// The directory of build results, which is not in the repository.
-const MADE: &str = "target/";
+const BUILD_DIRECTORY: &str = "target/";
 
 /// Complains about paths in backticks that do not exist. They may be relative to any directory:
 /// `plan/check.rs`.
 pub fn check(repository: &Repository) -> Vec<String> {
-    let known = known(repository);
+    let known = collect_known_paths(repository);
     let mut complaints = Vec::new();
     for file in DOCUMENTS.iter().filter_map(|name| repository.file(name)) {
         for (line, number) in prose_lines(&file.text) {
@@ -28,11 +28,11 @@ pub fn check(repository: &Repository) -> Vec<String> {
 fn is_path(word: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '.' | '-' | '_');
     let is_named = word.contains('/') || word.ends_with(".rs");
-    is_named && !word.starts_with('/') && !word.starts_with(MADE) && word.chars().all(is_plain)
+    is_named && !word.starts_with('/') && !word.starts_with(BUILD_DIRECTORY) && word.chars().all(is_plain)
 }
 
 /// The paths of all files and directories, relative to each of their ancestors.
-fn known(repository: &Repository) -> BTreeSet<&str> {
+fn collect_known_paths(repository: &Repository) -> BTreeSet<&str> {
     let mut known = BTreeSet::new();
     for file in &repository.files {
         let path = file.path.as_str();

@@ -19,20 +19,19 @@ pub fn check(repository: &Repository) -> Vec<String> {
     let mut complaints = Vec::new();
     for file in &repository.files {
         if file.path.ends_with(".rs") {
-            source(file, &mut complaints);
+            check_rust_source(file, &mut complaints);
         }
         let is_snapshot = file.path.contains("/tests/") && !file.path.ends_with(".rs");
         if !VERBATIM.iter().any(|ending| file.path.ends_with(ending)) && !is_snapshot {
-            lines(file, &mut complaints);
+            check_line_ends(file, &mut complaints);
         }
     }
     complaints
 }
 
-fn source(file: &File, complaints: &mut Vec<String>) {
+fn check_rust_source(file: &File, complaints: &mut Vec<String>) {
     if !file.text.starts_with("//! ") {
-        complaints
-            .push(format!("{}: does not begin with a `//!` sentence that states its topic", file.path));
+        complaints.push(format!("{}: does not begin with a `//!` sentence that states its topic", file.path));
     }
     let (path, clocks) = NO_CLOCK;
     if file.path == path && clocks.iter().any(|clock| file.text.contains(clock)) {
@@ -45,7 +44,7 @@ fn source(file: &File, complaints: &mut Vec<String>) {
     }
 }
 
-fn lines(file: &File, complaints: &mut Vec<String>) {
+fn check_line_ends(file: &File, complaints: &mut Vec<String>) {
     for (line, number) in file.text.lines().zip(1..) {
         if line.ends_with([' ', '\t']) {
             complaints.push(format!("{}:{number}: blanks at the end of the line", file.path));

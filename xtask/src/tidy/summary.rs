@@ -2,7 +2,7 @@
 
 use super::links::find_link_targets;
 use super::links::prose_lines;
-use super::links::relative_to;
+use super::links::resolve_link;
 use crate::repository::Repository;
 
 /// The path of the table of contents.
@@ -15,10 +15,11 @@ pub fn check(repository: &Repository) -> Vec<String> {
     };
     let named: Vec<String> = prose_lines(&summary.text)
         .flat_map(|(line, _)| find_link_targets(line))
-        .map(|target| relative_to(SUMMARY, target).to_string_lossy().into_owned())
+        .map(|target| resolve_link(SUMMARY, target).to_string_lossy().into_owned())
         .collect();
-    let pages =
-        repository.ending(".md").filter(|file| file.path.starts_with("docs/") && file.path != SUMMARY);
+    let pages = repository
+        .files_with_suffix(".md")
+        .filter(|file| file.path.starts_with("docs/") && file.path != SUMMARY);
     pages
         .filter_map(|page| match named.iter().filter(|name| **name == page.path).count() {
             0 => Some(format!("{}: {SUMMARY} does not name it", page.path)),

@@ -19,14 +19,14 @@ const TABLES: &[Table] = &[
         document: "docs/concepts/plan.md",
         begins: "pub fn as_str(",
         ends: "\n    }\n",
-        name: |line| quoted(line).map(|name| format!("| `{name}` |")),
+        name: |line| find_quoted(line).map(|name| format!("| `{name}` |")),
     },
     Table {
         source: "crates/nix8s-core/src/plan/rule.rs",
         document: "docs/concepts/plan.md",
         begins: "pub const RULES",
         ends: "};",
-        name: |line| quoted(line).map(|name| format!("| **{name}** |")),
+        name: |line| find_quoted(line).map(|name| format!("| **{name}** |")),
     },
     Table {
         source: "crates/nix8s/src/error.rs",
@@ -39,10 +39,10 @@ const TABLES: &[Table] = &[
 
 /// Complains about names that are missing in a document.
 pub fn check(repository: &Repository) -> Vec<String> {
-    TABLES.iter().flat_map(|table| missing(repository, table)).collect()
+    TABLES.iter().flat_map(|table| check_table(repository, table)).collect()
 }
 
-fn missing(repository: &Repository, table: &Table) -> Vec<String> {
+fn check_table(repository: &Repository, table: &Table) -> Vec<String> {
     let Some(source) = repository.file(table.source) else {
         return vec![format!("{}: there is no such file", table.source)];
     };
@@ -60,7 +60,7 @@ fn missing(repository: &Repository, table: &Table) -> Vec<String> {
 }
 
 /// The text between quotes.
-fn quoted(line: &str) -> Option<String> {
+fn find_quoted(line: &str) -> Option<String> {
     line.split('"').nth(1).map(str::to_owned)
 }
 
@@ -76,8 +76,8 @@ mod tests {
             "pub fn as_str(self) {\n        Self::LeaveEtcd => \"leave-etcd\",\n        Self::Join => \"join\",\n    }\n",
         );
         let whole = with(&[source, ("docs/concepts/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
-        assert_eq!(missing(&whole, &TABLES[0]), Vec::<String>::new());
+        assert_eq!(check_table(&whole, &TABLES[0]), Vec::<String>::new());
         let part = with(&[source, ("docs/concepts/plan.md", "| `join` | b |\n")]);
-        assert_eq!(missing(&part, &TABLES[0]).len(), 1);
+        assert_eq!(check_table(&part, &TABLES[0]).len(), 1);
     }
 }

@@ -82,10 +82,10 @@ const NOT_COMMENTED: &[&str] = &[
 
 /// Complains about such words.
 pub fn check(repository: &Repository) -> Vec<String> {
-    repository.files.iter().flat_map(|file| [in_prose(file), in_comments(file)].concat()).collect()
+    repository.files.iter().flat_map(|file| [check_prose(file), check_comments(file)].concat()).collect()
 }
 
-fn in_prose(file: &File) -> Vec<String> {
+fn check_prose(file: &File) -> Vec<String> {
     let is_program =
         file.path.starts_with("crates/nix8s") && file.path.contains("/src/") && file.path.ends_with(".rs");
     let is_nix = file.path.starts_with("nix/") && file.path.ends_with(".nix");
@@ -104,10 +104,10 @@ fn in_prose(file: &File) -> Vec<String> {
         let begins = if std::mem::replace(&mut continues, line.ends_with('\\')) { "\"" } else { "" };
         if is_prose { line.to_lowercase() } else { extract_messages(&format!("{begins}{line}")) }
     };
-    complaints(&file.path, shipped, read, &[TERMS, PROSE_TERMS].concat())
+    find_banned_terms(&file.path, shipped, read, &[TERMS, PROSE_TERMS].concat())
 }
 
-fn in_comments(file: &File) -> Vec<String> {
+fn check_comments(file: &File) -> Vec<String> {
     let is_in = |places: &[&str]| places.iter().any(|place| file.path.starts_with(place));
     let is_source = [".rs", ".nix", ".sh", ".toml", ".yaml", ".gitignore"]
         .iter()
@@ -120,10 +120,10 @@ fn in_comments(file: &File) -> Vec<String> {
         let is_comment = line.trim_start().starts_with(marker);
         if is_comment { line.to_lowercase() } else { String::new() }
     };
-    complaints(&file.path, &file.text, comment, &[TERMS, COMMENT_TERMS].concat())
+    find_banned_terms(&file.path, &file.text, comment, &[TERMS, COMMENT_TERMS].concat())
 }
 
-fn complaints(
+fn find_banned_terms(
     path: &str,
     text: &str,
     mut read: impl FnMut(&str) -> String,
@@ -132,7 +132,7 @@ fn complaints(
     let mut complaints = Vec::new();
     for (line, number) in text.lines().zip(1..) {
         let words = read(line);
-        for (term, instead) in terms.iter().filter(|(term, _)| has(&words, term)) {
+        for (term, instead) in terms.iter().filter(|(term, _)| contains_term(&words, term)) {
             complaints.push(format!("{path}:{number}: {term:?}: write {instead}"));
         }
     }
@@ -149,7 +149,7 @@ fn extract_messages(line: &str) -> String {
 }
 
 /// Whether a string contains a term as separate words, and not as code.
-fn has(text: &str, term: &str) -> bool {
+fn contains_term(text: &str, term: &str) -> bool {
     let is_word = |c: Option<char>| c.is_some_and(|c| c.is_alphanumeric() || "_-{}`".contains(c));
     text.match_indices(term).any(|(at, _)| {
         // `NODE:foreign`, `$ours` and `switch/armed.json` are code.

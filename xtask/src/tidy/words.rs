@@ -5,7 +5,7 @@ use crate::repository::File;
 use crate::repository::Repository;
 
 /// A forbidden beginning of a doc comment: editors show a doc comment without the preceding comment that it refers to.
-const REFERS: &str = "/// The same";
+const BACK_REFERENCE: &str = "/// The same";
 
 /// Complains about local paths, notes about future work, and doc comments that refer to the preceding comment.
 pub fn check(repository: &Repository) -> Vec<String> {
@@ -29,17 +29,17 @@ pub fn check(repository: &Repository) -> Vec<String> {
             }
         }
         if file.path.ends_with(".rs") {
-            documented(file, &mut complaints);
+            check_doc_comments(file, &mut complaints);
         }
     }
     complaints
 }
 
-fn documented(file: &File, complaints: &mut Vec<String>) {
+fn check_doc_comments(file: &File, complaints: &mut Vec<String>) {
     let mut is_begun = false;
     for (line, number) in file.text.lines().zip(1..) {
         let line = line.trim_start();
-        if !is_begun && line.starts_with(REFERS) {
+        if !is_begun && line.starts_with(BACK_REFERENCE) {
             complaints.push(format!("{}:{number}: the same as what? Write a whole sentence", file.path));
         }
         is_begun = line.starts_with("///");

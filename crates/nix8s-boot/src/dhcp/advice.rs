@@ -7,7 +7,7 @@ use crate::loader::Loaders;
 
 /// A DHCP server that can announce boot files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Other {
+pub enum OtherDhcpServer {
     /// dnsmasq, which many routers use.
     Dnsmasq,
     /// Kea, the successor of ISC dhcpd.
@@ -20,7 +20,10 @@ pub enum Other {
 
 /// Lists the boot loaders with their DHCP architecture codes.
 fn list_loaders_by_architecture(loaders: &Loaders) -> Vec<(u16, &'static str)> {
-    [0, 7, 9, 11].into_iter().filter_map(|number| Some((number, loaders.of(number)?))).collect()
+    [0, 7, 9, 11]
+        .into_iter()
+        .filter_map(|number| Some((number, loaders.find_for_architecture(number)?)))
+        .collect()
 }
 
 /// The DHCP architecture code of UEFI HTTP boot on x86-64.
@@ -34,15 +37,22 @@ fn format_two_bytes(number: u16) -> String {
 
 /// Renders the configuration lines for another DHCP server. iPXE sends its own DHCP request, and must be offered the script: if
 /// iPXE were offered the loader again, it would load itself for ever.
-pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, files: &Loaders) -> String {
+pub fn render_server_settings(
+    other: OtherDhcpServer,
+    server: Ipv4Addr,
+    http_port: u16,
+    files: &Loaders,
+) -> String {
     let script = format!("http://{server}:{http_port}/autoexec.ipxe");
     // UEFI HTTP boot needs a URL, and a reply with the vendor class `HTTPClient`.
-    let http = files.of(HTTP_BOOT).map(|file| format!("http://{server}:{http_port}/loader/{file}"));
+    let http = files
+        .find_for_architecture(HTTP_BOOT)
+        .map(|file| format!("http://{server}:{http_port}/loader/{file}"));
     let all = list_loaders_by_architecture(files);
     let mut text = String::new();
     let mut line = |line: String| text.push_str(&(line + "\n"));
     match other {
-        Other::Dnsmasq => {
+        OtherDhcpServer::Dnsmasq => {
             line("dhcp-userclass=set:ipxe,iPXE".to_owned());
             for (number, file) in &all {
                 line(format!("dhcp-match=set:arch{number},option:client-arch,{number}"));
@@ -55,7 +65,7 @@ pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, fi
             }
             line(format!("dhcp-boot=tag:ipxe,{script}"));
         }
-        Other::Kea => {
+        OtherDhcpServer::Kea => {
             line("\"client-classes\": [".to_owned());
             line(format!(
                 "  {{ \"name\": \"ipxe\", \"test\": \"option[77].hex == 'iPXE'\", \"boot-file-name\": \"{script}\" }}{}",
@@ -76,7 +86,7 @@ pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, fi
             }
             line("]".to_owned());
         }
-        Other::Isc => {
+        OtherDhcpServer::Isc => {
             line("option arch code 93 = unsigned integer 16;".to_owned());
             line(format!("next-server {server};"));
             line("if exists user-class and option user-class = \"iPXE\" {".to_owned());
@@ -92,7 +102,7 @@ pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, fi
             }
             line("}".to_owned());
         }
-        Other::Windows => {
+        OtherDhcpServer::Windows => {
             line("Add-DhcpServerv4Class -Name iPXE -Type User -Data iPXE".to_owned());
             line("Add-DhcpServerv4Policy -Name iPXE -Condition OR -UserClass EQ,iPXE".to_owned());
             line(format!("Set-DhcpServerv4OptionValue -PolicyName iPXE -OptionId 67 -Value {script}"));

@@ -22,7 +22,7 @@ pub enum Client {
 
 impl Client {
     /// Recognises the sender by its options.
-    pub fn of(packet: &Packet) -> Self {
+    pub fn from_packet(packet: &Packet) -> Self {
         let class = packet.option(option::VENDOR_CLASS).unwrap_or_default();
         let is_ipxe = packet.option(option::IPXE).is_some()
             // With or without a length byte (RFC 3004).
@@ -71,7 +71,7 @@ mod tests {
     fn client(options: &[(u8, &[u8])]) -> Client {
         let mut packet = discover(1);
         packet.options = options.iter().map(|(number, value)| (*number, value.to_vec())).collect();
-        Client::of(&packet)
+        Client::from_packet(&packet)
     }
 
     #[test]

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 /// How long an offered address is reserved for the client.
-const OFFER: Duration = Duration::from_secs(60);
+const OFFER_LIFETIME: Duration = Duration::from_secs(60);
 
 /// A leased address, stored as a line of JSON for the next start of the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,13 +46,13 @@ impl Leases {
     pub fn new(range: Option<(Ipv4Addr, Ipv4Addr)>, before: impl IntoIterator<Item = Lease>) -> Self {
         let mut leases = Self { range, ..Self::default() };
         for lease in before {
-            leases.put(lease);
+            leases.insert(lease);
         }
         leases
     }
 
     /// Sets which addresses are reserved for configured machines, and which are never leased.
-    pub fn reserve(&mut self, reserved: BTreeMap<MacAddr, Ipv4Addr>, kept: Vec<Ipv4Addr>) {
+    pub fn set_reservations(&mut self, reserved: BTreeMap<MacAddr, Ipv4Addr>, kept: Vec<Ipv4Addr>) {
         self.kept = kept.into_iter().chain(reserved.values().copied()).collect();
         (self.reserved, self.searched) = (reserved, 0);
     }
@@ -61,20 +61,20 @@ impl Leases {
     /// order.
     pub fn offer(&mut self, mac: MacAddr, asked: Option<Ipv4Addr>, now: Timestamp) -> Option<Lease> {
         if let Some(ip) = self.reserved.get(&mac) {
-            let lease = Lease { ip: *ip, mac: Some(mac), until: now + OFFER };
-            return (!self.is_given(*ip, mac, now)).then_some(lease);
+            let lease = Lease { ip: *ip, mac: Some(mac), until: now + OFFER_LIFETIME };
+            return (!self.is_leased_to_other(*ip, mac, now)).then_some(lease);
         }
         let had = self.by_mac.get(&mac).copied();
         let free = had.into_iter().chain(asked).find(|ip| self.is_free(*ip, mac, now));
-        let ip = free.or_else(|| self.search(mac, now))?;
-        let lease = Lease { ip, mac: Some(mac), until: now + OFFER };
+        let ip = free.or_else(|| self.find_free_ip(mac, now))?;
+        let lease = Lease { ip, mac: Some(mac), until: now + OFFER_LIFETIME };
         // An offer must not shorten an existing lease.
         let until = self
             .by_ip
             .get(&ip)
             .filter(|known| known.mac == Some(mac))
             .map_or(lease.until, |known| known.until);
-        self.put(Lease { until: until.max(lease.until), ..lease });
+        self.insert(Lease { until: until.max(lease.until), ..lease });
         Some(lease)
     }
 
@@ -82,21 +82,21 @@ impl Leases {
     pub fn grant(&mut self, mac: MacAddr, ip: Ipv4Addr, time: Duration, now: Timestamp) -> Option<Lease> {
         let is_own = self.reserved.get(&mac) == Some(&ip);
         let is_other = self.reserved.contains_key(&mac) && !is_own;
-        if is_other || self.is_given(ip, mac, now) || !(is_own || self.is_free(ip, mac, now)) {
+        if is_other || self.is_leased_to_other(ip, mac, now) || !(is_own || self.is_free(ip, mac, now)) {
             return None;
         }
         let lease = Lease { ip, mac: Some(mac), until: now + time };
-        self.put(lease);
+        self.insert(lease);
         Some(lease)
     }
 
     /// The address that is reserved for a client.
-    pub fn reserved(&self, mac: MacAddr) -> Option<Ipv4Addr> {
+    pub fn reserved_ip(&self, mac: MacAddr) -> Option<Ipv4Addr> {
         self.reserved.get(&mac).copied()
     }
 
     /// The address of a client, even if its lease has expired.
-    pub fn of(&self, mac: MacAddr) -> Option<Ipv4Addr> {
+    pub fn find_ip(&self, mac: MacAddr) -> Option<Ipv4Addr> {
         self.reserved.get(&mac).or_else(|| self.by_mac.get(&mac)).copied()
     }
 
@@ -104,7 +104,7 @@ impl Leases {
     pub fn release(&mut self, mac: MacAddr, ip: Ipv4Addr, now: Timestamp) -> Option<Lease> {
         self.by_ip.get(&ip).filter(|lease| lease.mac == Some(mac))?;
         let lease = Lease { ip, mac: Some(mac), until: now };
-        self.put(lease);
+        self.insert(lease);
         Some(lease)
     }
 
@@ -112,7 +112,7 @@ impl Leases {
     pub fn decline(&mut self, mac: MacAddr, ip: Ipv4Addr, time: Duration, now: Timestamp) -> Option<Lease> {
         self.by_ip.get(&ip).filter(|lease| lease.mac == Some(mac))?;
         let lease = Lease { ip, mac: None, until: now + time };
-        self.put(lease);
+        self.insert(lease);
         Some(lease)
     }
 
@@ -122,7 +122,7 @@ impl Leases {
     }
 
     /// Adds a lease, and replaces earlier leases of the same address and of the same client.
-    pub fn put(&mut self, lease: Lease) {
+    pub fn insert(&mut self, lease: Lease) {
         if let Some(before) = self.by_ip.insert(lease.ip, lease) {
             self.by_end.remove(&(before.until, before.ip));
             if let Some(mac) = before.mac.filter(|mac| self.by_mac.get(mac) == Some(&lease.ip)) {
@@ -132,12 +132,12 @@ impl Leases {
         self.by_end.insert((lease.until, lease.ip));
         // A client has only one address.
         if let Some(other) = lease.mac.and_then(|mac| self.by_mac.insert(mac, lease.ip)) {
-            self.put(Lease { ip: other, mac: None, until: Timestamp::UNIX_EPOCH });
+            self.insert(Lease { ip: other, mac: None, until: Timestamp::UNIX_EPOCH });
         }
     }
 
     fn is_free(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
-        self.is_in_range(ip) && !self.kept.contains(&ip) && !self.is_given(ip, mac, now)
+        self.is_in_range(ip) && !self.kept.contains(&ip) && !self.is_leased_to_other(ip, mac, now)
     }
 
     fn is_in_range(&self, ip: Ipv4Addr) -> bool {
@@ -146,14 +146,14 @@ impl Leases {
 
     /// Whether this address is in the range and leased to another client. Outside the range, such a lease belongs to a network
     /// card that was replaced.
-    fn is_given(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
+    fn is_leased_to_other(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
         self.is_in_range(ip)
             && self.by_ip.get(&ip).is_some_and(|lease| lease.mac != Some(mac) && lease.until > now)
     }
 
     /// Finds the next free address. Addresses that were never leased come first, so that former clients can get their old
     /// addresses again.
-    fn search(&mut self, mac: MacAddr, now: Timestamp) -> Option<Ipv4Addr> {
+    fn find_free_ip(&mut self, mac: MacAddr, now: Timestamp) -> Option<Ipv4Addr> {
         let (first, last) = self.range?;
         let at = |offset: u64| u32::try_from(u64::from(first.to_bits()) + offset).ok().map(Ipv4Addr::from);
         while let Some(ip) = at(self.searched).filter(|ip| *ip <= last) {
@@ -195,7 +195,7 @@ mod tests {
     fn a_new_reservation_waits_for_the_lease_of_another_client() {
         let mut leases = leases();
         leases.grant(mac(1), ip(10), HOUR, at(0)).unwrap();
-        leases.reserve([(mac(2), ip(10))].into(), Vec::new());
+        leases.set_reservations([(mac(2), ip(10))].into(), Vec::new());
         assert_eq!(
             (leases.offer(mac(2), None, at(1)), leases.grant(mac(2), ip(10), HOUR, at(1))),
             (None, None)
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn reserved_addresses_are_only_leased_to_their_machines() {
         let mut leases = leases();
-        leases.reserve(BTreeMap::from([(mac(1), ip(10)), (mac(2), ip(99))]), vec![ip(11)]);
+        leases.set_reservations(BTreeMap::from([(mac(1), ip(10)), (mac(2), ip(99))]), vec![ip(11)]);
         assert_eq!(leases.offer(mac(2), None, at(0)).unwrap().ip, ip(99));
         assert_eq!(leases.offer(mac(3), Some(ip(10)), at(0)).unwrap().ip, ip(12));
         assert_eq!(leases.grant(mac(2), ip(12), HOUR, at(0)), None);

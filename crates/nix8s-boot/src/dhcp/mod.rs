@@ -34,7 +34,7 @@ pub const BOOT_PORT: u16 = 4011;
 const LOAD_AT_ONCE: [u8; 10] = [6, 1, 8, 10, 4, 0, b'P', b'X', b'E', option::END];
 
 /// A Raspberry Pi only accepts a server whose boot menu (9) has this entry.
-const RASPBERRY: &[u8] = b"\x06\x01\x03\x0a\x04\0PXE\x09\x14\0\0\x11Raspberry Pi Boot\xff";
+const RASPBERRY_BOOT_MENU: &[u8] = b"\x06\x01\x03\x0a\x04\0PXE\x09\x14\0\0\x11Raspberry Pi Boot\xff";
 
 /// The settings of the DHCP server.
 #[derive(Debug, Clone)]
@@ -87,7 +87,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    fn problem(problem: Problem, why: String) -> Self {
+    fn from_problem(problem: Problem, why: String) -> Self {
         Self { problem: Some((problem, why)), ..Self::default() }
     }
 }
@@ -108,7 +108,7 @@ pub fn answer_request(
         lease,
         problem: None,
     };
-    let is_managed = packet.ip(option::SERVER_ID).is_none_or(|server| server == settings.server);
+    let is_managed = packet.ip_option(option::SERVER_ID).is_none_or(|server| server == settings.server);
     match (settings.mode, request.port, packet.kind) {
         (DhcpMode::Off, ..) => Answer::default(),
         (_, Port::Boot, MessageType::Request | MessageType::Inform) if request.file.is_some() => {
@@ -120,7 +120,7 @@ pub fn answer_request(
             with(MessageType::Offer, None)
         }
         (DhcpMode::Proxy, _, MessageType::Request)
-            if request.file.is_some() && is_managed && is_named(packet) =>
+            if request.file.is_some() && is_managed && has_server_id(packet) =>
         {
             with(MessageType::Ack, None)
         }
@@ -134,35 +134,35 @@ pub fn answer_request(
             Answer::default()
         }
         (DhcpMode::Full, _, MessageType::Discover) => {
-            match leases.offer(packet.mac, packet.ip(option::REQUESTED_IP), now) {
+            match leases.offer(packet.mac, packet.ip_option(option::REQUESTED_IP), now) {
                 // An offer need not survive a restart.
                 Some(lease) => Answer { lease: None, ..with(MessageType::Offer, Some(lease)) },
-                None => explain_missing_address(leases.reserved(packet.mac)),
+                None => explain_missing_address(leases.reserved_ip(packet.mac)),
             }
         }
         // Clients send their choice of a server to all servers.
         (DhcpMode::Full, _, MessageType::Request) if !is_managed => {
-            let other = packet.ip(option::SERVER_ID).unwrap_or(Ipv4Addr::UNSPECIFIED);
+            let other = packet.ip_option(option::SERVER_ID).unwrap_or(Ipv4Addr::UNSPECIFIED);
             let why = format!(
                 "the machine has chosen the DHCP server {other}: stop that server, or set provisioning.pxe.dhcp.mode to proxy"
             );
-            Answer::problem(Problem::OtherServer, why)
+            Answer::from_problem(Problem::OtherServer, why)
         }
         (DhcpMode::Full, _, MessageType::Request) => match decide_request(packet, settings, leases, now) {
-            Asked::Granted(lease) => with(MessageType::Ack, Some(lease)),
-            Asked::Refused => with(MessageType::Nak, None),
-            Asked::Unmanaged => Answer::default(),
+            LeaseDecision::Granted(lease) => with(MessageType::Ack, Some(lease)),
+            LeaseDecision::Refused => with(MessageType::Nak, None),
+            LeaseDecision::Unmanaged => Answer::default(),
         },
         (DhcpMode::Full, _, MessageType::Inform) => with(MessageType::Ack, None),
         (DhcpMode::Full, _, MessageType::Release) if is_managed => {
             Answer { lease: leases.release(packet.mac, packet.client, now), ..Answer::default() }
         }
         (DhcpMode::Full, _, MessageType::Decline) if is_managed => {
-            let ip = packet.ip(option::REQUESTED_IP).unwrap_or(packet.client);
+            let ip = packet.ip_option(option::REQUESTED_IP).unwrap_or(packet.client);
             let lease = leases.decline(packet.mac, ip, settings.lease, now);
             Answer {
                 lease,
-                ..Answer::problem(Problem::AddressInUse, format!("the client found {ip} already in use"))
+                ..Answer::from_problem(Problem::AddressInUse, format!("the client found {ip} already in use"))
             }
         }
         (
@@ -179,42 +179,49 @@ pub fn answer_request(
 
 fn explain_missing_address(reserved: Option<Ipv4Addr>) -> Answer {
     match reserved {
-        Some(ip) => {
-            Answer::problem(Problem::AddressInUse, format!("another machine has {ip} until its lease ends"))
-        }
-        None => {
-            Answer::problem(Problem::NoAddress, "provisioning.pxe.dhcp.range has no free address".to_owned())
-        }
+        Some(ip) => Answer::from_problem(
+            Problem::AddressInUse,
+            format!("another machine has {ip} until its lease ends"),
+        ),
+        None => Answer::from_problem(
+            Problem::NoAddress,
+            "provisioning.pxe.dhcp.range has no free address".to_owned(),
+        ),
     }
 }
 
 /// The result of a request for an address (RFC 2131, section 4.3.2).
-enum Asked {
+enum LeaseDecision {
     Granted(Lease),
     Refused,
     /// The lease is unknown.
     Unmanaged,
 }
 
-fn decide_request(packet: &Packet, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Asked {
-    let server = packet.ip(option::SERVER_ID);
+fn decide_request(
+    packet: &Packet,
+    settings: &Settings,
+    leases: &mut Leases,
+    now: Timestamp,
+) -> LeaseDecision {
+    let server = packet.ip_option(option::SERVER_ID);
     let keeps = !packet.client.is_unspecified();
-    let wanted = if keeps { Some(packet.client) } else { packet.ip(option::REQUESTED_IP) };
-    let Some(ip) = wanted else { return Asked::Unmanaged };
+    let wanted = if keeps { Some(packet.client) } else { packet.ip_option(option::REQUESTED_IP) };
+    let Some(ip) = wanted else { return LeaseDecision::Unmanaged };
     // The client remembers an address from before its restart, which may be from another server.
     let remembers = server.is_none() && !keeps;
-    if remembers && leases.of(packet.mac).is_none() && settings.subnet.contains(&ip) {
-        return Asked::Unmanaged;
+    if remembers && leases.find_ip(packet.mac).is_none() && settings.subnet.contains(&ip) {
+        return LeaseDecision::Unmanaged;
     }
     match leases.grant(packet.mac, ip, settings.lease, now) {
-        Some(lease) => Asked::Granted(lease),
-        None => Asked::Refused,
+        Some(lease) => LeaseDecision::Granted(lease),
+        None => LeaseDecision::Refused,
     }
 }
 
 /// Whether the request has a server identifier. Otherwise the client confirms or renews its address, which a proxy does not
 /// assign.
-fn is_named(packet: &Packet) -> bool {
+fn has_server_id(packet: &Packet) -> bool {
     packet.option(option::SERVER_ID).is_some()
 }
 
@@ -240,7 +247,7 @@ fn build_reply(
             add_network_options(settings, lease.map(|_| settings.lease), &mut options);
         }
         if let Some(file) = request.file {
-            add_boot_options(Client::of(asked), file, settings, &mut options);
+            add_boot_options(Client::from_packet(asked), file, settings, &mut options);
         }
     }
     let packet = Packet {
@@ -303,7 +310,7 @@ fn add_boot_options(client: Client, file: &str, settings: &Settings, options: &m
             options.insert(option::VENDOR_CLASS, b"HTTPClient".to_vec());
         }
         Client::Pxe(_) | Client::Raspberry | Client::UBoot | Client::Ipxe => {
-            let menu = if client == Client::Raspberry { RASPBERRY } else { &LOAD_AT_ONCE };
+            let menu = if client == Client::Raspberry { RASPBERRY_BOOT_MENU } else { &LOAD_AT_ONCE };
             options.insert(option::VENDOR_CLASS, b"PXEClient".to_vec());
             options.insert(option::VENDOR, menu.to_vec());
             options.insert(option::TFTP_SERVER, settings.server.to_string().into_bytes());

@@ -9,11 +9,11 @@ use std::net::Ipv4Addr;
 use nix8s_core::model::MacAddr;
 
 /// The length of the header, in bytes.
-const HEADER: usize = 236;
+const HEADER_BYTES: usize = 236;
 /// The magic cookie before the options (RFC 1497).
 const COOKIE: [u8; 4] = [99, 130, 83, 99];
 /// The shortest message that every BOOTP relay forwards (RFC 1542, section 2.1).
-const SHORTEST: usize = 300;
+const PACKET_BYTES_MIN: usize = 300;
 /// The header field for the name of the boot file, including the final zero.
 const FILE: std::ops::Range<usize> = 108..236;
 const SERVER_NAME: std::ops::Range<usize> = 44..108;
@@ -77,7 +77,7 @@ impl MessageType {
         Self::Inform,
     ];
 
-    fn of(number: u8) -> Option<Self> {
+    fn from_number(number: u8) -> Option<Self> {
         Self::ALL.get(usize::from(number).checked_sub(1)?).copied()
     }
 
@@ -133,23 +133,24 @@ pub enum Malformed {
 impl Packet {
     /// Parses a message.
     pub fn parse(bytes: &[u8]) -> Result<Self, Malformed> {
-        let (header, rest) = bytes.split_at_checked(HEADER).ok_or(Malformed::Short)?;
+        let (header, rest) = bytes.split_at_checked(HEADER_BYTES).ok_or(Malformed::Short)?;
         let own = rest.strip_prefix(&COOKIE).ok_or(Malformed::NoDhcp)?;
         if header[1..3] != [1, 6] {
             return Err(Malformed::NotEthernet);
         }
         let mut options = BTreeMap::new();
-        read(own, &mut options)?;
+        parse_options(own, &mut options)?;
         let overload =
             options.remove(&option::OVERLOAD).and_then(|value| value.first().copied()).unwrap_or(0);
         if overload & 1 != 0 {
-            read(&header[FILE], &mut options)?;
+            parse_options(&header[FILE], &mut options)?;
         }
         if overload & 2 != 0 {
-            read(&header[SERVER_NAME], &mut options)?;
+            parse_options(&header[SERVER_NAME], &mut options)?;
         }
         let kind = options.remove(&option::MESSAGE_TYPE);
-        let kind = kind.and_then(|value| MessageType::of(*value.first()?)).ok_or(Malformed::NoDhcp)?;
+        let kind =
+            kind.and_then(|value| MessageType::from_number(*value.first()?)).ok_or(Malformed::NoDhcp)?;
         let ip = |at: usize| Ipv4Addr::new(header[at], header[at + 1], header[at + 2], header[at + 3]);
         let file = header[FILE].split(|byte| *byte == 0).next().filter(|_| overload & 1 == 0);
         Ok(Self {
@@ -168,8 +169,8 @@ impl Packet {
     }
 
     /// Writes the message as bytes.
-    pub fn write(&self) -> Vec<u8> {
-        let mut bytes = vec![0; HEADER];
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = vec![0; HEADER_BYTES];
         bytes[..4].copy_from_slice(&[if self.from_server { 2 } else { 1 }, 1, 6, 0]);
         bytes[4..8].copy_from_slice(&self.xid.to_be_bytes());
         bytes[10] = if self.broadcast { 0x80 } else { 0 };
@@ -198,7 +199,7 @@ impl Packet {
             }
         }
         bytes.push(option::END);
-        bytes.resize(bytes.len().max(SHORTEST), 0);
+        bytes.resize(bytes.len().max(PACKET_BYTES_MIN), 0);
         bytes
     }
 
@@ -208,14 +209,14 @@ impl Packet {
     }
 
     /// The value of an option as an address.
-    pub fn ip(&self, number: u8) -> Option<Ipv4Addr> {
+    pub fn ip_option(&self, number: u8) -> Option<Ipv4Addr> {
         let bytes: [u8; 4] = self.option(number)?.try_into().ok()?;
         Some(bytes.into())
     }
 }
 
 /// Parses options. Several options with the same number are parts of one value (RFC 3396).
-fn read(mut bytes: &[u8], options: &mut BTreeMap<u8, Vec<u8>>) -> Result<(), Malformed> {
+fn parse_options(mut bytes: &[u8], options: &mut BTreeMap<u8, Vec<u8>>) -> Result<(), Malformed> {
     loop {
         match bytes {
             // Some clients omit the end option.
@@ -255,7 +256,7 @@ mod tests {
 
     #[test]
     fn written_messages_are_parsed_again() {
-        let bytes = discover().write();
+        let bytes = discover().to_bytes();
         assert_eq!(Packet::parse(&bytes), Ok(discover()));
         // Relay information is the last option.
         let end = bytes.iter().rposition(|byte| *byte == option::END).unwrap();
@@ -264,7 +265,7 @@ mod tests {
 
     #[test]
     fn damaged_messages_are_refused_with_a_reason() {
-        let bytes = discover().write();
+        let bytes = discover().to_bytes();
         assert_eq!(Packet::parse(&bytes[..100]), Err(Malformed::Short));
         assert_eq!(Packet::parse(&bytes[..245]), Err(Malformed::CutOff));
         let mut other = bytes.clone();
@@ -278,11 +279,11 @@ mod tests {
     proptest! {
         #[test]
         fn no_bytes_make_it_panic(tail in proptest::collection::vec(any::<u8>(), 0..400), from in 0_usize..300) {
-            let mut bytes = discover().write();
+            let mut bytes = discover().to_bytes();
             bytes.truncate(from);
             bytes.extend(tail);
             if let Ok(packet) = Packet::parse(&bytes) {
-                let again = Packet::parse(&packet.write());
+                let again = Packet::parse(&packet.to_bytes());
                 prop_assert_eq!(again.map(|again| again.options), Ok(packet.options));
             }
         }

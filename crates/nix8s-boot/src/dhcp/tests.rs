@@ -77,8 +77,8 @@ fn a_full_server_gives_an_address_in_four_messages() {
     assert_eq!(answer.lease.map(|lease| lease.ip), Some(ip(10)), "it is written down first");
     let (ack, _) = answer.reply.unwrap();
     assert_eq!((ack.kind, ack.yours), (MessageType::Ack, ip(10)));
-    assert_eq!(ack.ip(option::SUBNET_MASK), Some(Ipv4Addr::new(255, 255, 255, 0)));
-    assert_eq!(ack.ip(option::ROUTER), Some(ip(254)));
+    assert_eq!(ack.ip_option(option::SUBNET_MASK), Some(Ipv4Addr::new(255, 255, 255, 0)));
+    assert_eq!(ack.ip_option(option::ROUTER), Some(ip(254)));
     assert_eq!(ack.option(option::DNS).map(<[u8]>::len), Some(8));
     assert_eq!(ack.option(option::LEASE_TIME), Some(&3600_u32.to_be_bytes()[..]));
     assert_eq!(ack.option(option::BOOT_FILE), None);

@@ -21,12 +21,12 @@ use crate::server::Server;
 /// The maximum number of connections for each port. Further connections wait in the kernel's backlog.
 const CONNECTIONS_MAX: u64 = 2048;
 /// The maximum number of connections from one address. A machine that boots needs one or two.
-const OF_CLIENT_MAX: usize = 32;
+const CLIENT_CONNECTIONS_MAX: usize = 32;
 /// File descriptors for each connection: a socket for each of the two ports, a file for a download, and a reserve for the rest of
 /// the process.
-const FILES_EACH: u64 = 4;
+const FILES_PER_CONNECTION: u64 = 4;
 /// The pause after a connection could not be accepted.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves each connection in a task of its own, until the future is dropped.
 pub async fn serve_connections<F>(
@@ -37,10 +37,11 @@ pub async fn serve_connections<F>(
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let most = usize::try_from(raise_open_file_limit(CONNECTIONS_MAX * FILES_EACH) / FILES_EACH)
-        .unwrap_or(usize::MAX);
+    let most =
+        usize::try_from(raise_open_file_limit(CONNECTIONS_MAX * FILES_PER_CONNECTION) / FILES_PER_CONNECTION)
+            .unwrap_or(usize::MAX);
     let (mut tasks, mut open) = (JoinSet::new(), BTreeMap::<IpAddr, usize>::new());
-    let limit = |got: &str, why: String| News::new("a connection", got, why).is(Problem::Limit);
+    let limit = |got: &str, why: String| News::new("a connection", got, why).with_problem(Problem::Limit);
     loop {
         // Both arms are safe to cancel: a pending connection stays in the kernel, and a task's result stays in the set.
         let accepted = tokio::select! {
@@ -59,15 +60,17 @@ where
         let (stream, ip) = match accepted {
             Ok((stream, from)) => (stream, from.ip()),
             Err(error) => {
-                server.tell(limit("no answer", error.to_string()).at(listener.local_addr()?.ip()));
-                tokio::time::sleep(PAUSE).await;
+                server
+                    .report_news(limit("no answer", error.to_string()).with_ip(listener.local_addr()?.ip()));
+                tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
         let count = open.entry(ip).or_default();
-        if *count >= OF_CLIENT_MAX {
-            server.tell(
-                limit("closed", format!("this address already has {OF_CLIENT_MAX} connections")).at(ip),
+        if *count >= CLIENT_CONNECTIONS_MAX {
+            server.report_news(
+                limit("closed", format!("this address already has {CLIENT_CONNECTIONS_MAX} connections"))
+                    .with_ip(ip),
             );
             continue;
         }
@@ -78,9 +81,12 @@ where
             ip
         });
         if tasks.len() == most {
-            server.tell(
-                limit("the last free connection", format!("{most} connections are open, and further connections wait"))
-                    .at(ip),
+            server.report_news(
+                limit(
+                    "the last free connection",
+                    format!("{most} connections are open, and further connections wait"),
+                )
+                .with_ip(ip),
             );
         }
     }

@@ -15,8 +15,8 @@ use nix8s_core::digest;
 use nix8s_core::model::MacAddr;
 use nix8s_core::tool::on_node::report::Report;
 
+use super::connection::CLIENT_TIMEOUT;
 use super::connection::Client;
-use super::connection::PATIENCE;
 use crate::news::News;
 use crate::news::Problem;
 use crate::reports::AcceptedReport;
@@ -41,52 +41,60 @@ pub async fn handle_discovery_report(
 ) -> Response {
     let mac = mac.parse::<MacAddr>().ok();
     let outcome = match mac {
-        Some(mac) => accept(&server, (mac, &token), from, body).await,
-        None => Err(malformed("that is not a MAC address".to_owned())),
+        Some(mac) => accept_report(&server, (mac, &token), from, body).await,
+        None => Err(refuse_as_malformed("that is not a MAC address".to_owned())),
     };
-    let machine = mac.and_then(|mac| server.with(|state| Some(state.machine(mac)?.name.clone())));
-    let news = |got, why| News { mac, machine, ..News::new("a report", got, why).at(from) };
+    let machine = mac.and_then(|mac| server.with_state(|state| Some(state.find_machine(mac)?.name.clone())));
+    let news = |got, why| News { mac, machine, ..News::new("a report", got, why).with_ip(from) };
     match outcome {
         Ok(accepted)
-            if accepted.report.is_installed && server.with(|state| state.send_to_disk(&accepted)) =>
+            if accepted.report.is_installed
+                && server.with_state(|state| state.record_identity_mark(&accepted)) =>
         {
-            server.tell(news(
+            server.report_news(news(
                 "its own disk",
                 "the installer has found a nix8s installation on the disk, and reboots".to_owned(),
             ));
             StatusCode::RESET_CONTENT.into_response()
         }
         Ok(accepted) => {
-            server.tell(news("accepted", accepted.report.hardware.to_string()));
+            server.report_news(news("accepted", accepted.report.hardware.to_string()));
             StatusCode::NO_CONTENT.into_response()
         }
         Err(Refusal(status, problem, why)) => {
-            server.tell(news("refused", why.clone()).is(problem));
+            server.report_news(news("refused", why.clone()).with_problem(problem));
             (status, why + "\n").into_response()
         }
     }
 }
 
 /// Checks a report and its token, and stores the report.
-async fn accept(
+async fn accept_report(
     server: &Server,
     (mac, token): (MacAddr, &str),
     ip: IpAddr,
     body: Body,
 ) -> Result<Arc<AcceptedReport>, Refusal> {
-    let body = tokio::time::timeout(PATIENCE, axum::body::to_bytes(body, REPORT_MAX)).await;
+    let body = tokio::time::timeout(CLIENT_TIMEOUT, axum::body::to_bytes(body, REPORT_MAX)).await;
     let Ok(Ok(body)) = body else {
-        return Err(malformed(format!("the report is incomplete, or longer than {} KiB", REPORT_MAX >> 10)));
+        return Err(refuse_as_malformed(format!(
+            "the report is incomplete, or longer than {} KiB",
+            REPORT_MAX >> 10
+        )));
     };
     // The message of the parser would repeat what the client sent.
     let report: Report = serde_json::from_slice(&body).map_err(|error| {
-        malformed(format!("the report is invalid at line {}, column {}", error.line(), error.column()))
+        refuse_as_malformed(format!(
+            "the report is invalid at line {}, column {}",
+            error.line(),
+            error.column()
+        ))
     })?;
-    let digest = digest::of(&[ip.to_string().as_bytes(), &body].concat());
+    let digest = digest::short_sha256(&[ip.to_string().as_bytes(), &body].concat());
     let (claim, at) = (Claim { host_key: report.host_key.as_str().to_owned(), digest }, Timestamp::now());
-    let (taken, machine) = server.with(|state| {
-        let machine = state.machine(mac).map(|known| (known.cluster.clone(), known.name.clone()));
-        (state.tokens.take(mac, token, claim, at), machine)
+    let (taken, machine) = server.with_state(|state| {
+        let machine = state.find_machine(mac).map(|known| (known.cluster.clone(), known.name.clone()));
+        (state.tokens.redeem(mac, token, claim, at), machine)
     });
     let not_stored = |why: String| {
         Refusal(
@@ -102,7 +110,7 @@ async fn accept(
         Err(why @ Refused::Used) => return Err(refused(StatusCode::CONFLICT, why)),
         Err(why @ Refused::Contested) => {
             server
-                .change(Change::Forgotten(mac))
+                .record_change(Change::Forgotten(mac))
                 .await
                 .map_err(|error| not_stored(format!("{error}; {why}")))?;
             server.record_token(mac).map_err(|error| not_stored(format!("{error}; {why}")))?;
@@ -115,15 +123,15 @@ async fn accept(
             "too many unknown machines wait for approval; those that stop answering are forgotten".to_owned();
         return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, Problem::Limit, why));
     }
-    server.change(Change::Reported(Arc::clone(&accepted))).await.map_err(not_stored)?;
+    server.record_change(Change::Reported(Arc::clone(&accepted))).await.map_err(not_stored)?;
     // Another machine may have used the token meanwhile, and its change may have come first.
-    if server.with(|state| state.tokens.of(mac).is_some_and(|token| token.usage == Usage::Contested)) {
-        server.change(Change::Forgotten(mac)).await.map_err(not_stored)?;
+    if server.with_state(|state| state.tokens.get(mac).is_some_and(|token| token.usage == Usage::Contested)) {
+        server.record_change(Change::Forgotten(mac)).await.map_err(not_stored)?;
         return Err(refused(StatusCode::CONFLICT, Refused::Contested));
     }
     Ok(accepted)
 }
 
-fn malformed(why: String) -> Refusal {
+fn refuse_as_malformed(why: String) -> Refusal {
     Refusal(StatusCode::BAD_REQUEST, Problem::Malformed, why)
 }

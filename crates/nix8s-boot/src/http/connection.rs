@@ -38,7 +38,7 @@ use super::file::Download;
 use crate::server::lock;
 
 /// How long a client may take to send a request, and how long it may stall while reading a response.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The size of the buffer for a request's head: the minimum that hyper allows.
 const HEAD_MAX: usize = 8192;
@@ -73,8 +73,8 @@ pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
         })
     });
     loop {
-        let mut connection =
-            configure_http().serve_connection(TokioIo::new(Wire { stream: &mut stream, handover }), &service);
+        let mut connection = configure_http()
+            .serve_connection(TokioIo::new(HandoverStream { stream: &mut stream, handover }), &service);
         // Both arms are safe to cancel: the connection is only borrowed here, and nothing else waits for the notification.
         tokio::select! {
             _ = &mut connection => break,
@@ -87,32 +87,32 @@ pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
             break;
         }
     }
-    close(&mut stream).await;
+    close_gracefully(&mut stream).await;
 }
 
 /// Serves HTTPS.
 pub async fn serve_https(handshake: Accept<TcpStream>, client: Client, routes: Router) {
     handshake.get_ref().inspect(|stream| set_socket_timeout(stream));
-    let Ok(Ok(mut stream)) = tokio::time::timeout(PATIENCE, handshake).await else { return };
+    let Ok(Ok(mut stream)) = tokio::time::timeout(CLIENT_TIMEOUT, handshake).await else { return };
     let routes = TowerToHyperService::new(routes);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
         routes.call(request)
     });
     let _ = configure_http().serve_connection(TokioIo::new(&mut stream), service).await;
-    close(stream.get_mut().0).await;
+    close_gracefully(stream.get_mut().0).await;
 }
 
 /// Shuts the connection down, and waits for the client to close its side. A socket that is closed with unread bytes resets the
 /// connection, and the client would lose the response (RFC 9112, section 9.6).
-async fn close(stream: &mut TcpStream) {
+async fn close_gracefully(stream: &mut TcpStream) {
     let _ = stream.shutdown().await;
     let _ = tokio::time::timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
 fn configure_http() -> Builder {
     let mut builder = Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_MAX);
+    builder.timer(TokioTimer::new()).header_read_timeout(CLIENT_TIMEOUT).max_buf_size(HEAD_MAX);
     // Some firmware only recognises header names in title case.
     builder.title_case_headers(true);
     builder
@@ -123,7 +123,7 @@ fn configure_http() -> Builder {
 fn set_socket_timeout(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     #[cfg(target_os = "linux")]
-    let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(PATIENCE));
+    let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(CLIENT_TIMEOUT));
 }
 
 /// Passes a connection from hyper to a download.
@@ -136,12 +136,12 @@ struct Handover {
 }
 
 /// The connection as hyper sees it.
-struct Wire<'a> {
+struct HandoverStream<'a> {
     stream: &'a mut TcpStream,
     handover: &'a Handover,
 }
 
-impl AsyncRead for Wire<'_> {
+impl AsyncRead for HandoverStream<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -151,7 +151,7 @@ impl AsyncRead for Wire<'_> {
     }
 }
 
-impl AsyncWrite for Wire<'_> {
+impl AsyncWrite for HandoverStream<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }

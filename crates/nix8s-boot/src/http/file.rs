@@ -18,12 +18,12 @@ use axum::response::Response;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-use super::range::Part;
+use super::range::ByteRange;
 use super::range::parse_range;
 
 /// How many bytes are sent before other connections get their turn. A larger value delays boot scripts, and a smaller value slows
 /// downloads.
-const TURN: u64 = 256 << 10;
+const CHUNK_BYTES: u64 = 256 << 10;
 
 /// The part of a file that is the body of a response, in the extensions of that response.
 #[derive(Debug, Clone)]
@@ -37,8 +37,8 @@ impl Download {
     pub async fn send(&self, stream: &TcpStream) -> io::Result<()> {
         let mut at = self.bytes.start;
         while at < self.bytes.end {
-            let count = (self.bytes.end - at).min(TURN) as usize;
-            match stream.async_io(Interest::WRITABLE, || send_some(&self.file, at, count, stream)).await? {
+            let count = (self.bytes.end - at).min(CHUNK_BYTES) as usize;
+            match stream.async_io(Interest::WRITABLE, || send_chunk(&self.file, at, count, stream)).await? {
                 // The file has become shorter.
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 sent => at += sent as u64,
@@ -50,12 +50,12 @@ impl Download {
 }
 
 #[cfg(target_os = "linux")]
-fn send_some(file: &File, mut at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
+fn send_chunk(file: &File, mut at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
     Ok(rustix::fs::sendfile(stream, file, Some(&mut at), count)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn send_some(file: &File, at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
+fn send_chunk(file: &File, at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
     let mut bytes = vec![0; count];
     let read = std::os::unix::fs::FileExt::read_at(file, &mut bytes, at)?;
     socket2::SockRef::from(stream).send(&bytes[..read])
@@ -63,14 +63,14 @@ fn send_some(file: &File, at: u64, count: usize, stream: &TcpStream) -> io::Resu
 
 /// Answers a request for a file.
 pub fn serve_file(path: &Path, method: &Method, headers: &HeaderMap) -> Response {
-    match answer(path, method, headers) {
+    match build_response(path, method, headers) {
         Ok(response) => response,
         Err(error) if error.kind() == io::ErrorKind::NotFound => StatusCode::NOT_FOUND.into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 
-fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Response> {
+fn build_response(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Response> {
     let file = File::open(path)?;
     let about = file.metadata()?;
     let (size, changed) = (about.len(), about.modified()?);
@@ -85,9 +85,9 @@ fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Respo
     let is_same = header_value(header::IF_RANGE).is_none_or(|known| known == tag);
     let wanted = parse_range(header_value(header::RANGE).filter(|_| is_same), size);
     let (status, from, to) = match wanted {
-        Part::Whole => (StatusCode::OK, 0, size),
-        Part::Some(from, to) => (StatusCode::PARTIAL_CONTENT, from, to),
-        Part::None => {
+        ByteRange::Whole => (StatusCode::OK, 0, size),
+        ByteRange::Some(from, to) => (StatusCode::PARTIAL_CONTENT, from, to),
+        ByteRange::None => {
             let size = format!("bytes */{size}");
             return Ok((StatusCode::RANGE_NOT_SATISFIABLE, [(header::CONTENT_RANGE, size)]).into_response());
         }

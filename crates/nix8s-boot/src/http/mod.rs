@@ -35,7 +35,7 @@ use crate::loader::SCRIPT;
 use crate::news::News;
 use crate::news::Problem;
 use crate::server::Server;
-use crate::state::Booting;
+use crate::state::BootRequest;
 use crate::tls::Identity;
 
 /// Serves boot loaders, scripts, kernels and initrds over HTTP.
@@ -69,7 +69,7 @@ async fn serve_first_script(server: State<Arc<Server>>) -> Response {
 }
 
 async fn serve_loader(State(server): State<Arc<Server>>, Path(name): Path<String>) -> Response {
-    let Some(bytes) = server.with(|state| state.loaders.get(&name).cloned()) else {
+    let Some(bytes) = server.with_state(|state| state.loaders.get(&name).cloned()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     // UEFI does not start files of another type.
@@ -80,7 +80,7 @@ async fn serve_loader(State(server): State<Arc<Server>>, Path(name): Path<String
 /// The query parameters in which iPXE describes the machine. An unknown value is an empty string.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Asked {
+struct BootQuery {
     others: String,
     arch: String,
     secure: String,
@@ -90,23 +90,30 @@ async fn serve_boot_script(
     State(server): State<Arc<Server>>,
     Extension(Client(from)): Extension<Client>,
     Path(mac): Path<String>,
-    Query(asked): Query<Asked>,
+    Query(asked): Query<BootQuery>,
 ) -> Response {
     let Ok(mac) = mac.parse::<MacAddr>() else {
         let why = "that is not a MAC address";
-        server.tell(News::new("a request for a script", "refused", why).at(from).is(Problem::Malformed));
+        server.report_news(
+            News::new("a request for a script", "refused", why)
+                .with_ip(from)
+                .with_problem(Problem::Malformed),
+        );
         return (StatusCode::BAD_REQUEST, format!("{why}\n")).into_response();
     };
     let others: Vec<MacAddr> = asked.others.split(',').filter_map(|mac| mac.parse().ok()).collect();
-    let booting = Booting {
+    let booting = BootRequest {
         loader: "iPXE",
         mac,
         others: &others,
-        cpu: Cpu::of_ipxe(&asked.arch),
+        cpu: Cpu::from_ipxe_arch(&asked.arch),
         is_secure: asked.secure == "1",
     };
-    let Some(start) = server.start(&booting) else { return StatusCode::SERVICE_UNAVAILABLE.into_response() };
-    ([(CONTENT_TYPE, "text/plain")], start.for_ipxe(server.with(|state| state.settings.http))).into_response()
+    let Some(start) = server.choose_boot_action(&booting) else {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    };
+    ([(CONTENT_TYPE, "text/plain")], start.render_ipxe_script(server.with_state(|state| state.settings.http)))
+        .into_response()
 }
 
 async fn serve_image(
@@ -115,7 +122,8 @@ async fn serve_image(
     method: Method,
     headers: HeaderMap,
 ) -> Response {
-    let path = Part::of(&part).and_then(|part| server.with(|state| state.images.path(&name, part)));
+    let path =
+        Part::from_name(&part).and_then(|part| server.with_state(|state| state.images.path(&name, part)));
     match path {
         Some(path) => file::serve_file(&path, &method, &headers),
         None => StatusCode::NOT_FOUND.into_response(),

@@ -2,7 +2,7 @@
 
 /// The part of a file to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum ByteRange {
     /// The whole file.
     Whole,
     /// The bytes from the first offset (inclusive) to the second offset (exclusive).
@@ -12,19 +12,19 @@ pub enum Part {
 }
 
 /// Parses `Range` for a file of this size. Invalid and multiple ranges are answered with the whole file, as the RFC allows.
-pub fn parse_range(header: Option<&str>, size: u64) -> Part {
+pub fn parse_range(header: Option<&str>, size: u64) -> ByteRange {
     let Some((first, last)) = header.and_then(|text| text.strip_prefix("bytes=")?.split_once('-')) else {
-        return Part::Whole;
+        return ByteRange::Whole;
     };
     let number = |text: &str| text.trim().parse::<u64>();
     match (number(first), number(last)) {
-        (Ok(first), Ok(last)) if first > last => Part::Whole,
-        (Ok(first), _) if first >= size => Part::None,
-        (Ok(first), Ok(last)) => Part::Some(first, last.saturating_add(1).min(size)),
-        (Ok(first), Err(_)) if last.trim().is_empty() => Part::Some(first, size),
-        (Err(_), Ok(count)) if first.trim().is_empty() && size.min(count) == 0 => Part::None,
-        (Err(_), Ok(count)) if first.trim().is_empty() => Part::Some(size.saturating_sub(count), size),
-        _ => Part::Whole,
+        (Ok(first), Ok(last)) if first > last => ByteRange::Whole,
+        (Ok(first), _) if first >= size => ByteRange::None,
+        (Ok(first), Ok(last)) => ByteRange::Some(first, last.saturating_add(1).min(size)),
+        (Ok(first), Err(_)) if last.trim().is_empty() => ByteRange::Some(first, size),
+        (Err(_), Ok(count)) if first.trim().is_empty() && size.min(count) == 0 => ByteRange::None,
+        (Err(_), Ok(count)) if first.trim().is_empty() => ByteRange::Some(size.saturating_sub(count), size),
+        _ => ByteRange::Whole,
     }
 }
 
@@ -35,23 +35,23 @@ mod tests {
     #[test]
     fn ranges_are_read_as_the_rfc_says() {
         for (header, expected) in [
-            (None, Part::Whole),
-            (Some("bytes=0-0"), Part::Some(0, 1)),
-            (Some("bytes=5-"), Part::Some(5, 10)),
-            (Some("bytes=5-99"), Part::Some(5, 10)),
-            (Some("bytes=-3"), Part::Some(7, 10)),
-            (Some("bytes=-99"), Part::Some(0, 10)),
-            (Some("bytes=10-"), Part::None),
-            (Some("bytes=-0"), Part::None),
-            (Some("bytes=3-2"), Part::Whole),
-            (Some("bytes=0-1,3-4"), Part::Whole),
-            (Some("lines=1-2"), Part::Whole),
-            (Some("bytes=18446744073709551615-18446744073709551615"), Part::None),
+            (None, ByteRange::Whole),
+            (Some("bytes=0-0"), ByteRange::Some(0, 1)),
+            (Some("bytes=5-"), ByteRange::Some(5, 10)),
+            (Some("bytes=5-99"), ByteRange::Some(5, 10)),
+            (Some("bytes=-3"), ByteRange::Some(7, 10)),
+            (Some("bytes=-99"), ByteRange::Some(0, 10)),
+            (Some("bytes=10-"), ByteRange::None),
+            (Some("bytes=-0"), ByteRange::None),
+            (Some("bytes=3-2"), ByteRange::Whole),
+            (Some("bytes=0-1,3-4"), ByteRange::Whole),
+            (Some("lines=1-2"), ByteRange::Whole),
+            (Some("bytes=18446744073709551615-18446744073709551615"), ByteRange::None),
         ] {
             assert_eq!(parse_range(header, 10), expected, "{header:?}");
         }
         for header in ["bytes=-5", "bytes=0-", "bytes=0-0"] {
-            assert_eq!(parse_range(Some(header), 0), Part::None, "{header} of an empty file");
+            assert_eq!(parse_range(Some(header), 0), ByteRange::None, "{header} of an empty file");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::history::History;
 use nix8s_core::history::Provisioned;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::EraseScope;
@@ -35,14 +35,14 @@ fn at(seconds: i64) -> Timestamp {
 }
 
 fn fleet(change: impl FnOnce(&mut History), approved: &[&str]) -> Fleet {
-    let source = Source { name: "x".to_owned(), at: At::Document, bytes: CONFIGURATION.into() };
+    let source = Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: CONFIGURATION.into() };
     let loaded = load(&[source]);
     let fleet = loaded.fleet.unwrap_or_else(|| panic!("{:?}", loaded.diagnostics));
     let mut history = History::default();
     change(&mut history);
     let approved: BTreeSet<MachineName> = approved.iter().map(|name| name.parse().unwrap()).collect();
     let mut known = Fleet::default();
-    fleet.clusters.values().for_each(|cluster| known.add(cluster, &history, &approved));
+    fleet.clusters.values().for_each(|cluster| known.add_cluster(cluster, &history, &approved));
     known
 }
 
@@ -75,7 +75,7 @@ fn state(mode: DhcpMode) -> State {
         discovers: true,
         boot_timeout: Duration::from_secs(600),
     };
-    let loaders = Loaders::default().with("snponly.efi", b"x");
+    let loaders = Loaders::default().with_file("snponly.efi", b"x");
     let range = Some((Ipv4Addr::new(10, 0, 0, 100), Ipv4Addr::new(10, 0, 0, 109)));
     let mut state = State::new(settings, loaders, range);
     state.update(fleet(|_| {}, &[]), images(&["installer"]));
@@ -83,11 +83,11 @@ fn state(mode: DhcpMode) -> State {
 }
 
 fn boots(state: &mut State, last: u8, seconds: i64) -> Boots {
-    state.choose(mac(last), Client::Ipxe, at(seconds)).boots
+    state.choose_boot_target(mac(last), Client::Ipxe, at(seconds)).boots
 }
 
-fn booting(last: u8, cpu: Option<Cpu>) -> Booting<'static> {
-    Booting { loader: "iPXE", mac: mac(last), others: &[], cpu, is_secure: false }
+fn booting(last: u8, cpu: Option<Cpu>) -> BootRequest<'static> {
+    BootRequest { loader: "iPXE", mac: mac(last), others: &[], cpu, is_secure: false }
 }
 
 fn accepted_report(last: u8, other: u8, is_installed: bool) -> AcceptedReport {
@@ -102,9 +102,9 @@ fn accepted_report(last: u8, other: u8, is_installed: bool) -> AcceptedReport {
         .unwrap()
 }
 
-fn script_of(state: &mut State, booting: &Booting<'_>) -> (String, News) {
-    let (start, news) = state.start(booting, "token".to_owned(), at(0));
-    (start.for_ipxe(state.settings.http), news)
+fn script_of(state: &mut State, booting: &BootRequest<'_>) -> (String, News) {
+    let (start, news) = state.choose_boot_action(booting, "token".to_owned(), at(0));
+    (start.render_ipxe_script(state.settings.http), news)
 }
 
 fn provisioned() -> Option<Provisioned> {
@@ -119,7 +119,7 @@ fn what_a_machine_boots_depends_on_its_configuration() {
     state.settings.discovers = false;
     assert_eq!(boots(&mut state, 9, 0), Boots::Nothing);
     state.update(fleet(|_| {}, &[]), images(&[]));
-    let choice = state.choose(mac(1), Client::Ipxe, at(0));
+    let choice = state.choose_boot_target(mac(1), Client::Ipxe, at(0));
     assert_eq!(choice.boots, Boots::Nothing);
     assert!(choice.why.contains("neither an image `lab-cp` nor `installer`"), "{}", choice.why);
 }
@@ -129,7 +129,7 @@ fn what_a_machine_boots_depends_on_its_configuration() {
 fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved() {
     let mut state = state(DhcpMode::Full);
     let cp = "lab-cp".parse::<MachineName>().unwrap();
-    let installed = |history: &mut History| history.machine(&cp).provisioned = provisioned();
+    let installed = |history: &mut History| history.machine_mut(&cp).provisioned = provisioned();
     state.update(fleet(installed, &[]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Disk);
     state.update(fleet(installed, &["lab-cp"]), images(&["installer"]));
@@ -143,7 +143,7 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
     assert_eq!(boots(&mut state, 1, 0), Boots::Disk);
     let asked = |history: &mut History| {
         installed(history);
-        history.machine(&cp).reinstall = Some(EraseScope::System);
+        history.machine_mut(&cp).reinstall = Some(EraseScope::System);
     };
     state.update(fleet(asked, &[]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Installer);
@@ -167,7 +167,7 @@ fn a_machine_with_a_mark_boots_its_disk_unless_that_fails_or_erasing_it_is_appro
 fn a_machine_that_is_being_installed_tries_its_disk_first() {
     let mut state = state(DhcpMode::Full);
     let begun = |id: &'static str| {
-        fleet(|history| history.machine(&"lab-cp".parse().unwrap()).installing = Some(id.to_owned()), &[])
+        fleet(|history| history.machine_mut(&"lab-cp".parse().unwrap()).installing = Some(id.to_owned()), &[])
     };
     state.update(begun("a"), images(&["installer"]));
     // Firmware sends several requests during one boot.
@@ -181,7 +181,7 @@ fn a_machine_that_is_being_installed_tries_its_disk_first() {
 #[test]
 fn a_machine_is_known_by_any_of_its_cards() {
     let mut state = state(DhcpMode::Full);
-    let (script, news) = script_of(&mut state, &Booting { others: &[mac(1)], ..booting(9, None) });
+    let (script, news) = script_of(&mut state, &BootRequest { others: &[mac(1)], ..booting(9, None) });
     assert!(script.contains("lab-cp boots its installer"), "{script}");
     assert!(
         script.contains("nix8s.report=https://10.0.0.1:8443/v1/nodes/02-00-00-00-00-01/token/discovered")
@@ -215,7 +215,7 @@ fn a_machine_that_could_not_start_the_kernel_is_told_why() {
         .unwrap();
     let mut state = state(DhcpMode::Full);
     state.update(fleet(|_| {}, &[]), Images::read(directory.path()).unwrap());
-    let (_, news) = script_of(&mut state, &Booting { is_secure: true, ..booting(1, None) });
+    let (_, news) = script_of(&mut state, &BootRequest { is_secure: true, ..booting(1, None) });
     assert!(
         news.why.starts_with("Secure Boot is on, and the kernel of `installer` is not signed"),
         "{news:?}"
@@ -236,12 +236,12 @@ fn firmware_that_ignores_every_offer_is_reported_with_advice() {
     let mut packet = dhcp::tests::discover(1);
     packet.options.insert(option::VENDOR_CLASS, b"PXEClient:Arch:00007".to_vec());
     let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
-    let mut ask = |seconds| state.dhcp(&packet, from, Port::Dhcp, at(seconds)).1.unwrap();
+    let mut ask = |seconds| state.answer_dhcp(&packet, from, Port::Dhcp, at(seconds)).1.unwrap();
     let answers = [0, 4, 12, 28].map(&mut ask);
     assert_eq!([&*answers[0].got, &*answers[2].got], ["snponly.efi"; 2]);
     assert!(answers[3].why.contains("`nix8s pxe settings`"), "{:?}", answers[3]);
     script_of(&mut state, &booting(1, None));
-    assert_eq!(state.dhcp(&packet, from, Port::Dhcp, at(99)).1.unwrap().got, "snponly.efi");
+    assert_eq!(state.answer_dhcp(&packet, from, Port::Dhcp, at(99)).1.unwrap().got, "snponly.efi");
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn a_full_range_and_another_server_are_reported_and_configured_machines_keep_the
     let mut state = state(DhcpMode::Full);
     let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
     let mut ask = |packet: Packet| {
-        let (answer, news) = state.dhcp(&packet, from, Port::Dhcp, at(0));
+        let (answer, news) = state.answer_dhcp(&packet, from, Port::Dhcp, at(0));
         answer.reply.map(|(reply, _)| reply.yours).ok_or(news.and_then(|news| news.problem))
     };
     let offered = (10..250).filter(|last| ask(dhcp::tests::discover(*last)).is_ok());
@@ -270,7 +270,7 @@ fn a_machine_is_recognised_by_every_card_that_it_has_reported() {
     state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
     assert_eq!(boots(&mut state, 9, 0), Boots::Disk);
     assert_eq!(boots(&mut state, 7, 0), Boots::Discovery);
-    assert_eq!(state.machine(mac(9)).unwrap().name.as_str(), "lab-by-hand");
+    assert_eq!(state.find_machine(mac(9)).unwrap().name.as_str(), "lab-by-hand");
 }
 
 /// `apply` was killed before it recorded the end of the installation.
@@ -278,7 +278,7 @@ fn a_machine_is_recognised_by_every_card_that_it_has_reported() {
 fn a_machine_that_runs_for_long_boots_its_disk_again() {
     let mut state = state(DhcpMode::Full);
     let cp = "lab-cp".parse::<MachineName>().unwrap();
-    let installing = |history: &mut History| history.machine(&cp).installing = Some("a".to_owned());
+    let installing = |history: &mut History| history.machine_mut(&cp).installing = Some("a".to_owned());
     state.update(fleet(installing, &[]), images(&["installer"]));
     let day = 24 * 3600;
     let all = [0, 60, day, day + 30, day + 200].map(|seconds| boots(&mut state, 1, seconds));
@@ -292,7 +292,7 @@ fn offers_that_are_not_taken_are_explained() {
         let options = options.iter().map(|(number, value)| (*number, value.to_vec())).collect();
         let packet = Packet { kind, options, ..dhcp::tests::discover(1) };
         let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
-        state.dhcp(&packet, from, Port::Dhcp, at(0)).1.map(|news| news.why).unwrap_or_default()
+        state.answer_dhcp(&packet, from, Port::Dhcp, at(0)).1.map(|news| news.why).unwrap_or_default()
     };
     let class = (option::VENDOR_CLASS, &b"PXEClient:Arch:00007:UNDI:003016"[..]);
     let all = [(); 4].map(|()| ask(MessageType::Discover, &[class]));

@@ -15,7 +15,7 @@ use lru::LruCache;
 use crate::image::Part;
 use crate::kernel::Cpu;
 use crate::server::Server;
-use crate::state::Booting;
+use crate::state::BootRequest;
 
 /// The bytes of a transfer.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ impl Content {
     }
 
     /// Up to `count` bytes from a position. `None` if the file cannot be read.
-    pub fn part(&self, at: usize, count: usize) -> Option<Cow<'_, [u8]>> {
+    pub fn read_range(&self, at: usize, count: usize) -> Option<Cow<'_, [u8]>> {
         let count = count.min(self.size().saturating_sub(at));
         match self {
             Self::Bytes(bytes) => bytes.get(at..at + count).map(Cow::Borrowed),
@@ -74,13 +74,22 @@ impl Files {
             // The prefix 01 is the hardware type of Ethernet.
             ["pxelinux.cfg", card] => {
                 let mac = card.strip_prefix("01-")?.parse().ok()?;
-                let booting =
-                    Booting { loader: "U-Boot", mac, others: &[], cpu: Some(Cpu::Arm64), is_secure: false };
-                Some(Content::Bytes(server.start(&booting)?.for_u_boot()?.as_bytes().into()))
+                let booting = BootRequest {
+                    loader: "U-Boot",
+                    mac,
+                    others: &[],
+                    cpu: Some(Cpu::Arm64),
+                    is_secure: false,
+                };
+                Some(Content::Bytes(
+                    server.choose_boot_action(&booting)?.render_u_boot_menu()?.as_bytes().into(),
+                ))
             }
             ["image", image, part] => {
-                let path =
-                    server.with(|state| state.images.path(image, Part::of(part)?))?.canonicalize().ok()?;
+                let path = server
+                    .with_state(|state| state.images.path(image, Part::from_name(part)?))?
+                    .canonicalize()
+                    .ok()?;
                 self.open.retain(|_, file| file.strong_count() > 0);
                 let shared = self.open.get(&path).and_then(Weak::upgrade);
                 let file = shared.or_else(|| File::open(&path).ok().map(Arc::new))?;
@@ -89,7 +98,7 @@ impl Files {
                 Some(Content::File(file, size))
             }
             ref parts => {
-                let loader = |name: &str| server.with(|state| state.loaders.get(name).cloned());
+                let loader = |name: &str| server.with_state(|state| state.loaders.get(name).cloned());
                 let near_shim =
                     self.shims.get(&client).and_then(|folder| loader(&format!("{folder}/{name}")));
                 let bytes = near_shim.or_else(|| loader(name))?;

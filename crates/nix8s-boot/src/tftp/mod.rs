@@ -33,7 +33,7 @@ pub struct Transfers {
 
 impl Transfers {
     /// Handles a packet; calls `send` with each reply.
-    pub fn hear(
+    pub fn handle_packet(
         &mut self,
         bytes: &[u8],
         from: SocketAddr,
@@ -41,7 +41,7 @@ impl Transfers {
         now: Duration,
         send: &mut dyn FnMut(&[u8]),
     ) -> Option<News> {
-        let news = |got: String, why: &str| News::new("TFTP", got, why).at(from.ip());
+        let news = |got: String, why: &str| News::new("TFTP", got, why).with_ip(from.ip());
         let mut refuse = |name: &str, code, why| {
             send(&packet::encode_error(code, why));
             news(format!("no {}", sanitise_name(name)), why)
@@ -58,7 +58,8 @@ impl Transfers {
                 match self.all.get(&from) {
                     None if self.all.len() >= TRANSFERS_MAX => {
                         return Some(
-                            refuse(name, Code::Full, "too many transfers are in progress").is(Problem::Limit),
+                            refuse(name, Code::Full, "too many transfers are in progress")
+                                .with_problem(Problem::Limit),
                         );
                     }
                     // A delayed duplicate of the request must not restart a transfer.
@@ -73,7 +74,7 @@ impl Transfers {
                 self.all.insert(from, Transfer::begin(name, &file, &options, now, send));
                 None
             }
-            Some(Packet::Ack(block)) => match self.all.get_mut(&from)?.ack(block, now, send) {
+            Some(Packet::Ack(block)) => match self.all.get_mut(&from)?.handle_ack(block, now, send) {
                 Step::Done => Some(news(self.all.remove(&from)?.name, "the transfer is complete")),
                 Step::GoesOn => None,
             },
@@ -83,13 +84,17 @@ impl Transfers {
                 None
             }
             Some(Packet::Write) => Some(refuse("upload", Code::Access, "this server is read-only")),
-            None => Some(news("no answer".to_owned(), "the packet is malformed").is(Problem::Malformed)),
+            None => {
+                Some(news("no answer".to_owned(), "the packet is malformed").with_problem(Problem::Malformed))
+            }
         }
     }
 
     /// Repeats packets that were not acknowledged in time, and removes transfers of clients that are gone.
-    pub fn tick(&mut self, now: Duration, send: &mut dyn FnMut(SocketAddr, &[u8])) {
-        self.all.retain(|to, transfer| transfer.tick(now, &mut |bytes| send(*to, bytes)) == Step::GoesOn);
+    pub fn retransmit_overdue(&mut self, now: Duration, send: &mut dyn FnMut(SocketAddr, &[u8])) {
+        self.all.retain(|to, transfer| {
+            transfer.retransmit_overdue(now, &mut |bytes| send(*to, bytes)) == Step::GoesOn
+        });
     }
 }
 
@@ -108,8 +113,8 @@ mod tests {
     fn hear(transfers: &mut Transfers, port: u16, bytes: &[u8]) -> (Vec<Vec<u8>>, Option<Problem>) {
         let (files, mut sent) = (|_: &str| Some(Content::Bytes([7; 2000].into())), Vec::new());
         let from = SocketAddr::from(([10, 0, 0, 2], port));
-        let news =
-            transfers.hear(bytes, from, files, Duration::ZERO, &mut |bytes| sent.push(bytes[..4].to_vec()));
+        let news = transfers
+            .handle_packet(bytes, from, files, Duration::ZERO, &mut |bytes| sent.push(bytes[..4].to_vec()));
         (sent, news.and_then(|news| news.problem))
     }
 
@@ -130,7 +135,9 @@ mod tests {
         assert_eq!(refused.count(), 5000 - TRANSFERS_MAX);
         let mut repeated = 0;
         for seconds in 1..=6 {
-            transfers.tick(Duration::from_secs(seconds), &mut |to, _| repeated += u32::from(to.port() == 1));
+            transfers.retransmit_overdue(Duration::from_secs(seconds), &mut |to, _| {
+                repeated += u32::from(to.port() == 1)
+            });
         }
         assert_eq!((repeated, transfers.all.len()), (3, 1));
         assert_eq!(hear(&mut transfers, 0, &[0, 4, 0, 2]).0, [[0, 3, 0, 3]]);

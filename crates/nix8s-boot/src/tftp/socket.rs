@@ -30,10 +30,11 @@ pub async fn serve_requests(server: Arc<Server>, socket: UdpSocket) -> io::Resul
     socket.set_read_timeout(Some(TICK))?;
     let alive = Arc::new(());
     let watched = Arc::downgrade(&alive);
-    tokio::task::spawn_blocking(move || answer(&server, &socket, || watched.strong_count() > 0)).await?
+    tokio::task::spawn_blocking(move || answer_requests(&server, &socket, || watched.strong_count() > 0))
+        .await?
 }
 
-fn answer(server: &Server, socket: &UdpSocket, goes_on: impl Fn() -> bool) -> io::Result<()> {
+fn answer_requests(server: &Server, socket: &UdpSocket, goes_on: impl Fn() -> bool) -> io::Result<()> {
     let (began, mut buffer, mut checked) = (Instant::now(), [0; PACKET_MAX], Duration::ZERO);
     let (mut files, mut transfers, mut answers) = (Files::default(), Transfers::default(), Vec::new());
     while goes_on() {
@@ -46,13 +47,13 @@ fn answer(server: &Server, socket: &UdpSocket, goes_on: impl Fn() -> bool) -> io
             let Some(from) = from.and_then(|from| SocketAddr::try_from(from).ok()) else { continue };
             let find = |name: &str| files.find(server, from.ip(), name);
             let mut reply = |bytes: &[u8]| answers.push((from, bytes.to_vec()));
-            let news = transfers.hear(&buffer[..length], from, find, began.elapsed(), &mut reply);
-            news.into_iter().for_each(|news| server.tell(news));
+            let news = transfers.handle_packet(&buffer[..length], from, find, began.elapsed(), &mut reply);
+            news.into_iter().for_each(|news| server.report_news(news));
         }
         send(socket, &std::mem::take(&mut answers));
         if began.elapsed() > checked + TICK {
             checked = began.elapsed();
-            transfers.tick(checked, &mut |to, bytes| send(socket, &[(to, bytes.to_vec())]));
+            transfers.retransmit_overdue(checked, &mut |to, bytes| send(socket, &[(to, bytes.to_vec())]));
         }
     }
     Ok(())

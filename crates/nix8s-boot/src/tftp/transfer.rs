@@ -6,9 +6,9 @@ use super::content::Content;
 use super::packet;
 
 /// The initial retransmission timeout, unless the client sets a timeout. It doubles with each retransmission.
-const PATIENCE: Duration = Duration::from_millis(250);
+const TIMEOUT_INITIAL: Duration = Duration::from_millis(250);
 /// The longest timeout, unless the client sets a longer one.
-const PATIENCE_MAX: Duration = Duration::from_secs(4);
+const TIMEOUT_MAX: Duration = Duration::from_secs(4);
 /// Attempts without an answer after which the client counts as gone.
 const TRIES_MAX: u32 = 12;
 /// The maximum number of attempts before the client's first answer. The request may be forged, and a real client repeats its
@@ -74,7 +74,7 @@ impl Transfer {
             file: file.clone(),
             block: block.unwrap_or(512),
             window: window.unwrap_or(1),
-            patience: seconds.map_or(PATIENCE, |seconds| Duration::from_secs(seconds as u64)),
+            patience: seconds.map_or(TIMEOUT_INITIAL, |seconds| Duration::from_secs(seconds as u64)),
             granted: (!granted.is_empty()).then(|| packet::encode_option_ack(&granted)),
             had: 0,
             sent: 0,
@@ -83,7 +83,7 @@ impl Transfer {
             again_at: now,
             repeated: None,
         };
-        transfer.send(now, send);
+        transfer.send_window(now, send);
         transfer
     }
 
@@ -93,16 +93,16 @@ impl Transfer {
     }
 
     /// The number of blocks. The last block is never full, and may be empty.
-    fn blocks(&self) -> usize {
+    fn count_blocks(&self) -> usize {
         self.file.size() / self.block + 1
     }
 
     /// Handles the acknowledgement of all blocks up to this one. Block numbers wrap around after 65535.
-    pub fn ack(&mut self, number: u16, now: Duration, send: &mut dyn FnMut(&[u8])) -> Step {
+    pub fn handle_ack(&mut self, number: u16, now: Duration, send: &mut dyn FnMut(&[u8])) -> Step {
         if self.granted.is_some() {
             if number == 0 {
                 self.granted = None;
-                self.answered(now, send);
+                self.continue_after_ack(now, send);
             }
             return Step::GoesOn;
         }
@@ -115,7 +115,7 @@ impl Transfer {
             if self.window > 1 && self.sent > self.had && is_new {
                 self.repeated = Some(self.had);
                 self.sent = self.had;
-                self.send(now, send);
+                self.send_window(now, send);
             }
             return Step::GoesOn;
         }
@@ -123,17 +123,17 @@ impl Transfer {
             return Step::GoesOn;
         }
         self.had += ahead;
-        if self.had == self.blocks() {
+        if self.had == self.count_blocks() {
             return Step::Done;
         }
         // The client has dropped all blocks after a gap.
         self.sent = self.had;
-        self.answered(now, send);
+        self.continue_after_ack(now, send);
         Step::GoesOn
     }
 
     /// Repeats packets that were not acknowledged in time.
-    pub fn tick(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) -> Step {
+    pub fn retransmit_overdue(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) -> Step {
         if now < self.again_at {
             return Step::GoesOn;
         }
@@ -141,26 +141,26 @@ impl Transfer {
             return Step::Done;
         }
         self.sent = self.had;
-        self.send(now, send);
+        self.send_window(now, send);
         Step::GoesOn
     }
 
-    fn answered(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) {
+    fn continue_after_ack(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) {
         (self.tries, self.is_answered) = (0, true);
-        self.send(now, send);
+        self.send_window(now, send);
     }
 
     /// Sends the accepted options, or the next blocks up to the window size.
-    fn send(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) {
-        let longest = PATIENCE_MAX.max(self.patience);
+    fn send_window(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) {
+        let longest = TIMEOUT_MAX.max(self.patience);
         self.again_at = now + self.patience.saturating_mul(1 << self.tries.min(8)).min(longest);
         self.tries += 1;
         if let Some(granted) = &self.granted {
             return send(granted);
         }
-        let last = (self.had + self.window).min(self.blocks());
+        let last = (self.had + self.window).min(self.count_blocks());
         for at in self.sent..last {
-            let Some(bytes) = self.file.part(at * self.block, self.block) else {
+            let Some(bytes) = self.file.read_range(at * self.block, self.block) else {
                 return send(&packet::encode_error(packet::Code::Access, "the file cannot be read"));
             };
             // Block numbers start at 1, and wrap around to 0.
@@ -218,11 +218,14 @@ mod tests {
                 }
             }
             for number in answers {
-                transfer.ack(number, now, &mut |bytes| line.push(bytes.to_vec()));
+                transfer.handle_ack(number, now, &mut |bytes| line.push(bytes.to_vec()));
             }
             if line.is_empty() {
-                now += PATIENCE_MAX;
-                assert_eq!(transfer.tick(now, &mut |bytes| line.push(bytes.to_vec())), Step::GoesOn);
+                now += TIMEOUT_MAX;
+                assert_eq!(
+                    transfer.retransmit_overdue(now, &mut |bytes| line.push(bytes.to_vec())),
+                    Step::GoesOn
+                );
             }
         }
         panic!("it does not end");
@@ -261,7 +264,7 @@ mod tests {
         let mut transfer = Transfer::begin("f", &file, &options, Duration::ZERO, &mut |_| {});
         for number in [0, 4, 4, 8, 8, 12, 12] {
             let mut count = 0;
-            transfer.ack(number, Duration::ZERO, &mut |_| count += 1);
+            transfer.handle_ack(number, Duration::ZERO, &mut |_| count += 1);
             sent.push(count);
         }
         assert_eq!(sent, [4, 4, 4, 4, 0, 4, 0]);
@@ -272,13 +275,13 @@ mod tests {
         let file = Content::Bytes(vec![0; 5000].into());
         let mut sent = 0;
         let mut transfer = Transfer::begin("f", &file, &[], Duration::ZERO, &mut |_| sent += 1);
-        transfer.ack(1, Duration::ZERO, &mut |_| sent += 1);
-        transfer.ack(1, Duration::ZERO, &mut |_| sent += 1);
-        transfer.ack(9, Duration::ZERO, &mut |_| sent += 1);
+        transfer.handle_ack(1, Duration::ZERO, &mut |_| sent += 1);
+        transfer.handle_ack(1, Duration::ZERO, &mut |_| sent += 1);
+        transfer.handle_ack(9, Duration::ZERO, &mut |_| sent += 1);
         assert_eq!(sent, 2);
         let mut now = Duration::ZERO;
-        while transfer.tick(now, &mut |_| sent += 1) == Step::GoesOn {
-            now += PATIENCE;
+        while transfer.retransmit_overdue(now, &mut |_| sent += 1) == Step::GoesOn {
+            now += TIMEOUT_INITIAL;
             assert!(now < Duration::from_secs(60));
         }
         assert!(sent < 20);

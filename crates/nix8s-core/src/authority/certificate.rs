@@ -9,7 +9,7 @@ use x509_cert::ext::pkix::SubjectAltName;
 
 /// Certificates are renewed this long before they expire. k3s itself renews certificates when it starts within 90 days of their
 /// expiry.
-pub const RENEWAL: SignedDuration = SignedDuration::from_hours(30 * 24);
+pub const RENEWAL_MARGIN: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// How early the expiry of a CA is reported. From then on, the CA expires before the certificates that it signs.
 pub const AUTHORITY_WARNING: SignedDuration = SignedDuration::from_hours(365 * 24);
@@ -56,7 +56,7 @@ pub fn digest_public_keys(pem: &str) -> Vec<String> {
         Certificate::load_pem_chain(pem.as_bytes()).unwrap_or_default()
     };
     let key = |one: &Certificate| one.tbs_certificate.subject_public_key_info.to_der().ok();
-    all.iter().filter_map(key).map(|key| crate::digest::of(&key)).collect()
+    all.iter().filter_map(key).map(|key| crate::digest::short_sha256(&key)).collect()
 }
 
 /// Made by `openssl req -x509 -newkey ed25519 -subj /CN=kube-apiserver`.

@@ -136,7 +136,7 @@ impl DistributionRow {
 
 impl Distribution {
     /// The distribution with this name in the configuration.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         ROWS.iter().find(|row| row.name == name).map(|row| row.distribution)
     }
 
@@ -160,7 +160,7 @@ mod tests {
     fn names_are_those_that_are_stored() {
         for row in ROWS {
             assert_eq!(serde_json::to_value(row.distribution).unwrap(), row.name);
-            assert_eq!(Distribution::named(row.name), Some(row.distribution));
+            assert_eq!(Distribution::from_name(row.name), Some(row.distribution));
         }
     }
 }

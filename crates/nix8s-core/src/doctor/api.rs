@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::Check;
 use super::Facts;
 use super::Finding;
-use super::listed;
+use super::join_with_commas;
 use crate::model::API_PORT;
 use crate::model::Cluster;
 use crate::model::Distribution;
@@ -14,24 +14,24 @@ use crate::model::HaMode;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::observed::KubeconfigSeen;
-use crate::observed::Reach;
-use crate::tool::reachability::Knocks;
+use crate::observed::SshReachability;
+use crate::tool::reachability::Endpoints;
 use crate::tool::reachability::PortState;
 use crate::tool::reachability::Reachability;
 
 /// A certificate that expires within this many seconds causes a warning. Control plane certificates are renewed at the same point,
 /// 30 days before they expire.
-const CERTIFICATE_S: i64 = 30 * 24 * 3600;
+const EXPIRY_WARNING_S: i64 = 30 * 24 * 3600;
 
 /// The names to resolve and the ports to try from this computer.
-pub fn list_endpoints_to_try(cluster: &Cluster) -> Knocks {
+pub fn list_endpoints_to_try(cluster: &Cluster) -> Endpoints {
     let vip = format_vip_endpoint(cluster);
     let ports = cluster.managed_control_planes().filter_map(format_machine_endpoint).chain(vip).collect();
     let names = list_managed_machines(cluster)
         .flat_map(|machine| find_host_name(machine))
         .map(str::to_owned)
         .collect();
-    Knocks { names, ports }
+    Endpoints { names, ports }
 }
 
 fn list_managed_machines(cluster: &Cluster) -> impl Iterator<Item = &Machine> {
@@ -85,16 +85,16 @@ pub fn check_api_access(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-fn answers(facts: &Facts, name: &MachineName) -> bool {
-    facts.machines.get(name).is_some_and(|probed| probed.seen.reach == Reach::Answered)
+fn has_answered(facts: &Facts, name: &MachineName) -> bool {
+    facts.machines.get(name).is_some_and(|probed| probed.seen.reach == SshReachability::Answered)
 }
 
 fn examine_dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Option<Finding> {
     let name = find_host_name(machine)?;
     let addresses = knocked.names.get(name)?;
     let finding = if !addresses.is_empty() {
-        Finding::ok(Check::Dns, format!("{name} is {}", listed(addresses)))
-    } else if answers(facts, &machine.name) {
+        Finding::ok(Check::Dns, format!("{name} is {}", join_with_commas(addresses)))
+    } else if has_answered(facts, &machine.name) {
         Finding::ok(Check::Dns, format!("only your OpenSSH configuration resolves {name}, which is enough"))
     } else {
         Finding::problem(
@@ -103,7 +103,7 @@ fn examine_dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Opti
             "Correct it, or set `ssh.host` to an address; a name from your ~/.ssh/config works too.",
         )
     };
-    Some(finding.of(&machine.name))
+    Some(finding.with_machine(&machine.name))
 }
 
 /// Whether an API server should be listening on a control plane.
@@ -125,7 +125,7 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
         own.iter().map(|(_, place, door)| (place, *door)).chain(vip.iter().map(|(place, d)| (place, *d)));
     let open: BTreeSet<&String> =
         all.filter(|(_, door)| *door == PortState::Open).map(|(place, _)| place).collect();
-    if !facts.has_begun(cluster) {
+    if !facts.has_cluster(cluster) {
         return vec![if open.is_empty() {
             Finding::ok(Check::Port, "not checked: the cluster does not exist yet")
         } else {
@@ -133,7 +133,7 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
                 Check::Port,
                 format!(
                     "something already answers at {}, but this cluster does not exist yet",
-                    listed(&open)
+                    join_with_commas(&open)
                 ),
                 "If something else uses the address, choose another. If this cluster is answering, check the SSH results of its machines.",
             )
@@ -142,7 +142,9 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
     let mut shut = Vec::new();
     for (machine, place, door) in own.iter().filter(|(machine, ..)| should_listen(facts, machine)) {
         let advice = "Check its API server (`nix8s logs`), and whether a firewall blocks the port.";
-        shut.extend(report_closed_port(place, *door, advice).map(|finding| finding.of(&machine.name)));
+        shut.extend(
+            report_closed_port(place, *door, advice).map(|finding| finding.with_machine(&machine.name)),
+        );
     }
     // If no control plane answers, the virtual address cannot answer either.
     if let Some((place, door)) = vip.as_ref().filter(|_| !open.is_empty()) {
@@ -155,7 +157,10 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
         shut.extend(report_closed_port(place, *door, advice));
     }
     let first = if !open.is_empty() {
-        Some(Finding::ok(Check::Port, format!("the API server can be reached at {}", listed(&open))))
+        Some(Finding::ok(
+            Check::Port,
+            format!("the API server can be reached at {}", join_with_commas(&open)),
+        ))
     } else if shut.is_empty() {
         Some(Finding::problem(
             Check::Port,
@@ -178,7 +183,7 @@ fn report_closed_port(place: &str, door: PortState, advice: &str) -> Option<Find
 }
 
 fn examine_kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let has_begun = facts.has_begun(cluster);
+    let has_begun = facts.has_cluster(cluster);
     let fetch = format!("`nix8s kubeconfig {}` fetches a new kubeconfig.", cluster.name);
     match &facts.kubeconfig {
         Ok(KubeconfigSeen::Missing) if !has_begun => Vec::new(),
@@ -211,11 +216,13 @@ fn examine_client_certificate(cluster: &Cluster, facts: &Facts, fetch: &str) -> 
     let Some(ends) = facts.certificate else { return Finding::ok(Check::Kubeconfig, "the kubeconfig works") };
     let left = ends.as_second() - facts.at.as_second();
     let date = ends.strftime("%Y-%m-%d");
-    if left < CERTIFICATE_S {
+    if left < EXPIRY_WARNING_S {
         let text = format!("the kubeconfig works until its certificate expires on {date}");
         let renews = match cluster.distribution {
             Distribution::Kubeadm => "renews the control planes' certificates",
-            Distribution::K3s | Distribution::K0s => "restarts the control planes to renew their certificates",
+            Distribution::K3s | Distribution::K0s => {
+                "restarts the control planes to renew their certificates"
+            }
         };
         let advice = format!("`nix8s apply` {renews} 30 days before they expire; then {fetch}");
         return Finding::warning(Check::Kubeconfig, text, advice);

@@ -20,28 +20,28 @@ pub fn check_build(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
 
 /// Returns a finding for each architecture for which this computer cannot build.
 fn examine_architectures(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let Some(platforms) = facts.build_platforms.known() else { return Vec::new() };
+    let Some(platforms) = facts.build_platforms.as_option() else { return Vec::new() };
     let machines = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
     let architectures: BTreeSet<Architecture> = machines().map(|machine| machine.architecture).collect();
     let unsupported = architectures.into_iter().filter(|it| !platforms.contains(it.nix_system()));
     let judge_all = |architecture| {
         let affected: Vec<&Machine> =
             machines().filter(|machine| machine.architecture == architecture).collect();
-        judge(cluster, architecture.nix_system(), &affected)
+        examine_foreign_architecture(cluster, architecture.nix_system(), &affected)
     };
     unsupported.map(judge_all).collect()
 }
 
-fn judge(cluster: &Cluster, system: &str, machines: &[&Machine]) -> Finding {
+fn examine_foreign_architecture(cluster: &Cluster, system: &str, machines: &[&Machine]) -> Finding {
     let names = match machines {
         [first, _, ..] => format!("{} and {} more", first.name, machines.len() - 1),
-        _ => super::listed(machines.iter().map(|machine| &machine.name)),
+        _ => super::join_with_commas(machines.iter().map(|machine| &machine.name)),
     };
     let cause = format!("this computer cannot build for {system} ({names})");
     let builder = format!("give Nix a remote builder or emulation for {system}");
     let has = |test: fn(Provisioner) -> bool| machines.iter().any(|machine| test(machine.provisioner));
     if cluster.build == BuildOn::Local
-        || (cluster.anywhere.build == BuildOn::Local && has(Provisioner::is_by_anywhere))
+        || (cluster.anywhere.build == BuildOn::Local && has(Provisioner::uses_nixos_anywhere))
     {
         let advice = format!("Remove `build: local` to build on the machines, or {builder}.");
         return Finding::problem(Check::Build, format!("{cause}, and `build` is `local`"), advice);

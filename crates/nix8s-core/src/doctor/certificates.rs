@@ -6,7 +6,7 @@ use super::Check;
 use super::Facts;
 use super::Finding;
 use crate::authority::certificate::AUTHORITY_WARNING;
-use crate::authority::certificate::RENEWAL;
+use crate::authority::certificate::RENEWAL_MARGIN;
 use crate::model::Cluster;
 use crate::model::MachineName;
 
@@ -41,7 +41,7 @@ fn examine_certificate(machine: &MachineName, end: Timestamp, now: Timestamp) ->
         return Finding::problem(check, format!("certificates of {machine} expired on {date}"), advice);
     }
     let text = format!("the first certificate expires on {date}, on {machine}");
-    if end < now + RENEWAL { Finding::warning(check, text, advice) } else { Finding::ok(check, text) }
+    if end < now + RENEWAL_MARGIN { Finding::warning(check, text, advice) } else { Finding::ok(check, text) }
 }
 
 fn examine_authority(cluster: &Cluster, end: Timestamp, now: Timestamp) -> Finding {

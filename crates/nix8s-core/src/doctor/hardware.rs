@@ -19,7 +19,7 @@ pub fn list_machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> V
         let was_installed = probe.mark.is_some() || history.is_some_and(|known| known.provisioned.is_some());
         let stays = was_installed && matches!(probe.os, Os::NixOs { .. });
         let is_due = !stays || history.is_some_and(|known| known.reinstall.is_some());
-        let is_installable = machine.install && !machine.skip && machine.provisioner.is_by_anywhere();
+        let is_installable = machine.install && !machine.skip && machine.provisioner.uses_nixos_anywhere();
         (is_due && is_installable && probe.equipment.is_some()).then_some((machine, probe))
     };
     cluster.machines.values().filter_map(|machine| candidate(machine)).collect()
@@ -49,24 +49,25 @@ pub fn check_hardware(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
                     format!("the hardware of {name} fits its configuration; its drivers were not checked")
                 }
             };
-            findings.push(Finding::ok(Check::Hardware, text).of(name));
+            findings.push(Finding::ok(Check::Hardware, text).with_machine(name));
         }
         for misfit in &misfits.blocking {
             let text = format!("{name} {}", misfit.mismatch);
-            findings.push(Finding::problem(Check::Hardware, text, advise(misfit)).of(name));
+            findings
+                .push(Finding::problem(Check::Hardware, text, format_correction(misfit)).with_machine(name));
         }
         for misfit in &misfits.suspected {
             let text = format!("under its current Linux, {name} {}", misfit.mismatch);
             let advice = "NixOS may use other names and drivers. nix8s checks again in the installer, before it \
                           erases anything.";
-            findings.push(Finding::warning(Check::Hardware, text, advice).of(name));
+            findings.push(Finding::warning(Check::Hardware, text, advice).with_machine(name));
         }
     }
     findings
 }
 
 /// Formats the correction for a hardware mismatch as a sentence.
-fn advise(misfit: &Misfit) -> String {
+fn format_correction(misfit: &Misfit) -> String {
     let mut sentence = format!("{}.", misfit.correction);
     if let Some(first) = sentence.get_mut(..1) {
         first.make_ascii_uppercase();

@@ -6,23 +6,23 @@ use jiff::Timestamp;
 
 use super::Check;
 use super::Finding;
-use super::Probed;
-use super::Room;
-use super::listed;
-use super::room;
+use super::ProbeResult;
+use super::SpaceRequirement;
+use super::examine_free_space;
+use super::join_with_commas;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
+use crate::observed::DiskSpace;
 use crate::observed::Os;
 use crate::observed::Probe;
-use crate::observed::Reach;
-use crate::observed::Space;
+use crate::observed::SshReachability;
 use crate::tool::ssh::find_connection_hint;
 use crate::tool::ssh::known_hosts;
 
 /// The free disk space that a machine needs in each directory.
-const ROOM: [Room; 4] = [
-    Room {
+const SPACE_REQUIREMENTS: [SpaceRequirement; 4] = [
+    SpaceRequirement {
         path: "/nix",
         // One new system with another kernel and another Kubernetes.
         least: 1 << 30,
@@ -30,7 +30,7 @@ const ROOM: [Room; 4] = [
         enough: 5 << 30,
         advice: "Free disk space with `nix-collect-garbage -d` on the machine, or give `/nix` a larger disk.",
     },
-    Room {
+    SpaceRequirement {
         path: "/boot",
         // A kernel and its initrd.
         least: 64 << 20,
@@ -38,14 +38,14 @@ const ROOM: [Room; 4] = [
         enough: 192 << 20,
         advice: "Keep fewer systems on the machine: lower `boot.loader.systemd-boot.configurationLimit`, then run `nix-collect-garbage -d`.",
     },
-    Room {
+    SpaceRequirement {
         path: "/tmp",
         // Temporary files of programs.
         least: 16 << 20,
         enough: 256 << 20,
         advice: "Delete old files in /tmp on the machine, or restart the machine.",
     },
-    Room {
+    SpaceRequirement {
         path: "/var/lib",
         // nix8s itself is copied there, and etcd stops writing when its disk is full.
         least: 256 << 20,
@@ -62,23 +62,23 @@ const SKEW_WARNING_S: i64 = 1;
 const SKEW_PROBLEM_S: i64 = 60;
 
 /// Checks one machine. The clock and the disks are checked only if the machine answers.
-pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
+pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &ProbeResult) -> Vec<Finding> {
     let machine = cluster.machines.get(name).map(AsRef::as_ref);
     let mut findings = vec![examine_ssh(name, machine, probed)];
     if let Some(probe) = &probed.seen.probe {
         findings.extend(examine_clock(name, probe, probed.between));
         findings.extend(examine_disk_space(name, probe));
     }
-    findings.into_iter().map(|finding| finding.of(name)).collect()
+    findings.into_iter().map(|finding| finding.with_machine(name)).collect()
 }
 
-fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Finding {
+fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResult) -> Finding {
     let problem = |text: String, advice: String| Finding::problem(Check::Ssh, text, advice);
     let Some(machine) = machine else {
         let text =
             format!("{name} is no longer in the configuration, and {}", describe_reach(&probed.seen.reach));
         return match probed.seen.reach {
-            Reach::Answered => Finding::ok(Check::Ssh, text),
+            SshReachability::Answered => Finding::ok(Check::Ssh, text),
             _ => {
                 let advice = format!("If it is gone for good: `nix8s node delete --lost {name}`.");
                 Finding::warning(Check::Ssh, text, advice)
@@ -90,21 +90,21 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -
     let at = if port == 22 { host.to_owned() } else { format!("{host}, port {port}") };
     let observation = format!("`nix8s ssh {name}` shows what OpenSSH says.");
     match &probed.seen.reach {
-        Reach::Answered => {
+        SshReachability::Answered => {
             let runs = probed.seen.probe.as_ref().map(|probe| describe_os(&probe.os)).unwrap_or_default();
             Finding::ok(Check::Ssh, format!("{name} answers at {at}{runs}"))
         }
-        Reach::Locked => problem(
+        SshReachability::Locked => problem(
             format!("{name} waits for the key of its encrypted disk"),
             "`nix8s apply` unlocks the disk.".to_owned(),
         ),
-        Reach::Refused => problem(
+        SshReachability::Refused => problem(
             format!("{name} is up, but nothing listens at {at}"),
             format!(
                 "Start sshd there, or set `ssh.port` to its port; a firewall may also refuse connections. {observation}"
             ),
         ),
-        Reach::TimedOut => {
+        SshReachability::TimedOut => {
             let way = machine.ssh.jump.as_ref().map(|jump| format!(" by way of {jump}")).unwrap_or_default();
             let why = probed.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             problem(
@@ -114,17 +114,17 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -
                 ),
             )
         }
-        Reach::WrongKey { fingerprint } => problem(
+        SshReachability::WrongKey { fingerprint } => problem(
             format!("the SSH host key of {name} is not the known one: it shows {fingerprint}"),
             known_hosts::format_changed_key_hint(name, host, fingerprint),
         ),
-        Reach::UnknownKey { fingerprint } => problem(
+        SshReachability::UnknownKey { fingerprint } => problem(
             format!("the SSH host key of {name} is not known yet: it shows {fingerprint}"),
             format!(
                 "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
             ),
         ),
-        Reach::Denied { message } => {
+        SshReachability::Denied { message } => {
             if let Some(advice) = find_connection_hint(message) {
                 return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
             }
@@ -137,27 +137,27 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -
             };
             problem(format!("{name} refuses the login of {user}: {message}"), advice)
         }
-        Reach::Unknown if machine.ssh.host.is_none() => problem(
+        SshReachability::Unknown if machine.ssh.host.is_none() => problem(
             format!("{name} has no known address: `ip` is auto"),
             "Set `ssh.host` until it is discovered.".to_owned(),
         ),
-        Reach::Unknown => {
+        SshReachability::Unknown => {
             let why = probed.why.as_deref().unwrap_or("the reason is not known");
             problem(format!("{name} could not be checked: {why}"), observation)
         }
     }
 }
 
-fn describe_reach(reach: &Reach) -> &'static str {
+fn describe_reach(reach: &SshReachability) -> &'static str {
     match reach {
-        Reach::Answered => "answers",
-        Reach::Unknown
-        | Reach::Refused
-        | Reach::Locked
-        | Reach::TimedOut
-        | Reach::WrongKey { .. }
-        | Reach::UnknownKey { .. }
-        | Reach::Denied { .. } => "does not answer",
+        SshReachability::Answered => "answers",
+        SshReachability::Unknown
+        | SshReachability::Refused
+        | SshReachability::Locked
+        | SshReachability::TimedOut
+        | SshReachability::WrongKey { .. }
+        | SshReachability::UnknownKey { .. }
+        | SshReachability::Denied { .. } => "does not answer",
     }
 }
 
@@ -201,8 +201,11 @@ fn examine_disk_space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
     // Several of these paths may share a disk. Such a disk is reported once, for the path with the worst verdict.
     let mut short: BTreeMap<(u64, u64), Finding> = BTreeMap::new();
     for place in &probe.space {
-        let Some(wanted) = ROOM.iter().find(|wanted| place.path.starts_with(wanted.path)) else { continue };
-        let Some(found) = room(place, wanted) else { continue };
+        let Some(wanted) = SPACE_REQUIREMENTS.iter().find(|wanted| place.path.starts_with(wanted.path))
+        else {
+            continue;
+        };
+        let Some(found) = examine_free_space(place, wanted) else { continue };
         let there = short.entry((place.size, place.free)).or_insert_with(|| found.clone());
         if there.verdict < found.verdict {
             *there = found;
@@ -212,14 +215,14 @@ fn examine_disk_space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
         return short.into_values().map(|f| Finding { text: format!("{name}: {}", f.text), ..f }).collect();
     }
     // etcd's directory is listed if it has a disk of its own.
-    let is_listed = |space: &&Space| {
-        let is_same_disk = |other: &Space| other.path == "/var/lib" && other.size == space.size;
+    let is_listed = |space: &&DiskSpace| {
+        let is_same_disk = |other: &DiskSpace| other.path == "/var/lib" && other.size == space.size;
         !space.path.starts_with("/var/lib/") || !probe.space.iter().any(is_same_disk)
     };
     let free = probe.space.iter().filter(is_listed);
-    let free: Vec<String> = free.map(|s| format!("{} in {}", super::bytes(s.free), s.path)).collect();
+    let free: Vec<String> = free.map(|s| format!("{} in {}", super::format_bytes(s.free), s.path)).collect();
     if free.is_empty() {
         return Vec::new();
     }
-    vec![Finding::ok(Check::Space, format!("{name} has enough disk space: {}", listed(free)))]
+    vec![Finding::ok(Check::Space, format!("{name} has enough disk space: {}", join_with_commas(free)))]
 }

@@ -23,11 +23,11 @@ use crate::history::History;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::observed::BuildPlatforms;
+use crate::observed::DiskSpace;
 use crate::observed::Known;
 use crate::observed::KubeconfigSeen;
-use crate::observed::MachineSeen;
+use crate::observed::ObservedMachine;
 use crate::observed::Os;
-use crate::observed::Space;
 use crate::secret::Secret;
 use crate::tool::nix::DownloadFailure;
 use crate::tool::reachability::Reachability;
@@ -54,11 +54,11 @@ pub struct Facts {
     /// The state directory.
     pub state: StateSeen,
     /// Disk space on this computer.
-    pub space: Vec<Space>,
+    pub space: Vec<DiskSpace>,
     /// Secrets that exist, or why that is unknown.
     pub secrets: Result<BTreeSet<Secret>, String>,
     /// Every machine that was checked.
-    pub machines: BTreeMap<MachineName, Probed>,
+    pub machines: BTreeMap<MachineName, ProbeResult>,
     /// The hardware requirements of each system that is to be installed, or the reason why they are unknown.
     pub needs: Result<BTreeMap<MachineName, Needs>, String>,
     /// The results of resolving names and connecting to ports from this computer, or the reason why that was not possible.
@@ -73,7 +73,7 @@ pub struct Facts {
 
 impl Facts {
     /// Whether the cluster exists, according to its history or to a control plane that has a datastore.
-    fn has_begun(&self, cluster: &Cluster) -> bool {
+    fn has_cluster(&self, cluster: &Cluster) -> bool {
         let has_datastore = |name: &MachineName| {
             let probe = self.machines.get(name).and_then(|probed| probed.seen.probe.as_ref());
             probe.is_some_and(|probe| probe.datastore && matches!(probe.os, Os::NixOs { .. }))
@@ -88,7 +88,7 @@ pub enum ProgramSeen {
     /// The program is not installed.
     Missing,
     /// The program is installed, with this version; `None` if it reports no version.
-    There(Option<crate::tool::version::Number>),
+    There(Option<crate::tool::version::ProgramVersion>),
     /// The program could not be run.
     Failed(String),
 }
@@ -108,9 +108,9 @@ pub struct StateSeen {
 
 /// The result of probing one machine.
 #[derive(Debug, Clone)]
-pub struct Probed {
+pub struct ProbeResult {
     /// The machine's response.
-    pub seen: MachineSeen,
+    pub seen: ObservedMachine,
     /// The error, if `seen` has no variant for it.
     pub why: Option<String>,
     /// When the request was sent, and when the response arrived.
@@ -232,7 +232,7 @@ impl Finding {
         Self { verdict: Verdict::Problem, ..Self::warning(check, text, advice) }
     }
 
-    fn of(self, machine: &MachineName) -> Self {
+    fn with_machine(self, machine: &MachineName) -> Self {
         Self { machine: Some(machine.clone()), ..self }
     }
 
@@ -262,7 +262,7 @@ pub fn run_checks(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
 }
 
 /// Formats a number of bytes for display.
-fn bytes(bytes: u64) -> String {
+fn format_bytes(bytes: u64) -> String {
     const UNITS: [(u64, &str); 3] = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
     match UNITS.iter().find(|(unit, _)| bytes >= *unit) {
         // One decimal below 10.
@@ -275,7 +275,7 @@ fn bytes(bytes: u64) -> String {
 }
 
 /// The free disk space that a path needs.
-struct Room {
+struct SpaceRequirement {
     path: &'static str,
     /// Less than this is a problem.
     least: u64,
@@ -286,18 +286,19 @@ struct Room {
 }
 
 /// The finding about the space at one path; `None` if there is enough.
-fn room(space: &Space, room: &Room) -> Option<Finding> {
+fn examine_free_space(space: &DiskSpace, room: &SpaceRequirement) -> Option<Finding> {
     let verdict = match space.free {
         free if free < room.least => Verdict::Problem,
         free if free < room.enough => Verdict::Warning,
         _ => return None,
     };
-    let text = format!("{} has {} free of {}", space.path, bytes(space.free), bytes(space.size));
+    let text =
+        format!("{} has {} free of {}", space.path, format_bytes(space.free), format_bytes(space.size));
     let advice = Some(room.advice.to_owned());
     Some(Finding { check: Check::Space, machine: None, verdict, text, advice })
 }
 
 /// Joins the items with commas.
-fn listed<T: std::fmt::Display>(all: impl IntoIterator<Item = T>) -> String {
+fn join_with_commas<T: std::fmt::Display>(all: impl IntoIterator<Item = T>) -> String {
     all.into_iter().map(|one| one.to_string()).collect::<Vec<_>>().join(", ")
 }

@@ -6,16 +6,16 @@ use super::Check;
 use super::Facts;
 use super::Finding;
 use super::ProgramSeen;
-use crate::model::Body;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::ObjectSource;
 use crate::model::Provisioner;
 use crate::model::RunsOn;
+use crate::model::ScriptBody;
 use crate::model::SecretProvider;
 use crate::model::TerraformProgram;
 use crate::tool::nix;
-use crate::tool::version::Number;
+use crate::tool::version::ProgramVersion;
 
 /// A program that nix8s runs on this computer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,10 +142,7 @@ impl Program {
             Self::Lima => ProgramRow {
                 name: "limactl",
                 argv: &["limactl", "--version"],
-                least: Some((
-                    &[2, 0],
-                    "port forwarding to a virtual machine without Lima's guest agent",
-                )),
+                least: Some((&[2, 0], "port forwarding to a virtual machine without Lima's guest agent")),
                 purpose: "creates virtual machines on this computer",
                 advice: "Install Lima: https://lima-vm.io/docs/installation.",
             },
@@ -153,7 +150,7 @@ impl Program {
     }
 
     /// The command that prints the program's version.
-    pub fn argv(self) -> &'static [&'static str] {
+    pub fn version_command(self) -> &'static [&'static str] {
         self.row().argv
     }
 
@@ -172,7 +169,7 @@ pub fn list_needed_programs(cluster: &Cluster, in_git: bool) -> BTreeSet<Program
         all.extend([Program::Nix, Program::Ssh]);
         all.extend(in_git.then_some(Program::Git));
     }
-    if worked_on.iter().any(|machine| machine.provisioner.is_by_anywhere()) {
+    if worked_on.iter().any(|machine| machine.provisioner.uses_nixos_anywhere()) {
         all.insert(Program::NixosAnywhere);
     }
     if let Some(terraform) = &cluster.terraform {
@@ -187,7 +184,7 @@ pub fn list_needed_programs(cluster: &Cluster, in_git: bool) -> BTreeSet<Program
     if cluster.secrets.provider == SecretProvider::Sops {
         all.insert(Program::Sops);
     }
-    let is_text = |body: &Body| matches!(body, Body::Text(_));
+    let is_text = |body: &ScriptBody| matches!(body, ScriptBody::Text(_));
     let mut here = cluster.bootstrap.scripts.iter().filter(|script| script.place == RunsOn::Local);
     if here.any(|script| is_text(&script.body) || script.condition.as_ref().is_some_and(is_text)) {
         all.insert(Program::Bash);
@@ -216,8 +213,8 @@ fn examine_program(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
             format!("{name} is installed, but does not work: {why}"),
             format!("`{}` should work.", argv.join(" ")),
         ),
-        (ProgramSeen::There(Some(there)), Some((least, why))) if *there < Number(least.to_vec()) => {
-            let least = Number(least.to_vec());
+        (ProgramSeen::There(Some(there)), Some((least, why))) if *there < ProgramVersion(least.to_vec()) => {
+            let least = ProgramVersion(least.to_vec());
             let text = format!("{name} is {there}, but {least} or newer is needed: {why}");
             Finding::problem(Check::Program, text, *advice)
         }
@@ -225,7 +222,7 @@ fn examine_program(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
         (ProgramSeen::There(None), Some((least, _))) => Finding::warning(
             Check::Program,
             format!("{name} is installed, but does not print its version"),
-            format!("`{}` should print {} or newer.", argv.join(" "), Number(least.to_vec())),
+            format!("`{}` should print {} or newer.", argv.join(" "), ProgramVersion(least.to_vec())),
         ),
         (ProgramSeen::There(None), None) => Finding::ok(Check::Program, format!("{name} is there")),
     }

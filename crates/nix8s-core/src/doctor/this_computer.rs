@@ -3,10 +3,10 @@
 use super::Check;
 use super::Facts;
 use super::Finding;
-use super::Room;
-use super::bytes;
-use super::listed;
-use super::room;
+use super::SpaceRequirement;
+use super::examine_free_space;
+use super::format_bytes;
+use super::join_with_commas;
 use crate::model::Cluster;
 use crate::model::SecretProvider;
 use crate::secret::Secret;
@@ -14,7 +14,7 @@ use crate::secret::list_wanted;
 
 /// The free disk space that /nix needs on this computer. All other paths use [`ELSEWHERE`], because the path of the state
 /// directory varies.
-const NIX: Room = Room {
+const NIX_SPACE: SpaceRequirement = SpaceRequirement {
     path: "/nix",
     // One new system with another kernel and another Kubernetes.
     least: 1 << 30,
@@ -23,7 +23,7 @@ const NIX: Room = Room {
     advice: "Building systems needs disk space on this computer: run `nix-collect-garbage -d`.",
 };
 
-const ELSEWHERE: Room = Room {
+const ELSEWHERE: SpaceRequirement = SpaceRequirement {
     path: "",
     // Nothing works without a writable state directory.
     least: 16 << 20,
@@ -63,14 +63,18 @@ fn examine_state(facts: &Facts) -> Finding {
 }
 
 fn examine_disk_space(facts: &Facts) -> Vec<Finding> {
-    let wanted = |path: &str| if path == NIX.path { &NIX } else { &ELSEWHERE };
+    let wanted = |path: &str| if path == NIX_SPACE.path { &NIX_SPACE } else { &ELSEWHERE };
     let missing: Vec<Finding> =
-        facts.space.iter().filter_map(|space| room(space, wanted(&space.path))).collect();
+        facts.space.iter().filter_map(|space| examine_free_space(space, wanted(&space.path))).collect();
     if !missing.is_empty() || facts.space.is_empty() {
         return missing;
     }
-    let free: Vec<String> = facts.space.iter().map(|s| format!("{} in {}", bytes(s.free), s.path)).collect();
-    vec![Finding::ok(Check::Space, format!("there is enough disk space on this computer: {}", listed(free)))]
+    let free: Vec<String> =
+        facts.space.iter().map(|s| format!("{} in {}", format_bytes(s.free), s.path)).collect();
+    vec![Finding::ok(
+        Check::Space,
+        format!("there is enough disk space on this computer: {}", join_with_commas(free)),
+    )]
 }
 
 fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
@@ -105,10 +109,10 @@ fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     if missing.len() > NAMES_MAX {
         names.push(format!("{} more", missing.len() - NAMES_MAX));
     }
-    let text = format!("missing secrets: {}", listed(names));
+    let text = format!("missing secrets: {}", join_with_commas(names));
     // A token that is generated again differs from the one that the cluster uses.
     let lost =
-        facts.has_begun(cluster) && missing.iter().any(|s| matches!(s, Secret::Token | Secret::AgentToken));
+        facts.has_cluster(cluster) && missing.iter().any(|s| matches!(s, Secret::Token | Secret::AgentToken));
     vec![if cluster.secrets.provider == SecretProvider::Env {
         Finding::problem(
             Check::Secrets,

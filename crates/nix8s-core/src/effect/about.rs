@@ -186,7 +186,7 @@ impl Effect {
     /// Whether the effect interrupts running workloads. The machines of such effects count as affected (rule 17).
     pub fn interrupts(&self) -> bool {
         if let Self::ApplyObjects { changes, method, .. } = self {
-            return changes.iter().any(ObjectChange::interrupts) || !method.list_deletions().is_empty();
+            return changes.iter().any(ObjectChange::stops_pods) || !method.list_deletions().is_empty();
         }
         if let Self::ApplyMachines { changes, .. } = self {
             return changes.iter().any(|change| change.does != ResourceAction::Create);
@@ -260,7 +260,7 @@ impl Effect {
     }
 
     /// Whether the effect needs a separate approval, because its content was unknown when the first plan was approved.
-    pub fn is_shown_first(&self) -> bool {
+    pub fn needs_separate_approval(&self) -> bool {
         matches!(self, Self::ApplyMachines { .. })
     }
 }

@@ -102,7 +102,7 @@ pub enum ResolvedBy {
 
 impl Cause {
     /// What unblocks a step with this cause.
-    pub fn ends(self) -> ResolvedBy {
+    pub fn resolved_by(self) -> ResolvedBy {
         match self {
             Self::LaterVersion
             | Self::ForeignNode

@@ -12,7 +12,7 @@ use crate::model::MachineName;
 use crate::model::Version;
 
 /// The packages that are listed first, in this order.
-const IMPORTANT: [&str; 4] = ["kernel", "Kubernetes", "openssh", "systemd"];
+const IMPORTANT_PACKAGES: [&str; 4] = ["kernel", "Kubernetes", "openssh", "systemd"];
 
 /// The packages that are listed as `Kubernetes`.
 const DISTRIBUTIONS: [&str; 3] = ["k3s", "k0s", "kubernetes"];
@@ -98,7 +98,7 @@ pub fn compare_packages(
         });
     }
     changes.sort_by_key(|change| {
-        IMPORTANT.iter().position(|name| *name == change.name).unwrap_or(IMPORTANT.len())
+        IMPORTANT_PACKAGES.iter().position(|name| *name == change.name).unwrap_or(IMPORTANT_PACKAGES.len())
     });
     changes
 }

@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 pub type ProjectFiles<'a> = BTreeMap<String, &'a [u8]>;
 
 /// Words with which a module can compute a path outside of its own files.
-const ESCAPES: [&str; 3] = ["dirOf", "__curPos", "unsafeGetAttrPos"];
+const PATH_ESCAPE_WORDS: [&str; 3] = ["dirOf", "__curPos", "unsafeGetAttrPos"];
 
 /// The files and directories that these modules refer to, directly or through other files. `None` if the modules may reach any file.
-pub fn find_reachable<'m>(
+pub fn find_reachable_files<'m>(
     project: &ProjectFiles<'_>,
     modules: impl IntoIterator<Item = &'m str>,
 ) -> Option<BTreeSet<String>> {
@@ -54,7 +54,7 @@ pub fn list_files_below<'p>(
 
 /// The paths that one file names. `None` if the file computes a path.
 fn find_references(project: &ProjectFiles<'_>, file: &str, text: &str) -> Option<Vec<String>> {
-    if ESCAPES.iter().any(|word| text.contains(word)) {
+    if PATH_ESCAPE_WORDS.iter().any(|word| text.contains(word)) {
         return None;
     }
     let directory = file.rsplit_once('/').map_or("", |(directory, _)| directory);
@@ -119,7 +119,7 @@ mod tests {
             ("other.nix", "{ }"),
         ];
         let project = project.into_iter().map(|(path, text)| (path.to_owned(), text.as_bytes())).collect();
-        find_reachable(&project, ["./modules/a.nix"]).map(Vec::from_iter)
+        find_reachable_files(&project, ["./modules/a.nix"]).map(Vec::from_iter)
     }
 
     #[test]

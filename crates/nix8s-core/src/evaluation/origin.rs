@@ -50,7 +50,7 @@ pub enum ChangeSource {
 impl Origin {
     /// The origin of a flake's systems before any setting is read. `lock` is a `flake.lock`. `None` if an input has no hash, and may
     /// therefore change at any time.
-    pub fn of_flake(lock: &Value, files: String) -> Option<Self> {
+    pub fn from_lock(lock: &Value, files: String) -> Option<Self> {
         let nodes = lock["nodes"].as_object()?;
         if nodes.values().any(|node| !node["locked"].is_null() && !node["locked"]["narHash"].is_string()) {
             return None;
@@ -66,7 +66,7 @@ impl Origin {
 
     /// The origin of a flake, from the output of `nix flake metadata`. A system may contain `self.rev` or `self.lastModified`, so a
     /// commit changes the origin even if no file changes. The flake's location is left out, because it differs between computers.
-    pub fn of_metadata(stdout: &str, has_own_times: bool) -> Option<Self> {
+    pub fn from_metadata(stdout: &str, has_own_times: bool) -> Option<Self> {
         let metadata: Value = serde_json::from_str(stdout).ok()?;
         let locked = &metadata["locked"];
         let time = if has_own_times { &locked["lastModified"] } else { &Value::Null };
@@ -78,7 +78,7 @@ impl Origin {
             metadata["resolved"]["dir"],
             revision
         ]);
-        Self::of_flake(&metadata["locks"], digest_value(&source))
+        Self::from_lock(&metadata["locks"], digest_value(&source))
     }
 
     /// Lists the inputs that differ from those of an earlier system.
@@ -103,12 +103,12 @@ impl Origin {
 #[derive(Debug)]
 pub struct CurrentInputs {
     flake: Origin,
-    tracked: Option<Tracked>,
+    tracked: Option<TrackedInputs>,
 }
 
 /// The inputs of a generated flake, which are known for each machine.
 #[derive(Debug)]
-struct Tracked {
+struct TrackedInputs {
     sources: Sources,
     cluster: ClusterName,
     /// The resolved configuration, as NixOS modules get it.
@@ -119,16 +119,16 @@ struct Tracked {
 
 impl CurrentInputs {
     /// The inputs of systems that may depend on any part of their flake. `output` is the evaluated attribute.
-    pub fn of_whole_flake(flake: &Origin, output: &str) -> Self {
-        let files = digest::of(format!("{} {output}", flake.files).as_bytes());
+    pub fn for_whole_flake(flake: &Origin, output: &str) -> Self {
+        let files = digest::short_sha256(format!("{} {output}", flake.files).as_bytes());
         Self { flake: Origin { files, ..flake.clone() }, tracked: None }
     }
 
     /// The inputs of systems whose evaluation reports the settings that it reads.
-    pub fn of_tracked_flake(flake: &Origin, sources: Sources, cluster: ClusterName, fleet: Value) -> Self {
+    pub fn for_tracked_flake(flake: &Origin, sources: Sources, cluster: ClusterName, fleet: Value) -> Self {
         Self {
             flake: flake.clone(),
-            tracked: Some(Tracked { sources, cluster, fleet, shared: BTreeMap::new() }),
+            tracked: Some(TrackedInputs { sources, cluster, fleet, shared: BTreeMap::new() }),
         }
     }
 
@@ -156,7 +156,7 @@ impl CurrentInputs {
     }
 }
 
-impl Tracked {
+impl TrackedInputs {
     /// The digest of a setting that an evaluation has read. `read` is `keys` or `value`, followed by a JSON pointer that begins
     /// with a module argument.
     fn digest_setting(&mut self, machine: &MachineName, read: &str) -> Option<String> {
@@ -184,7 +184,7 @@ impl Tracked {
 }
 
 fn digest_value(value: &Value) -> String {
-    digest::of(value.to_string().as_bytes())
+    digest::short_sha256(value.to_string().as_bytes())
 }
 
 #[cfg(test)]
@@ -196,7 +196,7 @@ mod tests {
 
     fn read_metadata(locked: &Value, nixpkgs: &Value) -> Option<Origin> {
         let locks = json!({ "nodes": { "root": {}, "nixpkgs": { "locked": nixpkgs } } });
-        Origin::of_metadata(&json!({ "locked": locked, "locks": locks }).to_string(), true)
+        Origin::from_metadata(&json!({ "locked": locked, "locks": locks }).to_string(), true)
     }
 
     #[test]
@@ -224,9 +224,9 @@ mod tests {
                 all: String::new(),
                 machines: [(machine.clone(), files)].into(),
             };
-            let flake = Origin::of_flake(&json!({ "nodes": {} }), String::new()).unwrap();
+            let flake = Origin::from_lock(&json!({ "nodes": {} }), String::new()).unwrap();
             let fleet = json!({ "clusters": { "c": { "machines": { "w1": node } } } });
-            CurrentInputs::of_tracked_flake(&flake, sources, "c".parse().unwrap(), fleet)
+            CurrentInputs::for_tracked_flake(&flake, sources, "c".parse().unwrap(), fleet)
         };
         let reads = ["keys/node".to_owned(), "value/node/a~1b".to_owned()];
         let origin = inputs(json!({ "a/b": 1, "labels": {} })).find_origin(&machine, &reads).unwrap();

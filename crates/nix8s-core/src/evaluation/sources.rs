@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::module_files::ProjectFiles;
-use super::module_files::find_reachable;
+use super::module_files::find_reachable_files;
 use super::module_files::list_files_below;
 use crate::digest;
 use crate::model::MachineName;
@@ -38,8 +38,8 @@ pub struct VisibleFiles {
 
 impl VisibleFiles {
     /// Finds the files that a machine with these modules needs.
-    pub fn of_modules<'m>(project: &ProjectFiles<'_>, modules: impl IntoIterator<Item = &'m str>) -> Self {
-        let files = find_reachable(project, modules);
+    pub fn for_modules<'m>(project: &ProjectFiles<'_>, modules: impl IntoIterator<Item = &'m str>) -> Self {
+        let files = find_reachable_files(project, modules);
         let digest = match &files {
             Some(paths) => digest_files(paths.iter().flat_map(|path| list_files_below(project, path))),
             None => digest_files(project.iter().map(|(path, bytes)| (path, *bytes))),

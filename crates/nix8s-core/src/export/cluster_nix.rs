@@ -9,7 +9,7 @@ use crate::import::Why;
 use crate::tool::nix::quote_string;
 
 /// The keys that this format can express.
-const KNOWN: SupportedKeys = SupportedKeys {
+const SUPPORTED_KEYS: SupportedKeys = SupportedKeys {
     tool: "cluster.nix",
     cluster: &["members", "ha", "distribution"],
     ha: &["vip", "firstServer"],
@@ -33,7 +33,7 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
         Some(vip) => text.push_str(&format!("  vip = {};\n", quote_string(vip))),
         None => left(format!("{path}.ha.vip"), "cluster.nix needs an address for the API", "set ha.vip"),
     }
-    let members = super::members(cluster);
+    let members = super::list_sorted_members(cluster);
     for (list, role) in [("controlPlane", "control-plane"), ("workers", "worker")] {
         text.push_str(&format!("\n  {list} = [\n"));
         for (key, member) in members.iter().filter(|(_, member)| member["role"].as_str() == Some(role)) {
@@ -63,7 +63,7 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
             );
         }
     }
-    super::note_unsupported_keys(name, written, &KNOWN, &mut notes);
+    super::note_unsupported_keys(name, written, &SUPPORTED_KEYS, &mut notes);
     notes.sort();
     Exported { text, notes }
 }

@@ -11,7 +11,7 @@ use crate::import::Note;
 use crate::import::Why;
 
 /// The keys that a hive can express.
-const KNOWN: SupportedKeys = SupportedKeys {
+const SUPPORTED_KEYS: SupportedKeys = SupportedKeys {
     tool: "a hive",
     cluster: &["members", "build"],
     ha: &[],
@@ -51,7 +51,7 @@ pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
     };
     let mut text = format!("{WARNING}{{\n  meta.nixpkgs = {nixpkgs};\n");
     let remote = cluster["build"].as_str() == Some("remote");
-    for (key, member) in super::members(cluster) {
+    for (key, member) in super::list_sorted_members(cluster) {
         let path = format!("clusters.{name}.members.{key}");
         text.push_str(&format!("\n  {} = {{\n", nix::format_key(member["name"].as_str().unwrap_or(key))));
         text.push_str(&render_machine(name, member, remote, &path, &mut notes));
@@ -65,7 +65,7 @@ pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
             .to_owned(),
         help: "for a complete hive, use the output `colmena` of a flake with nix8s".to_owned(),
     });
-    super::note_unsupported_keys(name, written, &KNOWN, &mut notes);
+    super::note_unsupported_keys(name, written, &SUPPORTED_KEYS, &mut notes);
     notes.sort();
     Exported { text, notes }
 }
@@ -78,7 +78,7 @@ fn render_machine(cluster: &str, member: &Value, remote: bool, path: &str, notes
         text.push_str(&format!("    imports = [{modules} ];\n"));
     }
     let mut options = member["nixos"].as_object().cloned().unwrap_or_default();
-    let mut set = |at: &[&str], value: Value| put(&mut options, at, value);
+    let mut set = |at: &[&str], value: Value| merge_option(&mut options, at, value);
     set(&["networking", "hostName"], member["name"].clone());
     set(&["deployment"], build_deployment(cluster, member, remote, path, notes));
     for (from, to) in [
@@ -167,7 +167,7 @@ fn build_deployment(cluster: &str, member: &Value, remote: bool, path: &str, not
 }
 
 /// Merges a value into options, key by key; lists are concatenated, as in NixOS.
-fn put(options: &mut Map<String, Value>, at: &[&str], value: Value) {
+fn merge_option(options: &mut Map<String, Value>, at: &[&str], value: Value) {
     let Some((first, rest)) = at.split_first() else { return };
     if rest.is_empty() {
         match (options.get_mut(*first), value) {
@@ -178,6 +178,6 @@ fn put(options: &mut Map<String, Value>, at: &[&str], value: Value) {
     }
     let below = options.entry(*first).or_insert_with(|| json!({}));
     if let Some(below) = below.as_object_mut() {
-        put(below, rest, value);
+        merge_option(below, rest, value);
     }
 }

@@ -22,7 +22,7 @@ pub struct Exported {
 
 /// The members of a resolved cluster in export order: the first server, the other control planes, the workers, and then all other
 /// machines.
-fn members(cluster: &Value) -> Vec<(&String, &Value)> {
+fn list_sorted_members(cluster: &Value) -> Vec<(&String, &Value)> {
     let first = cluster["ha"]["firstServer"].as_str().unwrap_or_default();
     let mut all: Vec<_> = cluster["members"].as_object().into_iter().flatten().collect();
     all.sort_by_key(|(key, member)| {

@@ -58,15 +58,15 @@ impl Writer<'_> {
         match value {
             Value::Object(map) => {
                 let mut entries: Vec<(&String, &Value)> = map.iter().collect();
-                entries.sort_by_key(|(key, _)| kind.map_or(usize::MAX, |kind| kind.place_of(key)));
+                entries.sort_by_key(|(key, _)| kind.map_or(usize::MAX, |kind| kind.find_key_position(key)));
                 for (key, value) in entries {
                     let _ = write!(self.out, "{indent}{}:", format_string(key));
-                    self.write_value(value, kind.and_then(|kind| kind.below(key)), depth);
+                    self.write_value(value, kind.and_then(|kind| kind.find_value_kind(key)), depth);
                 }
             }
             Value::Array(list) => {
                 for value in list {
-                    self.write_item(value, kind.and_then(Kind::item), depth);
+                    self.write_item(value, kind.and_then(Kind::find_item_kind), depth);
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
@@ -96,7 +96,7 @@ impl Writer<'_> {
                 self.out.push('\n');
                 self.write_block(value, kind, depth + 1);
             }
-            Value::String(lines) if is_block(lines) => {
+            Value::String(lines) if fits_literal_block(lines) => {
                 let indent = "  ".repeat(depth + 1);
                 self.out.push_str(if lines.ends_with('\n') { " |\n" } else { " |-\n" });
                 for line in lines.lines() {
@@ -123,7 +123,7 @@ fn is_nested(value: &Value) -> bool {
 }
 
 /// Whether a string has several lines that a literal block preserves exactly.
-fn is_block(text: &str) -> bool {
+fn fits_literal_block(text: &str) -> bool {
     let plain = |c: char| c == '\n' || !is_control(c);
     text.contains('\n')
         && text.chars().all(plain)

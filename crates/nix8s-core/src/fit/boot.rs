@@ -1,6 +1,6 @@
 //! Whether a machine can boot and run a system at all: its processor, firmware and memory.
 
-use super::Pair;
+use super::Comparison;
 use crate::hardware::Firmware;
 use crate::model::Distribution;
 use crate::model::HardwareCheck;
@@ -20,7 +20,7 @@ const CONTROL_PLANE_MIB: u64 = 850;
 /// Corresponds to 512 MB, the minimum that k3s and k0s document for a worker.
 const WORKER_MIB: u64 = 400;
 
-pub(super) fn check_architecture(pair: &Pair<'_>) -> Option<Misfit> {
+pub(super) fn check_architecture(pair: &Comparison<'_>) -> Option<Misfit> {
     let has = pair.equipment.architecture.clone().filter(|has| *has != pair.needs.architecture)?;
     let correction = match has.as_str() {
         "x86_64" | "aarch64" => Correction::SetSystem { architecture: has.clone() },
@@ -30,7 +30,7 @@ pub(super) fn check_architecture(pair: &Pair<'_>) -> Option<Misfit> {
     Some(Misfit { check: HardwareCheck::Architecture, mismatch, correction })
 }
 
-pub(super) fn check_firmware(pair: &Pair<'_>) -> Option<Misfit> {
+pub(super) fn check_firmware(pair: &Comparison<'_>) -> Option<Misfit> {
     let (has, needs) = (pair.equipment.firmware?, pair.needs);
     if needs.firmware.is_empty() || needs.firmware.contains(&has) {
         return None;
@@ -47,7 +47,7 @@ pub(super) fn check_firmware(pair: &Pair<'_>) -> Option<Misfit> {
     Some(Misfit { check: HardwareCheck::Firmware, mismatch, correction })
 }
 
-pub(super) fn check_secure_boot(pair: &Pair<'_>) -> Option<Misfit> {
+pub(super) fn check_secure_boot(pair: &Comparison<'_>) -> Option<Misfit> {
     (pair.equipment.secure_boot && !pair.needs.is_signed).then_some(Misfit {
         check: HardwareCheck::SecureBoot,
         mismatch: Mismatch::SecureBoot,
@@ -55,7 +55,7 @@ pub(super) fn check_secure_boot(pair: &Pair<'_>) -> Option<Misfit> {
     })
 }
 
-pub(super) fn check_memory(pair: &Pair<'_>) -> Option<Misfit> {
+pub(super) fn check_memory(pair: &Comparison<'_>) -> Option<Misfit> {
     let has_mib = pair.equipment.memory? >> 20;
     let (needs_mib, user) = match (pair.machine.role, pair.cluster.distribution) {
         (Role::ControlPlane, Distribution::Kubeadm) => (KUBEADM_CONTROL_PLANE_MIB, "a kubeadm control plane"),

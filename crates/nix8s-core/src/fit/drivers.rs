@@ -1,6 +1,6 @@
 //! Whether a system has the drivers for a machine's system disk and network cards.
 
-use super::Pair;
+use super::Comparison;
 use crate::hardware::Modules;
 use crate::hardware::normalize_module;
 use crate::model::HardwareCheck;
@@ -10,7 +10,7 @@ use crate::plan::Misfit;
 use crate::plan::Mismatch;
 
 /// Common disk drivers that are missing from the initrd in the older nix8s versions whose systems do not report their modules.
-const MISSING_EARLIER: [&str; 11] = [
+const MISSING_FROM_OLD_INITRD: [&str; 11] = [
     "aacraid",
     "megaraid_sas",
     "mpi3mr",
@@ -27,7 +27,7 @@ const MISSING_EARLIER: [&str; 11] = [
 /// Checks that the initrd has the drivers for every disk that may hold the root file system. The installer has every driver, but
 /// the installed system has only its initrd until the root is mounted. Disks for etcd and for data are mounted later, but any disk
 /// of a custom layout may hold the root.
-pub(super) fn check_disks(pair: &Pair<'_>) -> Vec<Misfit> {
+pub(super) fn check_disks(pair: &Comparison<'_>) -> Vec<Misfit> {
     let configured = &pair.machine.disks;
     let mut misfits: Vec<Misfit> = Vec::new();
     for path in configured.main.iter().chain(&configured.mirror).chain(&configured.custom) {
@@ -48,16 +48,16 @@ pub(super) fn check_disks(pair: &Pair<'_>) -> Vec<Misfit> {
     misfits
 }
 
-fn check_earlier_initrd(pair: &Pair<'_>, disk: &str, device: &str) -> Option<(Mismatch, Correction)> {
+fn check_earlier_initrd(pair: &Comparison<'_>, disk: &str, device: &str) -> Option<(Mismatch, Correction)> {
     let added = &pair.machine.requirements.modules.initrd;
-    let is_missing = |module: &str| MISSING_EARLIER.contains(&module) && !is_listed(added, module);
+    let is_missing = |module: &str| MISSING_FROM_OLD_INITRD.contains(&module) && !is_listed(added, module);
     let modules = select_drivers(pair, device, is_missing)?;
     Some((Mismatch::EarlierInitrd { disk: disk.to_owned(), modules }, Correction::UpdateInput))
 }
 
 /// Checks that the system has the drivers for its network cards. A running system loads in-tree drivers automatically, so only
 /// unusual systems and drivers fail this check.
-pub(super) fn check_cards(pair: &Pair<'_>) -> Vec<Misfit> {
+pub(super) fn check_cards(pair: &Comparison<'_>) -> Vec<Misfit> {
     let Some(system) = &pair.needs.modules else { return Vec::new() };
     let is_absent = |module: &str| {
         let is_added = system.added.iter().any(|name| normalize_module(name).contains(module));
@@ -93,21 +93,21 @@ fn add_misfit(misfits: &mut Vec<Misfit>, check: HardwareCheck, found: Option<(Mi
     }
 }
 
-fn check_blacklist(pair: &Pair<'_>, system: &Modules, device: &str) -> Option<(Mismatch, Correction)> {
+fn check_blacklist(pair: &Comparison<'_>, system: &Modules, device: &str) -> Option<(Mismatch, Correction)> {
     let modules = select_drivers(pair, device, |module| is_listed(&system.blacklisted, module))?;
     let mismatch = Mismatch::Blacklisted { device: device.to_owned(), modules: modules.clone() };
     Some((mismatch, Correction::Unblacklist { modules }))
 }
 
 /// The drivers of a device that meet a condition; `None` if there are none.
-fn select_drivers(pair: &Pair<'_>, device: &str, condition: impl Fn(&str) -> bool) -> Option<List> {
+fn select_drivers(pair: &Comparison<'_>, device: &str, condition: impl Fn(&str) -> bool) -> Option<List> {
     let selected: List =
         pair.equipment.drivers.get(device)?.iter().filter(|module| condition(module)).collect();
     (!selected.is_empty()).then_some(selected)
 }
 
 /// Whether the initrd contains a module. NixOS adds the listed modules and all of their dependencies.
-fn is_in_initrd(pair: &Pair<'_>, system: &Modules, module: &str) -> bool {
+fn is_in_initrd(pair: &Comparison<'_>, system: &Modules, module: &str) -> bool {
     let mut dependents = pair.equipment.dependents.get(module).into_iter().flatten();
     is_listed(&system.initrd, module) || dependents.any(|dependent| is_listed(&system.initrd, dependent))
 }

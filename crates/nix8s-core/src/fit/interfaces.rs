@@ -2,28 +2,28 @@
 
 use std::net::IpAddr;
 
-use super::Pair;
+use super::Comparison;
 use crate::hardware::Interface;
 use crate::hardware::InterfaceKind;
 use crate::model::NamedCard;
 
 /// An interface of the machine, with its name.
-pub(super) type Found<'a> = (&'a String, &'a Interface);
+pub(super) type NamedInterface<'a> = (&'a String, &'a Interface);
 
-impl<'a> Pair<'a> {
+impl<'a> Comparison<'a> {
     /// The network cards that the system will use: the configured cards, or else the cards that carry the current SSH connection.
-    pub(super) fn needed_cards(&self) -> Vec<Found<'a>> {
+    pub(super) fn needed_cards(&self) -> Vec<NamedInterface<'a>> {
         let mut cards = self.configured_cards();
         if cards.is_empty() {
-            cards = self.ssh_path();
+            cards = self.list_ssh_interfaces();
         }
         cards.retain(|(_, interface)| interface.kind == InterfaceKind::Card);
         cards
     }
 
     /// The cards of the machine that the configuration identifies, by name or by MAC address.
-    pub(super) fn configured_cards(&self) -> Vec<Found<'a>> {
-        let is_configured = |found: &Found<'_>| {
+    pub(super) fn configured_cards(&self) -> Vec<NamedInterface<'a>> {
+        let is_configured = |found: &NamedInterface<'_>| {
             let is_named = self.named_cards().any(|card| self.find_interface(&card.name) == Some(*found));
             is_named || self.machine.mac.is_some_and(|mac| found.1.mac == Some(mac))
         };
@@ -38,15 +38,16 @@ impl<'a> Pair<'a> {
     }
 
     /// The wired network cards of the machine. A container has no cards, so its virtual interfaces are returned instead.
-    pub(super) fn cards(&self) -> Vec<Found<'a>> {
+    pub(super) fn cards(&self) -> Vec<NamedInterface<'a>> {
         let all = || self.equipment.interfaces.iter();
-        let cards: Vec<Found<'a>> = all().filter(|(_, found)| found.kind == InterfaceKind::Card).collect();
+        let cards: Vec<NamedInterface<'a>> =
+            all().filter(|(_, found)| found.kind == InterfaceKind::Card).collect();
         let others = || all().filter(|(_, found)| found.kind != InterfaceKind::Wireless).collect();
         if cards.is_empty() { others() } else { cards }
     }
 
     /// The cards that would carry the machine's address, and the key that identifies them.
-    pub(super) fn uplinks(&self) -> Option<(String, Vec<Found<'a>>)> {
+    pub(super) fn uplinks(&self) -> Option<(String, Vec<NamedInterface<'a>>)> {
         let named: Vec<&NamedCard> = self.named_cards().filter(|card| card.is_uplink).collect();
         if let Some(first) = named.first() {
             let found = named.iter().map(|card| self.find_interface(&card.name));
@@ -56,22 +57,22 @@ impl<'a> Pair<'a> {
     }
 
     /// The card with the MAC address of `network.mac`.
-    pub(super) fn find_card_with_mac(&self) -> Option<Found<'a>> {
-        let has_mac = |(_, found): &Found<'_>| {
+    pub(super) fn find_card_with_mac(&self) -> Option<NamedInterface<'a>> {
+        let has_mac = |(_, found): &NamedInterface<'_>| {
             let is_card = matches!(found.kind, InterfaceKind::Card | InterfaceKind::Wireless);
             is_card && found.mac.is_some() && found.mac == self.machine.mac
         };
         self.equipment.interfaces.iter().find(has_mac)
     }
 
-    pub(super) fn find_interface(&self, name: &str) -> Option<Found<'a>> {
+    pub(super) fn find_interface(&self, name: &str) -> Option<NamedInterface<'a>> {
         let mut all = self.equipment.interfaces.iter();
         all.find(|(known, interface)| *known == name || interface.altnames.iter().any(|alt| alt == name))
     }
 
     /// Whether the installed system will have an interface of this name. If the system uses the kernel's names, the cards are
     /// numbered from `eth0`, whatever their names are in the installer.
-    pub(super) fn will_have(&self, name: &str) -> bool {
+    pub(super) fn will_have_interface(&self, name: &str) -> bool {
         let number = name.strip_prefix("eth").and_then(|number| number.parse::<usize>().ok());
         let is_numbered = self.needs.uses_kernel_names && number.is_some_and(|at| at < self.cards().len());
         is_numbered || self.find_interface(name).is_some()
@@ -79,21 +80,21 @@ impl<'a> Pair<'a> {
 
     /// The interface over which nix8s reaches the machine, followed by all interfaces below it. If `ssh.host` is a name
     /// or the address of a router, the default route is the best evidence.
-    pub(super) fn ssh_path(&self) -> Vec<Found<'a>> {
+    pub(super) fn list_ssh_interfaces(&self) -> Vec<NamedInterface<'a>> {
         let host = self.machine.ssh.host.as_ref().and_then(|host| host.parse::<IpAddr>().ok());
         let by_route = || self.equipment.interfaces.iter().find(|(_, found)| found.has_default_route);
-        self.follow_lower(host.and_then(|ip| self.find_holder(ip)).or_else(by_route))
+        self.list_interface_stack(host.and_then(|ip| self.find_interface_by_address(ip)).or_else(by_route))
     }
 
     /// The interface that has this address.
-    pub(super) fn find_holder(&self, address: IpAddr) -> Option<Found<'a>> {
+    pub(super) fn find_interface_by_address(&self, address: IpAddr) -> Option<NamedInterface<'a>> {
         self.equipment.interfaces.iter().find(|(_, found)| found.addresses.contains(&address))
     }
 
     /// An interface, followed by all interfaces below it.
-    pub(super) fn follow_lower(&self, top: Option<Found<'a>>) -> Vec<Found<'a>> {
+    pub(super) fn list_interface_stack(&self, top: Option<NamedInterface<'a>>) -> Vec<NamedInterface<'a>> {
         let interfaces = &self.equipment.interfaces;
-        let mut path: Vec<Found<'a>> = top.into_iter().collect();
+        let mut path: Vec<NamedInterface<'a>> = top.into_iter().collect();
         let mut next = 0;
         while let Some(&(_, upper)) = path.get(next) {
             for lower in upper.lower.iter().filter_map(|name| interfaces.get_key_value(name)) {

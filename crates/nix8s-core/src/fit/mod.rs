@@ -38,8 +38,8 @@ pub fn find_misfits(
     probe: &Probe,
 ) -> Misfits {
     let Some(equipment) = probe.equipment.as_deref() else { return Misfits::default() };
-    let kexec = probe.os != Os::Installer && cluster.anywhere.has(InstallPhase::Kexec);
-    let pair = Pair {
+    let kexec = probe.os != Os::Installer && cluster.anywhere.has_phase(InstallPhase::Kexec);
+    let pair = Comparison {
         cluster,
         machine,
         needs: evaluated.unwrap_or(&machine.requirements.needs),
@@ -75,7 +75,7 @@ fn depends_on_kernel(check: HardwareCheck) -> bool {
 }
 
 /// A system and the machine that it is compared with.
-struct Pair<'a> {
+struct Comparison<'a> {
     cluster: &'a Cluster,
     machine: &'a Machine,
     needs: &'a Needs,

@@ -85,7 +85,7 @@ impl Disk {
 
     /// The disk's `/dev/disk/by-id` path, which does not change when other disks are added. Falls back to the first permanent
     /// path.
-    pub fn lasting_path(&self) -> Option<&str> {
+    pub fn stable_path(&self) -> Option<&str> {
         let paths = || self.list_permanent_paths();
         paths().find(|path| path.starts_with("/dev/disk/by-id/")).or_else(|| paths().next())
     }
@@ -120,7 +120,7 @@ impl fmt::Display for Disk {
             Some(DiskKind::Usb) => " USB",
             None => "",
         };
-        let name = model.or_else(|| self.lasting_path()).unwrap_or("a disk");
+        let name = model.or_else(|| self.stable_path()).unwrap_or("a disk");
         write!(f, "{name} ({}{kind}", format_size(self.size))?;
         if self.serial.is_empty() { f.write_str(")") } else { write!(f, ", serial {})", self.serial) }
     }

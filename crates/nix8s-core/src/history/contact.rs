@@ -61,7 +61,7 @@ impl Contact {
             sudo,
             jump,
             key_file: other.ssh.key_file.clone(),
-            ..Ssh::root_at(None)
+            ..Ssh::for_root(None)
         };
         Some(Machine {
             name: name.clone(),

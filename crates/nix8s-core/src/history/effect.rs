@@ -21,23 +21,23 @@ use crate::model::Transition;
 use crate::procedure::ProcedureAction;
 
 impl History {
-    pub(super) fn failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
+    pub(super) fn record_failure(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
         self.fail_power_step(effect, failure.bad_system.is_some());
         if let Effect::RunScript { .. } = effect {
-            return self.script_failed(effect, failure, at);
+            return self.record_script_failure(effect, failure, at);
         }
         // The user retries a failed procedure by hand, so its failures must not delay later plans.
         if let Effect::Procedure { machine, action } = effect
             && !action.records_end()
         {
-            return self.error(Some(machine), at);
+            return self.record_error(Some(machine), at);
         }
-        if self.objects_failed(effect, failure, at) {
-            return self.error(None, at);
+        if self.record_objects_failure(effect, failure, at) {
+            return self.record_error(None, at);
         }
         // A failed system is a result, not a failure of the step: a rollback follows, not a retry.
         if let (Some(name), Some(bad)) = (effect.machine(), &failure.bad_system) {
-            let history = self.machine(&name.clone());
+            let history = self.machine_mut(&name.clone());
             history.bad.insert(bad.clone(), failure.message.clone());
             history.failures.remove(&effect.kind());
             if history.good.as_ref() == Some(bad) {
@@ -46,13 +46,13 @@ impl History {
             history.updating = None;
             let name = name.clone();
             self.end_reboot(&name);
-            return self.error(Some(&name), at);
+            return self.record_error(Some(&name), at);
         }
         if let Effect::Restart { machine, renew: false, .. } = effect {
-            self.restarted(&machine.clone(), at);
+            self.record_restart(&machine.clone(), at);
         }
         let failures = match effect.machine() {
-            Some(name) => &mut self.machine(name).failures,
+            Some(name) => &mut self.machine_mut(name).failures,
             None => &mut self.failures,
         };
         let was_well = failures.is_empty();
@@ -60,17 +60,17 @@ impl History {
         let (class, message) = (failure.class, failure.message.clone());
         failures.insert(effect.kind(), Failures { count, last: at, class, message });
         if was_well {
-            self.error(effect.machine(), at);
+            self.record_error(effect.machine(), at);
         }
     }
 
-    fn restarted(&mut self, machine: &MachineName, at: Timestamp) {
-        let history = self.machine(machine);
+    fn record_restart(&mut self, machine: &MachineName, at: Timestamp) {
+        let history = self.machine_mut(machine);
         let count = history.restarts.as_ref().map_or(0, |r| r.count) + 1;
         history.restarts = Some(Restarts { count, last: at });
     }
 
-    pub(super) fn started(&mut self, effect: &Effect, at: Timestamp) {
+    pub(super) fn apply_step_start(&mut self, effect: &Effect, at: Timestamp) {
         self.begin_power_step(effect, at);
         if effect.interrupts()
             && let Some(machine) = effect.machine()
@@ -83,10 +83,10 @@ impl History {
                 if let Some(hold) = &mut self.hold {
                     Arc::make_mut(hold).machines.remove(machine);
                 }
-                if self.machine(machine).provisioned.is_some() {
-                    self.lose_scripts(machine);
+                if self.machine_mut(machine).provisioned.is_some() {
+                    self.forget_on_machine_scripts(machine);
                 }
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.installs += 1;
                 history.installing = Some(installation.clone());
                 // An erased machine loses its identity, whatever the result of the installation.
@@ -102,17 +102,20 @@ impl History {
                 self.initialized.get_or_insert(at);
             }
             Effect::Reboot { machine, boot } => self.begin_reboot(machine, boot),
-            Effect::PowerOff { machine } => self.machine(machine).is_powered_off = true,
-            Effect::Join { machine, .. } => self.machine(machine).joining = true,
-            Effect::Switch { machine, system, .. } => self.machine(machine).updating = Some(system.clone()),
-            Effect::CheckGates { machine, system } => self.switched(machine, system, at),
-            Effect::ApplyMachines { new, changes, .. } => self.created(new, changes, at),
+            Effect::PowerOff { machine } => self.machine_mut(machine).is_powered_off = true,
+            Effect::Join { machine, .. } => self.machine_mut(machine).joining = true,
+            Effect::Switch { machine, system, .. } => {
+                self.machine_mut(machine).updating = Some(system.clone())
+            }
+            Effect::CheckGates { machine, system } => self.record_switch(machine, system, at),
+            Effect::ApplyMachines { new, changes, .. } => self.record_vm_changes(new, changes, at),
             Effect::DeleteMachine { machine } => {
-                let MachineHistory { installs, removed, .. } = *self.machine(machine);
-                *self.machine(machine) = MachineHistory { installs, removed, ..MachineHistory::default() };
+                let MachineHistory { installs, removed, .. } = *self.machine_mut(machine);
+                *self.machine_mut(machine) =
+                    MachineHistory { installs, removed, ..MachineHistory::default() };
             }
             Effect::StartMachine { machine, .. } => {
-                self.machine(machine).created.get_or_insert(at);
+                self.machine_mut(machine).created.get_or_insert(at);
             }
             Effect::GenerateSecrets { .. }
             | Effect::PlanMachines { .. }
@@ -153,23 +156,29 @@ impl History {
         }
     }
 
-    fn brought_to(&mut self, machine: &MachineName, system: &StorePath, action: Action, at: Timestamp) {
-        let history = self.machine(machine);
+    fn record_activation(
+        &mut self,
+        machine: &MachineName,
+        system: &StorePath,
+        action: Action,
+        at: Timestamp,
+    ) {
+        let history = self.machine_mut(machine);
         history.rebuild = false;
         history.rebuild_by = None;
         history.held = (!action.is_switch()).then(|| PendingActivation { system: system.clone(), action });
         // Changes that need a reboot have not happened yet.
         if action != Action::Boot {
-            self.switched(machine, system, at);
-            self.machine(machine).drains += 1;
+            self.record_switch(machine, system, at);
+            self.machine_mut(machine).drains += 1;
         }
     }
 
-    pub(super) fn done(&mut self, effect: &Effect, at: Timestamp) {
+    pub(super) fn apply_step_success(&mut self, effect: &Effect, at: Timestamp) {
         self.end_power_step(effect, at);
         match effect.machine() {
             Some(name) => {
-                self.machine(&name.clone()).failures.remove(&effect.kind());
+                self.machine_mut(&name.clone()).failures.remove(&effect.kind());
             }
             None => {
                 self.failures.remove(&effect.kind());
@@ -178,27 +187,27 @@ impl History {
         match effect {
             Effect::ElectFirstServer { machine } => self.first_server = Some(machine.clone()),
             Effect::Install { machine, installation, hardware, .. } => {
-                self.provisioned(machine, installation, Some(hardware), at);
-                self.happens(machine, Transition::Provision, at);
-                let history = self.machine(machine);
+                self.record_provisioning(machine, installation, Some(hardware), at);
+                self.record_transition(machine, Transition::Provision, at);
+                let history = self.machine_mut(machine);
                 history.installing = None;
                 history.reinstall = None;
             }
             Effect::Adopt { machine, installation, hardware } => {
-                if self.machine(machine).provisioned.is_none() {
-                    self.happens(machine, Transition::Provision, at);
+                if self.machine_mut(machine).provisioned.is_none() {
+                    self.record_transition(machine, Transition::Provision, at);
                 }
-                self.provisioned(machine, installation, Some(hardware), at);
+                self.record_provisioning(machine, installation, Some(hardware), at);
             }
             Effect::Init { machine } => {
                 self.has_had_data = true;
                 self.initialized.get_or_insert(at);
-                self.happens(machine, Transition::Join, at);
-                self.machine(machine).joined = Some(Joined { role: Role::ControlPlane, uid: None, at });
+                self.record_transition(machine, Transition::Join, at);
+                self.machine_mut(machine).joined = Some(Joined { role: Role::ControlPlane, uid: None, at });
             }
             Effect::Join { machine, role, .. } => {
-                self.happens(machine, Transition::Join, at);
-                let history = self.machine(machine);
+                self.record_transition(machine, Transition::Join, at);
+                let history = self.machine_mut(machine);
                 history.joined = Some(Joined { role: *role, uid: None, at });
                 history.joining = false;
             }
@@ -206,7 +215,7 @@ impl History {
             Effect::EndShutdown => self.end_shutdown(at),
             Effect::CheckGates { machine, system } => {
                 self.end_reboot(machine);
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.good = Some(system.clone());
                 history.untried = false;
                 // A restart that only renewed certificates does not count as a repair attempt.
@@ -215,67 +224,69 @@ impl History {
                 history.failures.remove(&EffectKind::Confirm);
             }
             Effect::Switch { machine, system, action, restarts, .. } => {
-                self.brought_to(machine, system, *action, at);
-                self.machine(machine).reboot.take_if(|_| *restarts);
+                self.record_activation(machine, system, *action, at);
+                self.machine_mut(machine).reboot.take_if(|_| *restarts);
             }
-            Effect::Confirm { machine, system } => self.brought_to(machine, system, Action::Switch, at),
+            Effect::Confirm { machine, system } => {
+                self.record_activation(machine, system, Action::Switch, at)
+            }
             Effect::Uncordon { machine } => {
                 self.last_roll_step = Some(at);
-                self.machine(machine).drains += 1;
+                self.machine_mut(machine).drains += 1;
             }
             // The new secret may fix the cause of failed restarts, so those restarts are retried.
             Effect::WriteSecretFiles { machine, .. } => {
-                drop(self.machine(machine).failures.remove(&EffectKind::Restart));
+                drop(self.machine_mut(machine).failures.remove(&EffectKind::Restart));
             }
             Effect::Restart { machine, renew, .. } => {
-                self.restarted(machine, at);
+                self.record_restart(machine, at);
                 if *renew {
-                    let history = self.machine(machine);
+                    let history = self.machine_mut(machine);
                     (history.renewed, history.renew) = (Some(at), false);
                 }
             }
             Effect::Procedure { machine, action: ProcedureAction::RenewCertificates(_) } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 (history.renewed, history.renew) = (Some(at), false);
             }
-            Effect::Drain { machine, .. } => self.happens(machine, Transition::Drain, at),
+            Effect::Drain { machine, .. } => self.record_transition(machine, Transition::Drain, at),
             Effect::Clean { machine, .. } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.drains += 1;
                 history.joined = None;
                 history.joining = false;
                 self.destroyed = self.destroyed.map(|machines| machines + 1);
             }
             Effect::DeleteNode { machine, .. } => {
-                let history = self.machine(machine);
+                let history = self.machine_mut(machine);
                 history.joined = None;
                 history.not_ready_since = None;
             }
             Effect::Forget { machine, tombstone } => {
-                if *tombstone && self.machine(machine).lost {
+                if *tombstone && self.machine_mut(machine).lost {
                     // The next machine with this name will be different hardware.
-                    let MachineHistory { installs, replace, .. } = *self.machine(machine);
-                    *self.machine(machine) =
+                    let MachineHistory { installs, replace, .. } = *self.machine_mut(machine);
+                    *self.machine_mut(machine) =
                         MachineHistory { removed: !replace, installs, ..MachineHistory::default() };
-                    self.happens(machine, Transition::Delete, at);
+                    self.record_transition(machine, Transition::Delete, at);
                 } else if *tombstone {
-                    if self.machine(machine).was_there() {
-                        self.happens(machine, Transition::Delete, at);
+                    if self.machine_mut(machine).was_installed_or_joined() {
+                        self.record_transition(machine, Transition::Delete, at);
                     }
-                    let history = self.machine(machine);
+                    let history = self.machine_mut(machine);
                     history.joined = None;
                     history.removed = true;
                     history.delete = false;
                     history.reinstall = None;
                     history.failures.clear();
                 } else if let Some(history) = self.machines.remove(machine) {
-                    if history.was_there() {
+                    if history.was_installed_or_joined() {
                         self.transitions.insert(Transition::Delete, at);
                     }
                     // The virtual machine still exists until the user names it for erasure.
                     if history.created.is_some() {
                         let MachineHistory { installs, created, .. } = history;
-                        *self.machine(machine) =
+                        *self.machine_mut(machine) =
                             MachineHistory { installs, created, ..MachineHistory::default() };
                     }
                 }
@@ -313,10 +324,10 @@ impl History {
     }
 
     /// Records that a machine runs the system that it was switched to.
-    fn switched(&mut self, name: &MachineName, system: &StorePath, at: Timestamp) {
-        if self.machine(name).updating.take_if(|begun| begun == system).is_some() {
-            self.happens(name, Transition::Update, at);
-            let history = self.machine(name);
+    fn record_switch(&mut self, name: &MachineName, system: &StorePath, at: Timestamp) {
+        if self.machine_mut(name).updating.take_if(|begun| begun == system).is_some() {
+            self.record_transition(name, Transition::Update, at);
+            let history = self.machine_mut(name);
             history.untried = history.good.as_ref() != Some(system);
         }
     }

@@ -19,7 +19,7 @@ pub struct SetFailed {
 }
 
 /// The set that an effect changes, and the digest of its content.
-fn subject(effect: &Effect) -> Option<(&String, &str)> {
+fn find_object_set(effect: &Effect) -> Option<(&String, &str)> {
     match effect {
         Effect::ApplyObjects { set, digest, .. } => Some((set, digest)),
         Effect::DeleteObjects { set, .. } => Some((set, "")),
@@ -28,13 +28,13 @@ fn subject(effect: &Effect) -> Option<(&String, &str)> {
 }
 
 impl History {
-    pub(super) fn objects_started(&mut self, effect: &Effect) {
-        if let Some((set, _)) = subject(effect) {
+    pub(super) fn record_objects_start(&mut self, effect: &Effect) {
+        if let Some((set, _)) = find_object_set(effect) {
             self.objects.entry(set.clone()).or_default();
         }
     }
 
-    pub(super) fn objects_done(&mut self, effect: &Effect) {
+    pub(super) fn record_objects_success(&mut self, effect: &Effect) {
         match effect {
             Effect::DeleteObjects { set, ends: true, .. } => {
                 self.objects.remove(set);
@@ -47,8 +47,13 @@ impl History {
     }
 
     /// Records the failure if the effect changes an object set, and returns whether the failure was recorded.
-    pub(super) fn objects_failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) -> bool {
-        let Some((set, digest)) = subject(effect) else { return false };
+    pub(super) fn record_objects_failure(
+        &mut self,
+        effect: &Effect,
+        failure: &Failure,
+        at: Timestamp,
+    ) -> bool {
+        let Some((set, digest)) = find_object_set(effect) else { return false };
         let before = self.objects.get(set).and_then(Option::as_ref).filter(|failed| failed.digest == digest);
         let count = before.map_or(0, |failed| failed.failures.count) + 1;
         let failures = Failures { count, last: at, class: failure.class, message: failure.message.clone() };

@@ -15,12 +15,12 @@ impl History {
         let Some(name) = effect.machine() else { return };
         match effect {
             Effect::Switch { system, restarts, .. } => {
-                self.machine(name).trial_boot = restarts.then(|| (system.clone(), at));
+                self.machine_mut(name).trial_boot = restarts.then(|| (system.clone(), at));
             }
-            Effect::Cordon { .. } => self.machine(name).cordoned_at = Some(at),
-            Effect::PowerOff { .. } | Effect::PowerOn { .. } => self.machine(name).power_attempt = None,
+            Effect::Cordon { .. } => self.machine_mut(name).cordoned_at = Some(at),
+            Effect::PowerOff { .. } | Effect::PowerOn { .. } => self.machine_mut(name).power_attempt = None,
             Effect::PowerCycle { system, .. } => {
-                let machine = self.machine(name);
+                let machine = self.machine_mut(name);
                 (machine.power_attempt, machine.updating) = (Some(EffectKind::PowerCycle), None);
                 let why = "the machine hung during the trial boot, or lost its power";
                 machine.bad.extend(system.clone().map(|system| (system, why.to_owned())));
@@ -67,20 +67,20 @@ impl History {
     }
 
     pub(super) fn request_reboot(&mut self, name: &MachineName, batch: Option<&str>) {
-        let machine = self.machine(name);
+        let machine = self.machine_mut(name);
         machine.reboot = batch.map(|batch| RebootRequest { batch: batch.to_owned(), boot: None });
         machine.failures.remove(&EffectKind::Reboot);
     }
 
     pub(super) fn begin_reboot(&mut self, name: &MachineName, boot: &str) {
-        if let Some(request) = &mut self.machine(name).reboot {
+        if let Some(request) = &mut self.machine_mut(name).reboot {
             request.boot = Some(boot.to_owned());
         }
     }
 
     /// Clears a reboot request once the health checks have run, whether they passed or failed.
     pub(super) fn end_reboot(&mut self, name: &MachineName) {
-        let machine = self.machine(name);
+        let machine = self.machine_mut(name);
         if machine.reboot.take_if(|request| request.boot.is_some()).is_some() {
             machine.failures.remove(&EffectKind::Reboot);
         }
@@ -88,7 +88,7 @@ impl History {
 
     pub(super) fn record_answer(&mut self, name: &MachineName) {
         let is_shut_down = self.is_shut_down;
-        let machine = self.machine(name);
+        let machine = self.machine_mut(name);
         (machine.silent_since, machine.power_attempt) = (None, None);
         machine.failures.retain(|kind, _| {
             !matches!(kind, EffectKind::PowerOn | EffectKind::PowerCycle | EffectKind::Unlock)

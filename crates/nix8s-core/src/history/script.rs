@@ -48,12 +48,12 @@ pub struct ScriptDone {
 }
 
 /// The prefix of the note for a script that was skipped because its condition was false.
-pub const NOT_NEEDED: &str = "not needed: ";
+pub const NOT_NEEDED_PREFIX: &str = "not needed: ";
 
 impl ScriptDone {
     /// Whether the script was skipped because its condition was false.
     pub fn was_not_needed(&self) -> bool {
-        self.note.as_ref().is_some_and(|note| note.starts_with(NOT_NEEDED))
+        self.note.as_ref().is_some_and(|note| note.starts_with(NOT_NEEDED_PREFIX))
     }
 }
 
@@ -71,19 +71,20 @@ pub struct ScriptFailed {
 }
 
 /// Counts one more occurrence.
-fn again(before: Option<Occurrences>, at: Timestamp) -> Occurrences {
+fn count_occurrence(before: Option<Occurrences>, at: Timestamp) -> Occurrences {
     Occurrences { count: before.map_or(0, |before| before.count) + 1, last: at }
 }
 
 impl MachineHistory {
     /// How often this transition happened to the machine.
-    pub fn happened(&self, transition: Transition) -> u32 {
+    pub fn count_transitions(&self, transition: Transition) -> u32 {
         self.transitions.get(&transition).map_or(0, |happened| happened.count)
     }
 
     /// Whether the machine was ever installed or a member. Only such a machine can leave the cluster.
-    pub fn was_there(&self) -> bool {
-        let outcome = self.happened(Transition::Provision) + self.happened(Transition::Join);
+    pub fn was_installed_or_joined(&self) -> bool {
+        let outcome =
+            self.count_transitions(Transition::Provision) + self.count_transitions(Transition::Join);
         self.provisioned.is_some() || self.joined.is_some() || outcome > 0
     }
 }
@@ -99,13 +100,13 @@ impl History {
 
     pub(super) fn script_mut(&mut self, name: &str, machine: Option<&MachineName>) -> &mut ScriptHistory {
         let scripts = match machine {
-            Some(machine) => &mut self.machine(machine).scripts,
+            Some(machine) => &mut self.machine_mut(machine).scripts,
             None => &mut self.scripts,
         };
         scripts.entry(name.to_owned()).or_default()
     }
 
-    pub(super) fn script_done(&mut self, effect: &Effect, note: Option<&str>, at: Timestamp) {
+    pub(super) fn record_script_success(&mut self, effect: &Effect, note: Option<&str>, at: Timestamp) {
         let Effect::RunScript { script, machine, key, place, .. } = effect else { return };
         let history = self.script_mut(script, machine.as_ref());
         history.done = Some(ScriptDone { key: key.clone(), at, note: note.map(str::to_owned) });
@@ -113,7 +114,7 @@ impl History {
         history.on_machine = *place == RunsOn::Node;
     }
 
-    pub(super) fn script_failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
+    pub(super) fn record_script_failure(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
         let Effect::RunScript { script, machine, when, key, digest, place, on_failure } = effect else {
             return;
         };
@@ -126,29 +127,29 @@ impl History {
         history.failed = Some(ScriptFailed { key, digest, at, message });
         // The failure of an on-error script does not trigger on-error scripts.
         if when != "on-error" {
-            self.error(machine.as_ref(), at);
+            self.record_error(machine.as_ref(), at);
         }
     }
 
     /// Records that something failed which had not failed before.
-    pub(super) fn error(&mut self, machine: Option<&MachineName>, at: Timestamp) {
+    pub(super) fn record_error(&mut self, machine: Option<&MachineName>, at: Timestamp) {
         if let Some(machine) = machine {
-            let history = self.machine(machine);
-            history.errors = Some(again(history.errors, at));
+            let history = self.machine_mut(machine);
+            history.errors = Some(count_occurrence(history.errors, at));
         }
-        self.errors = Some(again(self.errors, at));
+        self.errors = Some(count_occurrence(self.errors, at));
     }
 
     /// Records a transition of a machine, for hooks.
-    pub(super) fn happens(&mut self, machine: &MachineName, transition: Transition, at: Timestamp) {
-        let history = self.machine(machine);
-        let happened = again(history.transitions.get(&transition).copied(), at);
+    pub(super) fn record_transition(&mut self, machine: &MachineName, transition: Transition, at: Timestamp) {
+        let history = self.machine_mut(machine);
+        let happened = count_occurrence(history.transitions.get(&transition).copied(), at);
         history.transitions.insert(transition, happened);
         self.transitions.insert(transition, at);
     }
 
     /// Records the configured hooks, each with the time at which it was first seen. A hook reacts only to later transitions.
-    pub(super) fn know_hooks(&mut self, names: &BTreeSet<String>, at: Timestamp) {
+    pub(super) fn record_hooks(&mut self, names: &BTreeSet<String>, at: Timestamp) {
         let before = std::mem::take(&mut self.hooks);
         let since = |name: &String| before.get(name).copied().unwrap_or(at);
         self.hooks = names.iter().map(|name| (name.clone(), since(name))).collect();
@@ -159,12 +160,12 @@ impl History {
         let retry = |scripts: &mut BTreeMap<String, ScriptHistory>| {
             scripts.values_mut().for_each(|script| script.failed = None);
         };
-        retry(&mut self.machine(machine).scripts);
+        retry(&mut self.machine_mut(machine).scripts);
         retry(&mut self.scripts);
     }
 
     /// Forgets the scripts that ran on a machine, because erasing the machine has undone their effects.
-    pub(super) fn lose_scripts(&mut self, machine: &MachineName) {
-        self.machine(machine).scripts.retain(|_, script| !script.on_machine);
+    pub(super) fn forget_on_machine_scripts(&mut self, machine: &MachineName) {
+        self.machine_mut(machine).scripts.retain(|_, script| !script.on_machine);
     }
 }

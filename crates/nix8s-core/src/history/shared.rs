@@ -24,9 +24,9 @@ use crate::hold::Hold;
 use crate::model::Action;
 use crate::model::Cluster;
 use crate::model::MachineName;
-use crate::model::Moment;
 use crate::model::Repeat;
 use crate::model::Scope;
+use crate::model::ScriptTrigger;
 use crate::model::StorePath;
 use crate::model::Transition;
 
@@ -196,8 +196,8 @@ impl History {
         let is_local = |name: &str| {
             let mut scripts = cluster.bootstrap.scripts.iter().filter(|script| script.name == name);
             scripts.any(|script| {
-                (script.repeat == Repeat::EachApply && matches!(script.when, Moment::Phase { .. }))
-                    || (script.scope == Scope::Cluster && matches!(script.when, Moment::Before(_)))
+                (script.repeat == Repeat::EachApply && matches!(script.when, ScriptTrigger::Phase { .. }))
+                    || (script.scope == Scope::Cluster && matches!(script.when, ScriptTrigger::Before(_)))
             })
         };
         let mut facts = vec![
@@ -241,26 +241,26 @@ impl History {
                     if let Some(provisioned) = &installation.provisioned {
                         self.record_reinstallation(name, &provisioned.installation, run);
                     }
-                    installation.copy_into(self.machine(name));
+                    installation.copy_into(self.machine_mut(name));
                     changed.push(name);
                 }
                 Fact::Removal(name, removal) => {
-                    let machine = self.machine(name);
+                    let machine = self.machine_mut(name);
                     removal.copy_into(machine);
                     machine.reinstall.take_if(|_| removal.removed);
                     changed.push(name);
                 }
                 Fact::Systems(name, systems) => {
-                    systems.copy_into(self.machine(name));
+                    systems.copy_into(self.machine_mut(name));
                     changed.push(name);
                 }
-                Fact::Requests(name, requests) => requests.copy_into(self.machine(name)),
-                Fact::Triggers(name, triggers) => triggers.copy_into(self.machine(name)),
+                Fact::Requests(name, requests) => requests.copy_into(self.machine_mut(name)),
+                Fact::Triggers(name, triggers) => triggers.copy_into(self.machine_mut(name)),
                 Fact::Contact(..) | Fact::StateVersion(..) => {}
             }
         }
         for name in changed {
-            let machine = self.machine(name);
+            let machine = self.machine_mut(name);
             // Another computer has worked on the machine since these steps failed.
             machine.failures.clear();
             if machine.created.is_none() && list_machine_facts(name, machine).iter().all(Fact::is_empty) {

@@ -18,7 +18,7 @@ const VRRP_ID: u8 = 51;
 
 /// Imports a cluster.
 pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
-    let mut all = source.all();
+    let mut all = source.root_part();
     let cluster = import_name(&mut all);
     let at = ["clusters", cluster.as_str()];
     draft.put(&[&at[..], &["distribution"]].concat(), "k3s");
@@ -30,7 +30,7 @@ pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
     import_ha(&mut all, &at, draft);
     let mut addresses = Vec::new();
     for (list, role) in [("controlPlane", "control-plane"), ("workers", "worker")] {
-        for (index, machine) in all.items(&[list]).into_iter().enumerate() {
+        for (index, machine) in all.take_items(&[list]).into_iter().enumerate() {
             let key = format!("{list}[{index}]");
             all.put_back(&key, machine);
             let Some(name) = import_member(&mut all.below(&[&key]), &at, role, draft, &mut addresses) else {
@@ -47,23 +47,23 @@ pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
 }
 
 fn import_name(all: &mut Part<'_>) -> String {
-    let Some(name) = all.text(&["name"]) else {
+    let Some(name) = all.take_text(&["name"]) else {
         let help = "rename clusters.cluster before the first apply";
-        all.note(Why::Missing, &["name"], "the cluster has no name, so nix8s names it `cluster`", help);
+        all.add_note(Why::Missing, &["name"], "the cluster has no name, so nix8s names it `cluster`", help);
         return "cluster".to_owned();
     };
     if (form::LABEL.check)(&name).is_err() {
         let message = format!("{name:?} is not a DNS label, so the cluster is renamed to `cluster`");
-        all.note(Why::Changed, &["name"], message, "rename clusters.cluster before the first apply");
+        all.add_note(Why::Changed, &["name"], message, "rename clusters.cluster before the first apply");
         return "cluster".to_owned();
     }
     name
 }
 
 fn import_ha(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
-    let Some(vip) = all.value(&["vip"]) else {
+    let Some(vip) = all.take_value(&["vip"]) else {
         let message = "the Kubernetes API has no virtual IP";
-        all.note(Why::Missing, &["vip"], message, "set ha.vip, if there is more than one control plane");
+        all.add_note(Why::Missing, &["vip"], message, "set ha.vip, if there is more than one control plane");
         return;
     };
     let ha = json!({ "vip": vip, "mode": "keepalived", "interface": "eth0", "vrrpId": VRRP_ID });
@@ -78,9 +78,9 @@ fn import_member(
     draft: &mut Draft,
     addresses: &mut Vec<std::net::Ipv4Addr>,
 ) -> Option<String> {
-    let Some(name) = part.text(&["name"]) else {
+    let Some(name) = part.take_text(&["name"]) else {
         for key in part.keys() {
-            part.leave(&[&key], "the machine has no name", "set the machine's name");
+            part.discard_with_note(&[&key], "the machine has no name", "set the machine's name");
         }
         return None;
     };
@@ -88,16 +88,21 @@ fn import_member(
     if draft.get(&to).is_some() {
         let message = format!("{name} is in the list twice; the first entry is used");
         part.take(&["ip"]);
-        part.note(Why::Left, &[], message, "list the machine only once, under controlPlane or under workers");
+        part.add_note(
+            Why::Left,
+            &[],
+            message,
+            "list the machine only once, under controlPlane or under workers",
+        );
         return None;
     }
     draft.put(&to, json!({ "node": "metal", "role": role, "name": name }));
-    match part.value(&["ip"]) {
+    match part.take_value(&["ip"]) {
         Some(ip) => {
             addresses.extend(ip.as_str().and_then(|ip| ip.parse::<std::net::Ipv4Addr>().ok()));
             draft.put(&[&to[..], &["ip"]].concat(), ip);
         }
-        None => part.note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
+        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
     }
     Some(name)
 }
@@ -106,14 +111,14 @@ fn import_member(
 const GATEWAY: std::net::Ipv4Addr = std::net::Ipv4Addr::new(192, 168, 1, 1);
 
 /// Whether every machine is in the subnet of the hard-coded gateway.
-fn is_at_gateway(addresses: &[std::net::Ipv4Addr]) -> bool {
+fn is_in_gateway_subnet(addresses: &[std::net::Ipv4Addr]) -> bool {
     !addresses.is_empty() && addresses.iter().all(|ip| ip.octets()[..3] == GATEWAY.octets()[..3])
 }
 
 fn build_template(addresses: &[std::net::Ipv4Addr]) -> Value {
     let mut network =
         json!({ "interface": "eth0", "dhcp": false, "prefixLength": 24, "nameservers": ["8.8.8.8"] });
-    if is_at_gateway(addresses) {
+    if is_in_gateway_subnet(addresses) {
         network["gateway"] = GATEWAY.to_string().into();
     }
     json!({
@@ -124,7 +129,7 @@ fn build_template(addresses: &[std::net::Ipv4Addr]) -> Value {
 
 /// Adds notes about the values that the NICO flake hard-codes.
 fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
-    let gateway = if is_at_gateway(addresses) {
+    let gateway = if is_in_gateway_subnet(addresses) {
         "gateway 192.168.1.1"
     } else {
         "no gateway (the flake's gateway is in another subnet)"
@@ -134,10 +139,10 @@ fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) 
          thin pool on the rest, interface eth0 with /24, {gateway}, DNS 8.8.8.8"
     );
     let help = "before the first apply, check nodes.metal, and name disks by /dev/disk/by-id/…";
-    all.note(Why::Added, &["nodes"], message, help);
+    all.add_note(Why::Added, &["nodes"], message, help);
     let message = "nix8s logs in with the SSH key next to cluster.nix: ./machine-ssh-private-key";
     let help = "keep the private key out of the repository";
-    all.note(Why::Added, &["machine-ssh-private-key"], message, help);
+    all.add_note(Why::Added, &["machine-ssh-private-key"], message, help);
 }
 
 /// Removes secrets from the document, with a note for each. The token of the running cluster is either in the document or in a
@@ -149,7 +154,7 @@ fn drop_secrets(all: &mut Part<'_>) {
             all.take(&[&key]);
             let message = "is a secret in the configuration; its value was not imported";
             let help = "everyone who can read the source file knows this secret; nix8s generates and encrypts its own secrets";
-            all.note(Why::Secret, &[&key], message, help);
+            all.add_note(Why::Secret, &[&key], message, help);
         }
     }
 }

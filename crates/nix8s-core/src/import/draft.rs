@@ -7,12 +7,12 @@ use serde_json::Value;
 #[derive(Debug, Default)]
 pub struct Draft {
     root: Value,
-    twice: Vec<Twice>,
+    twice: Vec<DuplicateSetting>,
 }
 
 /// A setting that the imported document contains twice, with different values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Twice {
+pub struct DuplicateSetting {
     /// The setting's path in the new document.
     pub path: String,
     /// The first value.
@@ -60,13 +60,13 @@ impl Draft {
     }
 
     /// Returns the document, and the settings that were given twice.
-    pub fn finish(self) -> (Value, Vec<Twice>) {
+    pub fn finish(self) -> (Value, Vec<DuplicateSetting>) {
         let root = if self.root.is_null() { Value::Object(Map::new()) } else { self.root };
         (root, self.twice)
     }
 }
 
-fn merge_value(into: &mut Value, from: Value, path: &str, twice: &mut Vec<Twice>) {
+fn merge_value(into: &mut Value, from: Value, path: &str, twice: &mut Vec<DuplicateSetting>) {
     match (into, from) {
         (Value::Object(into), Value::Object(from)) => {
             for (key, value) in from {
@@ -77,7 +77,7 @@ fn merge_value(into: &mut Value, from: Value, path: &str, twice: &mut Vec<Twice>
         (into, from) => {
             let first = std::mem::replace(into, from);
             if !first.is_null() && first != *into {
-                twice.push(Twice { path: path.to_owned(), first, last: into.clone() });
+                twice.push(DuplicateSetting { path: path.to_owned(), first, last: into.clone() });
             }
         }
     }
@@ -107,7 +107,7 @@ mod tests {
         draft.put(&["a", "b"], 1);
         draft.put(&["a"], json!({ "b": 1 }));
         draft.put(&["a"], json!({ "b": 2 }));
-        let twice = Twice { path: "a.b".to_owned(), first: json!(1), last: json!(2) };
+        let twice = DuplicateSetting { path: "a.b".to_owned(), first: json!(1), last: json!(2) };
         assert_eq!(draft.finish(), (json!({ "a": { "b": 2 } }), vec![twice]));
     }
 }

@@ -11,7 +11,7 @@ use crate::distribution::k3s::flags;
 use crate::distribution::k3s::flags::Flag;
 
 /// Flags that stay with their machine, even if the cluster has only one machine.
-const OWN: &[&str] = &[
+const PER_MACHINE_FLAGS: &[&str] = &[
     "advertise-address",
     "bind-address",
     "flannel-iface",
@@ -21,7 +21,7 @@ const OWN: &[&str] = &[
 ];
 
 /// Flags that become settings of the cluster.
-const CLUSTER: &[(&str, &[&str])] = &[
+const CLUSTER_FLAGS: &[(&str, &[&str])] = &[
     ("cluster-cidr", &["network", "podCidr"]),
     ("cluster-dns", &["network", "clusterDns"]),
     ("cluster-domain", &["clusterDomain"]),
@@ -29,7 +29,7 @@ const CLUSTER: &[(&str, &[&str])] = &[
 ];
 
 /// Flags that become list settings of the cluster. The values of all servers are merged.
-const LISTS: &[(&str, &[&str])] =
+const LIST_FLAGS: &[(&str, &[&str])] =
     &[("disable", &["k3s", "disable"]), ("tls-san", &["k3s", "apiServerAddresses"])];
 
 /// A machine, and its flags.
@@ -46,15 +46,16 @@ pub struct Machine {
 /// Takes the flags of a machine, as a string or as a list. An item may contain several arguments: NixOS joins
 /// them with spaces.
 pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
-    let texts = match part.text(path) {
+    let texts = match part.take_text(path) {
         Some(text) => vec![text],
-        None => part.texts(path).into_iter().map(|(_, text)| text).collect(),
+        None => part.take_texts(path).into_iter().map(|(_, text)| text).collect(),
     };
     let words: Vec<String> = texts.iter().flat_map(|text| split_words(text)).collect();
     let (flags, others) = flags::parse_arguments(words.iter().map(String::as_str));
     if !others.is_empty() {
-        let message = format!("{} is neither a flag nor a flag's value, and is not imported", others.join(" "));
-        part.note(Why::Left, path, message, "add the intended flag to the cluster's k3s.extraArgs");
+        let message =
+            format!("{} is neither a flag nor a flag's value, and is not imported", others.join(" "));
+        part.add_note(Why::Left, path, message, "add the intended flag to the cluster's k3s.extraArgs");
     }
     flags
 }
@@ -106,11 +107,11 @@ pub fn import_machine_flags(
             name if flags::find_refusal(name).is_some() => {
                 // The value may be a secret.
                 let why = flags::find_refusal(name).unwrap_or_default();
-                part.note(Why::Left, AT, format!("--{name} is left out: {why}"), "nothing to do");
+                part.add_note(Why::Left, AT, format!("--{name} is left out: {why}"), "nothing to do");
             }
             name if is_secret(name, value) => {
                 let message = format!("--{name} is a secret in clear text; its value was not imported");
-                part.note(
+                part.add_note(
                     Why::Secret,
                     AT,
                     message,
@@ -122,7 +123,7 @@ pub fn import_machine_flags(
     }
     if !managed.is_empty() {
         let message = format!("{} is left out: nix8s sets it from each machine's ip", managed.join(" "));
-        part.note(Why::Left, AT, message, "nothing to do");
+        part.add_note(Why::Left, AT, message, "nothing to do");
     }
     left
 }
@@ -139,7 +140,7 @@ pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Par
         let of: Vec<&Machine> = machines.iter().filter(|machine| machine.role == role).collect();
         let Some(first) = of.first() else { continue };
         let is_shared = |flag: &Flag| {
-            !OWN.contains(&&*flag.name) && of.iter().all(|machine| machine.flags.contains(flag))
+            !PER_MACHINE_FLAGS.contains(&&*flag.name) && of.iter().all(|machine| machine.flags.contains(flag))
         };
         let mut arguments = Vec::new();
         for flag in first.flags.iter().filter(|flag| is_shared(flag) && !is_setting(flag)) {
@@ -165,7 +166,7 @@ pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Par
                 rest.join(" ")
             );
             let help = "see nixos.services.k3s.extraFlags of the member";
-            all.note(Why::Changed, &[&machine.key, "services", "k3s", "extraFlags"], message, help);
+            all.add_note(Why::Changed, &[&machine.key, "services", "k3s", "extraFlags"], message, help);
             let at = ["members", &machine.key, "nixos", "services", "k3s", "extraFlags"];
             draft.put(&[cluster, &at].concat(), json!(rest));
         }
@@ -177,7 +178,7 @@ fn find_setting(flag: &Flag) -> Option<(&'static [&'static str], bool)> {
         table.iter().find(|(name, _)| *name == flag.name).map(|(_, to)| *to)
     };
     flag.value.as_ref()?;
-    find(CLUSTER).map(|to| (to, false)).or_else(|| find(LISTS).map(|to| (to, true)))
+    find(CLUSTER_FLAGS).map(|to| (to, false)).or_else(|| find(LIST_FLAGS).map(|to| (to, true)))
 }
 
 fn is_setting(flag: &Flag) -> bool {

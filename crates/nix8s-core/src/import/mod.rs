@@ -16,7 +16,7 @@ pub mod state;
 use serde_json::Value;
 
 use crate::input;
-use crate::input::At;
+use crate::input::DocumentPart;
 use crate::syntax::Diagnostic;
 use crate::syntax::Severity;
 use draft::Draft;
@@ -37,7 +37,7 @@ pub struct Imported {
 
 /// A tool whose documents can be imported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Design {
+pub enum SourceFormat {
     /// The `clusterConfig` of cozystack-bootstrap (kubeadm).
     ClusterConfig,
     /// The `cluster.nix` of k3s with keepalived.
@@ -46,7 +46,7 @@ pub enum Design {
     Hive,
 }
 
-impl Design {
+impl SourceFormat {
     /// Every format, in the order of the help text.
     pub const ALL: [Self; 3] = [Self::ClusterConfig, Self::ClusterNix, Self::Hive];
 
@@ -61,47 +61,47 @@ impl Design {
 }
 
 /// The format of a document with these top-level keys, if the keys identify a format.
-fn detect_design(keys: &[String]) -> Option<Design> {
+fn detect_format(keys: &[String]) -> Option<SourceFormat> {
     let has = |names: &[&str]| keys.iter().any(|key| names.contains(&key.as_str()));
     if has(&["clusterConfig", "nodeConfigurations", "provisioners"]) {
-        Some(Design::ClusterConfig)
+        Some(SourceFormat::ClusterConfig)
     } else if has(&["controlPlane"]) {
-        Some(Design::ClusterNix)
+        Some(SourceFormat::ClusterNix)
     } else {
         None
     }
 }
 
 /// Whether a document is already a configuration of nix8s. A machine in a hive may have any name.
-fn is_nix8s_configuration(keys: &[String], design: Design) -> bool {
+fn is_nix8s_configuration(keys: &[String], design: SourceFormat) -> bool {
     let has = |name: &str| keys.iter().any(|key| key == name);
-    has("clusters") && (design != Design::Hive || has("nodes"))
+    has("clusters") && (design != SourceFormat::Hive || has("nodes"))
 }
 
 /// Imports a JSON document. `name` identifies the document in diagnostics.
 ///
 /// # Errors
 /// If the text is not JSON, not a map, or clearly in another format.
-pub fn import_document(design: Design, name: &str, bytes: &[u8]) -> Result<Imported, Vec<Diagnostic>> {
+pub fn import_document(design: SourceFormat, name: &str, bytes: &[u8]) -> Result<Imported, Vec<Diagnostic>> {
     let mut source = Source::parse(name, bytes)?;
-    if let Some(other) = detect_design(&source.all().keys()).filter(|other| *other != design) {
-        return Err(vec![source.is_of(other, design)]);
+    if let Some(other) = detect_format(&source.root_part().keys()).filter(|other| *other != design) {
+        return Err(vec![source.build_wrong_format_error(other, design)]);
     }
-    if is_nix8s_configuration(&source.all().keys(), design) {
+    if is_nix8s_configuration(&source.root_part().keys(), design) {
         return Err(vec![source::build_already_imported_error()]);
     }
     let mut draft = Draft::default();
     match design {
-        Design::ClusterConfig => cluster_config::import_cluster_config(&mut source, &mut draft),
-        Design::ClusterNix => cluster_nix::import_cluster(&mut source, &mut draft),
-        Design::Hive => hive::import_hive(&mut source, &mut draft),
+        SourceFormat::ClusterConfig => cluster_config::import_cluster_config(&mut source, &mut draft),
+        SourceFormat::ClusterNix => cluster_nix::import_cluster(&mut source, &mut draft),
+        SourceFormat::Hive => hive::import_hive(&mut source, &mut draft),
     }
     let (document, twice) = draft.finish();
-    twice.into_iter().for_each(|twice| source.twice(twice));
+    twice.into_iter().for_each(|twice| source.note_duplicate(twice));
     let text = document.to_string().into_bytes();
     // A module outside of the project is an error, whether or not it exists.
     let loaded = input::load_in_project(
-        &[input::Source { name: name.to_owned(), at: At::Document, bytes: text }],
+        &[input::Source { name: name.to_owned(), at: DocumentPart::Document, bytes: text }],
         |_| true,
     );
     let is_error = |problem: &Diagnostic| problem.severity == Severity::Error;

@@ -1,7 +1,7 @@
 //! Recognises values that look like secrets, so that an import never copies a secret unnoticed.
 
 /// Suffixes of keys whose values are secrets, in lower case without `-` and `_`.
-const KEYS: &[&str] = &[
+const SECRET_KEY_SUFFIXES: &[&str] = &[
     "password",
     "passwd",
     "passphrase",
@@ -26,7 +26,7 @@ pub fn is_secret(key: &str, text: &str) -> bool {
     }
     let plain: String =
         key.chars().filter(|c| !matches!(c, '-' | '_')).flat_map(char::to_lowercase).collect();
-    let named = KEYS.iter().any(|ending| plain.ends_with(ending));
+    let named = SECRET_KEY_SUFFIXES.iter().any(|ending| plain.ends_with(ending));
     // A path or a variable says where the secret is, not what it is.
     let elsewhere = text.is_empty() || text.starts_with(['/', '.', '~']) || is_variable(text);
     named && !elsewhere

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use super::Design;
-use super::draft::Twice;
+use super::SourceFormat;
+use super::draft::DuplicateSetting;
 use super::note::Note;
 use super::note::Why;
 use super::secret::is_secret;
@@ -51,10 +51,10 @@ impl Source {
     /// # Errors
     /// If the document is not JSON, not a map, or empty.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, Vec<Diagnostic>> {
-        let mut report = Report::on(vec![Some(name.to_owned())]);
+        let mut report = Report::for_files(vec![Some(name.to_owned())]);
         let Some(root) = parse_source(0, bytes, &mut report) else { return Err(report.into_diagnostics()) };
         let wrong = if !matches!(root.value, Value::Map(_)) {
-            Some(format!("must be a map, not {}", root.kind()))
+            Some(format!("must be a map, not {}", root.describe_type()))
         } else if root.entries().is_empty() {
             Some("holds nothing to import".to_owned())
         } else {
@@ -63,7 +63,7 @@ impl Source {
         if let Some(message) = wrong {
             let problem =
                 Problem { code: code::KIND, span: root.span, path: &Path::Root, message, help: None };
-            report.error(problem);
+            report.add_error(problem);
         }
         if !report.is_clean() {
             return Err(report.into_diagnostics());
@@ -74,7 +74,7 @@ impl Source {
     }
 
     /// The error for a document that is in another format than the user named.
-    pub fn is_of(&self, is: Design, expected: Design) -> Diagnostic {
+    pub fn build_wrong_format_error(&self, is: SourceFormat, expected: SourceFormat) -> Diagnostic {
         let (is, expected) = (is.as_str(), expected.as_str());
         Diagnostic {
             code: code::KIND,
@@ -87,13 +87,13 @@ impl Source {
     }
 
     /// The whole document.
-    pub fn all(&mut self) -> Part<'_> {
+    pub fn root_part(&mut self) -> Part<'_> {
         Part { source: self, path: Vec::new() }
     }
 
     /// Notes a setting that the document contains twice.
-    pub fn twice(&mut self, twice: Twice) {
-        let Twice { path, first, last } = twice;
+    pub fn note_duplicate(&mut self, twice: DuplicateSetting) {
+        let DuplicateSetting { path, first, last } = twice;
         let message = format!("is given twice, as {first} and as {last}; the last is used");
         let help = "check which of the two was meant".to_owned();
         self.notes.push(Note { path, why: Why::Changed, message, help });
@@ -180,7 +180,7 @@ impl Part<'_> {
     /// The map under a path.
     pub fn below(&mut self, path: &[&str]) -> Part<'_> {
         // An importer that asks for this path knows the key.
-        let known = self.path_of(path);
+        let known = self.format_path(path);
         self.source.empty.remove(&known);
         let path = self.path.iter().cloned().chain(path.iter().map(|key| (*key).to_owned())).collect();
         Part { source: self.source, path }
@@ -221,19 +221,19 @@ impl Part<'_> {
     }
 
     /// Takes a string.
-    pub fn text(&mut self, path: &[&str]) -> Option<String> {
+    pub fn take_text(&mut self, path: &[&str]) -> Option<String> {
         self.peek(path)?.text()?;
         self.take(path)?.text().map(std::borrow::Cow::into_owned)
     }
 
     /// Takes a boolean.
-    pub fn flag(&mut self, path: &[&str]) -> Option<bool> {
-        self.peek(path)?.truth()?;
-        self.take(path)?.truth()
+    pub fn take_bool(&mut self, path: &[&str]) -> Option<bool> {
+        self.peek(path)?.as_bool()?;
+        self.take(path)?.as_bool()
     }
 
     /// Takes the items of a list. Notes refer to the items as `key[0]`, `key[1]`, and so on.
-    pub fn items(&mut self, path: &[&str]) -> Vec<Tree> {
+    pub fn take_items(&mut self, path: &[&str]) -> Vec<Tree> {
         if self.peek(path).is_none_or(|tree| !matches!(tree.value, Value::List(_))) {
             return Vec::new();
         }
@@ -241,10 +241,10 @@ impl Part<'_> {
     }
 
     /// Takes the strings of a list with their indices; other items stay, and are reported.
-    pub fn texts(&mut self, path: &[&str]) -> Vec<(usize, String)> {
+    pub fn take_texts(&mut self, path: &[&str]) -> Vec<(usize, String)> {
         let Some((last, above)) = path.split_last() else { return Vec::new() };
         let mut texts = Vec::new();
-        for (index, item) in self.items(path).into_iter().enumerate() {
+        for (index, item) in self.take_items(path).into_iter().enumerate() {
             match item.text() {
                 Some(text) => texts.push((index, text.into_owned())),
                 None => self.below(above).put_back(&format!("{last}[{index}]"), item),
@@ -254,16 +254,16 @@ impl Part<'_> {
     }
 
     /// Takes the value at a path as JSON. Parts that cannot or must not be imported are removed, with a note.
-    pub fn value(&mut self, path: &[&str]) -> Option<Json> {
+    pub fn take_value(&mut self, path: &[&str]) -> Option<Json> {
         let tree = self.take(path)?;
-        self.carry(path, &tree)
+        self.convert_to_json(path, &tree)
     }
 
     /// Converts a value that was taken from a path to JSON.
-    pub fn carry(&mut self, path: &[&str], tree: &Tree) -> Option<Json> {
-        let at = self.path_of(path);
+    pub fn convert_to_json(&mut self, path: &[&str], tree: &Tree) -> Option<Json> {
+        let at = self.format_path(path);
         let key = path.last().copied().unwrap_or_default();
-        carry(tree, key, &at, &mut self.source.notes)
+        convert_tree(tree, key, &at, &mut self.source.notes)
     }
 
     /// Puts a value back under a key, so that the value can be imported as a separate `Part`.
@@ -278,19 +278,19 @@ impl Part<'_> {
     }
 
     /// The path of a key, as notes print it.
-    pub fn path_of(&self, path: &[&str]) -> String {
+    pub fn format_path(&self, path: &[&str]) -> String {
         let keys = self.path.iter().map(String::as_str).chain(path.iter().copied());
         keys.fold(String::new(), |path, key| join_path(&path, key))
     }
 
     /// Adds a note about a key.
-    pub fn note(&mut self, why: Why, path: &[&str], message: impl Into<String>, help: impl Into<String>) {
-        let path = self.path_of(path);
+    pub fn add_note(&mut self, why: Why, path: &[&str], message: impl Into<String>, help: impl Into<String>) {
+        let path = self.format_path(path);
         self.source.notes.push(Note { path, why, message: message.into(), help: help.into() });
     }
 
     /// Removes the items of a list for which `gone` returns a reason, and notes that reason.
-    pub fn retain(&mut self, path: &[&str], gone: impl Fn(&Tree) -> Option<String>) {
+    pub fn discard_items(&mut self, path: &[&str], gone: impl Fn(&Tree) -> Option<String>) {
         let Some((last, above)) = path.split_last() else { return };
         let Some(Tree { value: Value::List(items), span }) = self.peek(path).cloned() else { return };
         let mut kept = Vec::new();
@@ -299,7 +299,7 @@ impl Part<'_> {
                 None => kept.push(item),
                 Some(why) => {
                     let key = format!("{last}[{index}]");
-                    self.note(
+                    self.add_note(
                         Why::Left,
                         &[above, &[&key]].concat(),
                         why,
@@ -315,9 +315,9 @@ impl Part<'_> {
     }
 
     /// Removes a key, if it is there, and notes why it is not imported.
-    pub fn leave(&mut self, path: &[&str], message: &str, help: &str) {
+    pub fn discard_with_note(&mut self, path: &[&str], message: &str, help: &str) {
         if self.take(path).is_some_and(|tree| !is_empty(&tree)) {
-            self.note(Why::Left, path, message, help);
+            self.add_note(Why::Left, path, message, help);
         }
     }
 }
@@ -336,7 +336,7 @@ pub fn read_mark(tree: &Tree) -> Option<String> {
     tree.get(MARK)?.text().map(std::borrow::Cow::into_owned)
 }
 
-fn carry(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
+fn convert_tree(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
     if let Some(what) = read_mark(tree) {
         let message = format!("is {what}, which YAML cannot represent");
         let help = "move the value to a Nix module, and list the module under nixosModules".to_owned();
@@ -352,23 +352,23 @@ fn carry(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Js
                 .filter(|number| number.to_string() == **text)
                 .map_or_else(|| (**text).into(), Json::Number),
         ),
-        Value::Text(text) => carry_text(text, key, path, notes),
+        Value::Text(text) => convert_text(text, key, path, notes),
         Value::List(items) => {
-            let one = |(index, item)| carry(item, key, &format!("{path}[{index}]"), notes);
+            let one = |(index, item)| convert_tree(item, key, &format!("{path}[{index}]"), notes);
             let carried: Vec<Json> = items.iter().enumerate().filter_map(one).collect();
             (items.is_empty() || !carried.is_empty()).then_some(Json::Array(carried))
         }
         Value::Map(entries) => {
             let one = |entry: &Entry| {
                 let below = join_path(path, &entry.key);
-                Some((entry.key.to_string(), carry(&entry.tree, &entry.key, &below, notes)?))
+                Some((entry.key.to_string(), convert_tree(&entry.tree, &entry.key, &below, notes)?))
             };
             Some(Json::Object(entries.iter().filter_map(one).collect()))
         }
     }
 }
 
-fn carry_text(text: &str, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
+fn convert_text(text: &str, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
     let mut note = |why, message: &str, help: &str| {
         let (message, help) = (message.to_owned(), help.to_owned());
         notes.push(Note { path: path.to_owned(), why, message, help });
@@ -411,7 +411,7 @@ mod tests {
     fn keys_that_are_not_imported_are_reported() {
         let text = br#"{"a": {"b": 1, "c": {"d": [1]}, "e": {}, "f": [], "g": null}, "x.y": 2}"#;
         let mut source = Source::parse("x", text).expect("it is JSON");
-        assert_eq!(source.all().below(&["a"]).take(&["b"]).and_then(|tree| tree.integer()), Some(1));
+        assert_eq!(source.root_part().below(&["a"]).take(&["b"]).and_then(|tree| tree.integer()), Some(1));
         let left = ["\"x.y\": left out", "a.c.d: left out", "a.e: left out", "a.f: left out"];
         assert_eq!(notes(source), left);
     }
@@ -421,7 +421,7 @@ mod tests {
         let text = br#"{"a": {"token": "abc", "f": {"_nix8s": "a function"}, "k": "/nix/store/abc-deploy",
                         "p": "/nix/store/abc-source/keys/deploy", "l": [{"password": "x"}, 2]}}"#;
         let mut source = Source::parse("x", text).expect("it is JSON");
-        let value = source.all().value(&["a"]).expect("it is there");
+        let value = source.root_part().take_value(&["a"]).expect("it is there");
         assert_eq!(value, serde_json::json!({ "p": "./keys/deploy", "l": [{}, 2] }));
         assert_eq!(
             notes(source),

@@ -46,15 +46,15 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
     let (mut machines, mut notes) = (BTreeMap::<String, ImportedMachine>::new(), Vec::new());
     let mut initialized = false;
     for (path, text) in files {
-        match read(path, text) {
-            Read::Machine(name, says) => says(machines.entry(name.to_owned()).or_default(), text),
-            Read::Initialized => initialized = true,
-            Read::Both(name, says) => {
+        match interpret_file(path, text) {
+            FileMeaning::Machine(name, says) => says(machines.entry(name.to_owned()).or_default(), text),
+            FileMeaning::Initialized => initialized = true,
+            FileMeaning::Both(name, says) => {
                 initialized = true;
                 says(machines.entry(name.to_owned()).or_default(), text);
             }
-            Read::Left(why, help) => notes.push(build_left_out_note(path, why, help)),
-            Read::Secret => notes.push(Note {
+            FileMeaning::Left(why, help) => notes.push(build_left_out_note(path, why, help)),
+            FileMeaning::Secret => notes.push(Note {
                 why: Why::Secret,
                 ..build_left_out_note(
                     path,
@@ -62,7 +62,7 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
                     "delete the file: nix8s creates join credentials on demand, and does not store them",
                 )
             }),
-            Read::Silent => {}
+            FileMeaning::Silent => {}
         }
     }
     let mut known = BTreeMap::new();
@@ -101,12 +101,12 @@ fn build_left_out_note(path: &str, message: &str, help: &str) -> Note {
 }
 
 /// A function that updates a machine's record from a file's content.
-type Says = fn(&mut ImportedMachine, &str);
+type RecordUpdate = fn(&mut ImportedMachine, &str);
 
-enum Read<'a> {
-    Machine(&'a str, Says),
+enum FileMeaning<'a> {
+    Machine(&'a str, RecordUpdate),
     Initialized,
-    Both(&'a str, Says),
+    Both(&'a str, RecordUpdate),
     Left(&'static str, &'static str),
     /// A secret: not migrated, and the user should delete it.
     Secret,
@@ -115,71 +115,71 @@ enum Read<'a> {
 }
 
 /// Interprets a file of any layout.
-fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
+fn interpret_file<'a>(path: &'a str, text: &str) -> FileMeaning<'a> {
     let parts: Vec<&str> = path.split('/').collect();
     match parts.as_slice() {
         // The layout with one directory for each reconciler.
-        ["nodes", name, "config.json"] => Read::Machine(name, |record, text| {
+        ["nodes", name, "config.json"] => FileMeaning::Machine(name, |record, text| {
             record.provisioned = true;
-            record.role = record.role.or(role_in(text));
+            record.role = record.role.or(parse_role(text));
         }),
-        ["nodes", name, "DELETE"] => Read::Machine(name, |record, _| record.delete = true),
+        ["nodes", name, "DELETE"] => FileMeaning::Machine(name, |record, _| record.delete = true),
         ["k8s", "members", name] => {
-            Read::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
+            FileMeaning::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
         }
-        ["k8s", "initialized" | "kubeconfig"] | ["cluster", "kubeconfig"] => Read::Initialized,
+        ["k8s", "initialized" | "kubeconfig"] | ["cluster", "kubeconfig"] => FileMeaning::Initialized,
         // The layout with one state file for each machine.
         ["nodes", name, "desired.json"] => {
-            Read::Machine(name, |record, text| record.role = record.role.or(role_in(text)))
+            FileMeaning::Machine(name, |record, text| record.role = record.role.or(parse_role(text)))
         }
         ["nodes", name, "state"] => match text.trim() {
-            "pending" | "discovered" => Read::Silent,
+            "pending" | "discovered" => FileMeaning::Silent,
             "joined" | "ready" | "updating" | "draining" => {
-                Read::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
+                FileMeaning::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
             }
             // This includes interrupted installations, which may have changed the disk.
-            _ => Read::Machine(name, |record, _| record.provisioned = true),
+            _ => FileMeaning::Machine(name, |record, _| record.provisioned = true),
         },
         // The layout with one marker file for each completed step.
-        [INIT_MARK | "kubeconfig"] => Read::Initialized,
+        [INIT_MARK | "kubeconfig"] => FileMeaning::Initialized,
         [mark] if mark.ends_with(".done") => parse_done_marker(mark),
-        ["k8s", "join-token" | "cert-key"] | ["join-token" | "cert-key"] => Read::Secret,
+        ["k8s", "join-token" | "cert-key"] | ["join-token" | "cert-key"] => FileMeaning::Secret,
         ["cozystack" | "cluster", ..] => {
-            Read::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
+            FileMeaning::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
         }
         ["nodes", _, "state.json" | "config-hash" | "ip" | "provisioner"]
         | ["k8s", "ca-hash"]
         | ["ca-hash"]
-        | ["pids" | "reconcilers" | "pxe-ready", ..] => Read::Silent,
-        _ => Read::Left(
+        | ["pids" | "reconcilers" | "pxe-ready", ..] => FileMeaning::Silent,
+        _ => FileMeaning::Left(
             "nix8s does not know this file",
             "keep the old directory if you may still need the file",
         ),
     }
 }
 
-fn parse_done_marker<'a>(mark: &'a str) -> Read<'a> {
+fn parse_done_marker<'a>(mark: &'a str) -> FileMeaning<'a> {
     let stem = mark.strip_suffix(".done").unwrap_or(mark);
-    let joined = |role: Says, name| Read::Both(name, role);
+    let joined = |role: RecordUpdate, name| FileMeaning::Both(name, role);
     if let Some(name) = stem.strip_prefix("provision-") {
-        return Read::Machine(name, |record, _| record.provisioned = true);
+        return FileMeaning::Machine(name, |record, _| record.provisioned = true);
     }
     if let Some(name) = stem.strip_prefix("join-cp-") {
-        let says: Says = |record, _| {
+        let says: RecordUpdate = |record, _| {
             (record.provisioned, record.joined, record.role) = (true, true, Some(Role::ControlPlane));
         };
         return joined(says, name);
     }
     if let Some(name) = stem.strip_prefix("join-worker-") {
-        let says: Says = |record, _| {
+        let says: RecordUpdate = |record, _| {
             (record.provisioned, record.joined, record.role) = (true, true, Some(Role::Worker));
         };
         return joined(says, name);
     }
-    Read::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
+    FileMeaning::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
 }
 
-fn role_in(text: &str) -> Option<Role> {
+fn parse_role(text: &str) -> Option<Role> {
     let value: Value = serde_json::from_str(text).ok()?;
     match value.get("role")?.as_str()? {
         "control-plane" | "server" => Some(Role::ControlPlane),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use super::At;
+use super::DocumentPart;
 use super::Source;
 use super::load;
 use crate::model::Action;
@@ -23,10 +23,10 @@ use crate::model::Ssh;
 
 impl Cluster {
     /// A cluster of these machines; every other setting has its default.
-    pub fn bare(name: &str, machines: BTreeMap<MachineName, Arc<Machine>>) -> Self {
+    pub fn with_defaults(name: &str, machines: BTreeMap<MachineName, Arc<Machine>>) -> Self {
         let document = json!({ "clusters": { name: { "version": "1.34", "members": {} } } });
         let bytes = document.to_string().into_bytes();
-        let loaded = load(&[Source { name: "nothing".to_owned(), at: At::Document, bytes }]);
+        let loaded = load(&[Source { name: "nothing".to_owned(), at: DocumentPart::Document, bytes }]);
         let mut clusters = loaded.fleet.expect("a label is the name of a cluster").clusters;
         let cluster = clusters.pop_first().expect("the document has one").1;
         let first = machines.values().find(|machine| machine.role == Role::ControlPlane);
@@ -37,7 +37,7 @@ impl Cluster {
 
 impl Machine {
     /// A machine that nixos-anywhere installs, without an address; every other setting has its default.
-    pub fn bare(name: MachineName, member: MemberName, role: Role) -> Self {
+    pub fn with_defaults(name: MachineName, member: MemberName, role: Role) -> Self {
         Self {
             name,
             member,
@@ -48,7 +48,7 @@ impl Machine {
             public_ip: None,
             provisioner: Provisioner::NixosAnywhere,
             skip: false,
-            ssh: Ssh::root_at(None),
+            ssh: Ssh::for_root(None),
             mac: None,
             node: Arc::default(),
             disks: Arc::default(),
@@ -68,7 +68,7 @@ impl Machine {
 
 impl Parts {
     /// Builds the digests by calling `digest` with the name of each part.
-    pub fn each(digest: impl Fn(&str) -> String) -> Self {
+    pub fn from_fn(digest: impl Fn(&str) -> String) -> Self {
         Self {
             kernel: digest("kernel"),
             initrd: digest("initrd"),

@@ -50,8 +50,8 @@ pub fn build_fleet(document: &Tree, templates: &Templates, report: &mut Report) 
         templates,
         settings,
         macs,
-        reconciler: table::read(document.get("reconciler"), &schema::document::RECONCILER),
-        policy: table::read(document.get("policy"), &schema::document::POLICY),
+        reconciler: table::read_with_defaults(document.get("reconciler"), &schema::document::RECONCILER),
+        policy: table::read_with_defaults(document.get("policy"), &schema::document::POLICY),
     };
     let mut clusters = BTreeMap::new();
     let mut names = BTreeMap::new();
@@ -89,7 +89,7 @@ fn warn_about_empty_entries(document: &Tree, report: &mut Report) {
         let message =
             "is empty, and counts as not configured: a machine with this name is removed".to_owned();
         let help = Some("add settings to the entry, or remove the entry".to_owned());
-        report.warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
+        report.add_warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
     };
     let above = Path::Root.key("clusters");
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
@@ -108,12 +108,13 @@ fn warn_about_empty_entries(document: &Tree, report: &mut Report) {
 
 /// Warns about `policy.erase: true`: a machine is only erased if the user names it, whatever the policy is.
 fn warn_about_erase_policy(document: &Tree, report: &mut Report) {
-    let Some(erase) = document.at(&["policy", "erase"]).filter(|tree| tree.truth() == Some(true)) else {
+    let Some(erase) = document.get_path(&["policy", "erase"]).filter(|tree| tree.as_bool() == Some(true))
+    else {
         return;
     };
     let above = Path::Root.key("policy");
     let message = "has no effect: a machine is erased only if you name it".to_owned();
     let help = Some("to erase a machine, use --erase NODE or nix8s node reinstall NODE".to_owned());
     let path = &above.key("erase");
-    report.warning(Problem { code: code::NO_EFFECT, span: erase.span, path, message, help });
+    report.add_warning(Problem { code: code::NO_EFFECT, span: erase.span, path, message, help });
 }

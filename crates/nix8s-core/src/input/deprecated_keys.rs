@@ -13,7 +13,7 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Settings of clusters: the deprecated path, and the current one.
-const CLUSTER: &[(&[&str], &[&str])] = &[
+const RENAMED_CLUSTER_KEYS: &[(&[&str], &[&str])] = &[
     (&["k3s", "version"], &["version"]),
     (&["kubernetes", "version"], &["version"]),
     (&["k3s", "network", "clusterCidr"], &["network", "podCidr"]),
@@ -46,42 +46,42 @@ const CLUSTER: &[(&[&str], &[&str])] = &[
 ];
 
 /// Settings of templates and members: the deprecated path, and the current one.
-const MACHINE: &[(&[&str], &[&str])] =
+const RENAMED_MACHINE_KEYS: &[(&[&str], &[&str])] =
     &[(&["install", "disk"], &["install", "disks", "main"]), (&["linstor"], &["extensions", "linstor"])];
 
 /// Rewrites the whole document.
 pub fn rewrite_document(document: &mut Tree, report: &mut Report) {
     let root = &Path::Root;
-    for template in below(document, "nodes") {
+    for template in list_entries_mut(document, "nodes") {
         rewrite_machine(&mut template.tree, &root.key("nodes").key(&template.key), report);
     }
-    for cluster in below(document, "clusters") {
+    for cluster in list_entries_mut(document, "clusters") {
         rewrite_cluster(&mut cluster.tree, &root.key("clusters").key(&cluster.key), report);
     }
-    if let Some(provisioning) = child(document, "provisioning") {
+    if let Some(provisioning) = find_child_mut(document, "provisioning") {
         rewrite_provisioning(provisioning, &root.key("provisioning"), report);
     }
 }
 
-fn below<'t>(tree: &'t mut Tree, key: &str) -> impl Iterator<Item = &'t mut Entry> {
-    child(tree, key).and_then(Tree::entries_mut).into_iter().flatten()
+fn list_entries_mut<'t>(tree: &'t mut Tree, key: &str) -> impl Iterator<Item = &'t mut Entry> {
+    find_child_mut(tree, key).and_then(Tree::entries_mut).into_iter().flatten()
 }
 
-fn child<'t>(tree: &'t mut Tree, key: &str) -> Option<&'t mut Tree> {
+fn find_child_mut<'t>(tree: &'t mut Tree, key: &str) -> Option<&'t mut Tree> {
     tree.entries_mut()?.iter_mut().find(|entry| &*entry.key == key).map(|entry| &mut entry.tree)
 }
 
 fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
-    let haproxy = cluster.at(&["ha", "haproxy", "enable"]).and_then(Tree::truth) == Some(true);
-    for (from, to) in CLUSTER {
+    let haproxy = cluster.get_path(&["ha", "haproxy", "enable"]).and_then(Tree::as_bool) == Some(true);
+    for (from, to) in RENAMED_CLUSTER_KEYS {
         move_value(cluster, from, to, path, report);
     }
     let mode = |word: &str, span| Entry {
         key: "mode".into(),
         key_span: span,
-        tree: Tree { value: text(word), span },
+        tree: Tree { value: to_text_value(word), span },
     };
-    let removed = child(cluster, "ha").and_then(|ha| ha.take("haproxy"));
+    let removed = find_child_mut(cluster, "ha").and_then(|ha| ha.take("haproxy"));
     if let Some(entry) = removed.filter(|_| haproxy) {
         insert_entry(
             cluster,
@@ -92,15 +92,15 @@ fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
             report,
         );
     }
-    let enable = child(cluster, "ha").and_then(|ha| ha.take("enable"));
-    if let Some(entry) = enable.filter(|entry| entry.tree.truth() == Some(false)) {
+    let enable = find_child_mut(cluster, "ha").and_then(|ha| ha.take("enable"));
+    if let Some(entry) = enable.filter(|entry| entry.tree.as_bool() == Some(false)) {
         insert_entry(cluster, &["ha", "enable"], &["ha", "mode"], mode("none", entry.key_span), path, report);
     }
     let members = path.key("members");
-    for member in below(cluster, "members") {
+    for member in list_entries_mut(cluster, "members") {
         let path = members.key(&member.key);
         rewrite_machine(&mut member.tree, &path, report);
-        if let Some(inline) = child(&mut member.tree, "node") {
+        if let Some(inline) = find_child_mut(&mut member.tree, "node") {
             rewrite_machine(inline, &path.key("node"), report);
         }
     }
@@ -108,28 +108,28 @@ fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
 
 /// Rewrites the deprecated keys of a template, an inline template or a member.
 fn rewrite_machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
-    for (from, to) in MACHINE {
+    for (from, to) in RENAMED_MACHINE_KEYS {
         expand_null_parent(tree, from, to);
         move_value(tree, from, to, path, report);
     }
-    if let Some(role) = child(tree, "role") {
+    if let Some(role) = find_child_mut(tree, "role") {
         match role.text().as_deref() {
-            Some("server") => role.value = text("control-plane"),
-            Some("agent") => role.value = text("worker"),
+            Some("server") => role.value = to_text_value("control-plane"),
+            Some("agent") => role.value = to_text_value("worker"),
             _ => {}
         }
     }
-    if let Some(login) = child(tree, "ssh").and_then(|ssh| child(ssh, "rootLogin"))
-        && login.truth() == Some(false)
+    if let Some(login) = find_child_mut(tree, "ssh").and_then(|ssh| find_child_mut(ssh, "rootLogin"))
+        && login.as_bool() == Some(false)
     {
-        login.value = text("no");
+        login.value = to_text_value("no");
     }
-    let nvidia = child(tree, "extensions").and_then(|extensions| extensions.take("nvidia"));
+    let nvidia = find_child_mut(tree, "extensions").and_then(|extensions| extensions.take("nvidia"));
     if let Some(mut entry) = nvidia {
         let vendor = Entry {
             key: "vendor".into(),
             key_span: entry.key_span,
-            tree: Tree { value: text("nvidia"), span: entry.key_span },
+            tree: Tree { value: to_text_value("nvidia"), span: entry.key_span },
         };
         if let Some(keys) = entry.tree.entries_mut()
             && !keys.iter().any(|key| &*key.key == "vendor")
@@ -145,8 +145,9 @@ fn rewrite_machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
 fn expand_null_parent(tree: &mut Tree, from: &[&str], to: &[&str]) {
     let has_older_key = from.iter().try_fold(&*tree, |tree, key| Some(&tree.entry(key)?.tree)).is_some();
     let parents = &to[..to.len() - 1];
-    let kind = parents.iter().try_fold(&super::schema::node::NODE, |kind, key| kind.below(key));
-    if let (Some(parent), Some(kind)) = (parents.iter().try_fold(tree, |tree, key| child(tree, key)), kind)
+    let kind = parents.iter().try_fold(&super::schema::node::NODE, |kind, key| kind.find_value_kind(key));
+    if let (Some(parent), Some(kind)) =
+        (parents.iter().try_fold(tree, |tree, key| find_child_mut(tree, key)), kind)
         && has_older_key
         && parent.value == Value::Null
     {
@@ -162,18 +163,19 @@ fn expand_null_parent(tree: &mut Tree, from: &[&str], to: &[&str]) {
 fn rewrite_provisioning(provisioning: &mut Tree, path: &Path<'_>, report: &mut Report) {
     move_value(provisioning, &["pxe", "server", "dhcp"], &["pxe", "dhcp"], path, report);
     // A `pxe` map is on by default; `enable: false` removes it.
-    let enable = child(provisioning, "pxe").and_then(|pxe| pxe.take("enable"));
-    if enable.is_some_and(|entry| entry.tree.truth() == Some(false)) {
+    let enable = find_child_mut(provisioning, "pxe").and_then(|pxe| pxe.take("enable"));
+    if enable.is_some_and(|entry| entry.tree.as_bool() == Some(false)) {
         provisioning.take("pxe");
     }
-    if let Some(kexec) = child(provisioning, "nixos-anywhere").and_then(|kind| child(kind, "kexec"))
+    if let Some(kexec) =
+        find_child_mut(provisioning, "nixos-anywhere").and_then(|kind| find_child_mut(kind, "kexec"))
         && let Some(enable) = kexec.take("enable")
     {
         *kexec = enable.tree;
     }
-    let remote = child(provisioning, "nixos-anywhere").and_then(|kind| kind.take("buildOnRemote"));
+    let remote = find_child_mut(provisioning, "nixos-anywhere").and_then(|kind| kind.take("buildOnRemote"));
     if let Some(mut entry) = remote {
-        entry.tree.value = text(if entry.tree.truth() == Some(true) { "remote" } else { "local" });
+        entry.tree.value = to_text_value(if entry.tree.as_bool() == Some(true) { "remote" } else { "local" });
         insert_entry(
             provisioning,
             &["nixos-anywhere", "buildOnRemote"],
@@ -185,17 +187,17 @@ fn rewrite_provisioning(provisioning: &mut Tree, path: &Path<'_>, report: &mut R
     }
 }
 
-fn text(word: &str) -> Value {
+fn to_text_value(word: &str) -> Value {
     Value::Text(Arc::from(word))
 }
 
 /// Moves the value of one path to another. With an empty target path, removes the map if nothing is left in it.
 fn move_value(tree: &mut Tree, from: &[&str], to: &[&str], path: &Path<'_>, report: &mut Report) {
     let (last, parents) = from.split_last().expect("paths in the tables are not empty");
-    let parent = parents.iter().try_fold(&mut *tree, |tree, key| child(tree, key));
+    let parent = parents.iter().try_fold(&mut *tree, |tree, key| find_child_mut(tree, key));
     let Some(parent) = parent else { return };
     if to.is_empty() {
-        if child(parent, last)
+        if find_child_mut(parent, last)
             .is_some_and(|left| left.entries_mut().is_some_and(|entries| entries.is_empty()))
         {
             parent.take(last);
@@ -226,7 +228,7 @@ fn insert_entry(
             Some(_) => {}
             None => return,
         }
-        at = child(at, key).expect("it was there or has just been put there");
+        at = find_child_mut(at, key).expect("it was there or has just been put there");
     }
     if let Some(now) = at.get(last) {
         return warn_about_both_spellings(&entry, [from, to], now.span, path, report);
@@ -248,10 +250,10 @@ fn warn_about_both_spellings(
     let to = to.join(".");
     let message = format!(
         "is an older spelling of {to}, which is also given {} and takes precedence",
-        report.show(now)
+        report.format_span(now)
     );
     let help = Some("remove the older key".to_owned());
     let path = format!("{path}.{}", from.join("."));
     let path = &Path::Printed(&path);
-    report.warning(Problem { code: code::OLDER_SPELLING, span: entry.key_span, path, message, help });
+    report.add_warning(Problem { code: code::OLDER_SPELLING, span: entry.key_span, path, message, help });
 }

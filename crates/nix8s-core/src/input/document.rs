@@ -12,8 +12,8 @@ use crate::model::Machine;
 use crate::model::Role;
 use crate::redacted::MARK;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::syntax::json;
 use crate::syntax::report::Path;
 use crate::syntax::report::Report;
@@ -21,7 +21,7 @@ use crate::syntax::tree::Tree;
 
 /// The resolved document of a fleet. Templates are left out: each member has all of its settings.
 pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &Fleet) -> Json {
-    let mut all = match redacted(document, &super::schema::DOCUMENT) {
+    let mut all = match to_redacted_json(document, &super::schema::DOCUMENT) {
         Json::Object(all) => all,
         _ => Map::new(),
     };
@@ -29,21 +29,21 @@ pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &F
     let mut report = Report::default();
     let mut clusters = Map::new();
     for (name, cluster) in &fleet.clusters {
-        let Some(tree) = document.at(&["clusters", name.as_str()]) else { continue };
-        let mut shown = redacted(tree, &super::schema::cluster::CLUSTER);
+        let Some(tree) = document.get_path(&["clusters", name.as_str()]) else { continue };
+        let mut shown = to_redacted_json(tree, &super::schema::cluster::CLUSTER);
         super::hide::redact_cluster(&mut shown);
         add_enable_flags(&mut shown, &["cozystack", "linstor", "localStorage", "metallb", "monitoring"]);
-        overlay(&mut shown, cluster_defaults(cluster));
+        overlay(&mut shown, build_cluster_defaults(cluster));
         let mut members = Map::new();
         for machine in cluster.machines.values() {
-            let Some(member) = tree.at(&["members", machine.member.as_str()]) else { continue };
-            let settings = templates.member(member, &Path::Root, &mut report);
+            let Some(member) = tree.get_path(&["members", machine.member.as_str()]) else { continue };
+            let settings = templates.resolve_member(member, &Path::Root, &mut report);
             let mut shown =
                 settings.map_or_else(|| json!({}), |settings| json::convert_without_nulls(&settings));
             for (above, features) in FEATURES {
                 shown.get_mut(above).into_iter().for_each(|above| add_enable_flags(above, features));
             }
-            overlay(&mut shown, machine_defaults(machine, member));
+            overlay(&mut shown, build_machine_defaults(machine, member));
             // Remove a MAC address that comes from a shared template, because it identifies none of the members (N8S-0100).
             if machine.mac.is_none() {
                 shown.get_mut("network").and_then(Json::as_object_mut).map(|network| network.remove("mac"));
@@ -75,7 +75,7 @@ fn add_enable_flags(shown: &mut Json, features: &[&str]) {
 }
 
 /// The keys that only affect what nix8s does, and not the NixOS system: at the top level, in a cluster, and in a member.
-const NOT_OF_SYSTEMS: [&[&str]; 3] = [
+const NON_SYSTEM_KEYS: [&[&str]; 3] = [
     &["reconciler", "policy", "bootstrap", "acknowledgedWarnings"],
     &["upgrade", "maintenance", "notify", "gates", "scripts", "helm", "manifests", "provisioner", "build"],
     &["skip", "scripts", "external"],
@@ -84,13 +84,13 @@ const NOT_OF_SYSTEMS: [&[&str]; 3] = [
 /// The part of a [`build_resolved_document`] document that the NixOS systems of a cluster are built from, without secrets.
 pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     let mut all = resolved.clone();
-    remove_marks(&mut all);
+    remove_redacted_values(&mut all);
     let drop = |from: &mut Json, keys: &[&str]| {
         if let Json::Object(entries) = from {
             entries.retain(|key, _| !keys.contains(&key.as_str()));
         }
     };
-    drop(&mut all, NOT_OF_SYSTEMS[0]);
+    drop(&mut all, NON_SYSTEM_KEYS[0]);
     // These settings may have credentials, and Nix copies the document to its store.
     all.pointer_mut("/provisioning/terraform")
         .into_iter()
@@ -101,26 +101,26 @@ pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     if let Some(clusters) = all["clusters"].as_object_mut() {
         clusters.retain(|name, _| name == cluster);
         for cluster in clusters.values_mut() {
-            drop(cluster, NOT_OF_SYSTEMS[1]);
+            drop(cluster, NON_SYSTEM_KEYS[1]);
             for (table, key) in [("cozystack", "values"), ("secrets", "files")] {
                 cluster.get_mut(table).into_iter().for_each(|table| drop(table, &[key]));
             }
             let members = cluster["members"].as_object_mut().into_iter().flatten();
-            members.for_each(|(_, member)| drop(member, NOT_OF_SYSTEMS[2]));
+            members.for_each(|(_, member)| drop(member, NON_SYSTEM_KEYS[2]));
         }
     }
     all
 }
 
-fn remove_marks(shown: &mut Json) {
+fn remove_redacted_values(shown: &mut Json) {
     match shown {
         Json::Object(entries) => {
             entries.retain(|_, value| value.as_str() != Some(MARK));
-            entries.values_mut().for_each(remove_marks);
+            entries.values_mut().for_each(remove_redacted_values);
         }
         Json::Array(items) => {
             items.retain(|item| item.as_str() != Some(MARK));
-            items.iter_mut().for_each(remove_marks);
+            items.iter_mut().for_each(remove_redacted_values);
         }
         Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => {}
     }
@@ -134,7 +134,7 @@ fn overlay(into: &mut Json, from: Json) {
                 match into.get_mut(&key) {
                     Some(there) => overlay(there, value),
                     None if value.is_null() => {}
-                    None => drop(into.insert(key, without_nulls(value))),
+                    None => drop(into.insert(key, remove_nulls(value))),
                 }
             }
         }
@@ -143,24 +143,24 @@ fn overlay(into: &mut Json, from: Json) {
     }
 }
 
-fn without_nulls(value: Json) -> Json {
+fn remove_nulls(value: Json) -> Json {
     match value {
         Json::Object(entries) => Json::Object(
-            entries.into_iter().filter(|(_, v)| !v.is_null()).map(|(k, v)| (k, without_nulls(v))).collect(),
+            entries.into_iter().filter(|(_, v)| !v.is_null()).map(|(k, v)| (k, remove_nulls(v))).collect(),
         ),
         other => other,
     }
 }
 
 /// The name of a role in documents. Output for users has other names.
-fn role(role: Role) -> Json {
+fn serialize_role(role: Role) -> Json {
     serde_json::to_value(role).expect("a role is a word")
 }
 
-fn machine_defaults(machine: &Machine, member: &Tree) -> Json {
+fn build_machine_defaults(machine: &Machine, member: &Tree) -> Json {
     json!({
         "name": machine.name,
-        "role": role(machine.role),
+        "role": serialize_role(machine.role),
         "ip": member.get("ip").and_then(join_texts).unwrap_or_else(|| "auto".to_owned()),
         "provisioner": machine.provisioner.as_str(),
         "skip": machine.skip,
@@ -178,7 +178,7 @@ fn machine_defaults(machine: &Machine, member: &Tree) -> Json {
     })
 }
 
-fn cluster_defaults(cluster: &Cluster) -> Json {
+fn build_cluster_defaults(cluster: &Cluster) -> Json {
     json!({
         "distribution": cluster.distribution,
         "version": cluster.version,
@@ -206,7 +206,7 @@ fn cluster_defaults(cluster: &Cluster) -> Json {
 }
 
 /// A tree as JSON without the values of secrets.
-fn redacted(tree: &Tree, kind: &Kind) -> Json {
+fn to_redacted_json(tree: &Tree, kind: &Kind) -> Json {
     let mut shown = json::convert_without_nulls(tree);
     redact(&mut shown, kind);
     shown
@@ -217,7 +217,7 @@ fn redact(shown: &mut Json, kind: &Kind) {
         (Kind::Table(tables), Json::Object(entries)) => {
             for (name, value) in entries {
                 match tables.iter().flat_map(|table| table.iter()).find(|key| *key.name == **name) {
-                    Some(Key { note: Note::Secret, .. }) => *value = MARK.into(),
+                    Some(Key { note: KeyStatus::Secret, .. }) => *value = MARK.into(),
                     Some(Key { kind, .. }) => redact(value, kind),
                     None => {}
                 }

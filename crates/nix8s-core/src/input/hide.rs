@@ -25,11 +25,17 @@ pub fn redact_cluster(cluster: &mut Value) {
 /// Replaces every credential in any part of a document, and returns the paths of the changed values.
 pub fn replace_credentials(document: &mut Value, replacement: &str) -> Vec<String> {
     let mut paths = Vec::new();
-    replace_below(document, "", &Path::Root, replacement, &mut paths);
+    replace_credentials_below(document, "", &Path::Root, replacement, &mut paths);
     paths
 }
 
-fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &str, paths: &mut Vec<String>) {
+fn replace_credentials_below(
+    value: &mut Value,
+    name: &str,
+    path: &Path<'_>,
+    replacement: &str,
+    paths: &mut Vec<String>,
+) {
     match value {
         Value::String(text) => {
             let found = find_credentials(name, text);
@@ -43,7 +49,7 @@ fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &s
             let mut flag = None;
             for (index, item) in items.iter_mut().enumerate() {
                 let next = item.as_str().filter(|text| text.starts_with("--")).map(str::to_owned);
-                replace_below(
+                replace_credentials_below(
                     item,
                     flag.as_deref().filter(|_| next.is_none()).unwrap_or(name),
                     &path.item(index),
@@ -63,7 +69,7 @@ fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &s
                     "value" => &variable,
                     other => other,
                 };
-                replace_below(value, name, &path.key(key), replacement, paths);
+                replace_credentials_below(value, name, &path.key(key), replacement, paths);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}

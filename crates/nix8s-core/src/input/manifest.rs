@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::At;
+use super::DocumentPart;
 use super::Source;
 use super::schema::DOCUMENT;
 use crate::setting::Kind;
@@ -10,29 +10,30 @@ use crate::syntax::text::decode_lossy;
 
 /// The nix8s keys that also occur at the top level of manifests: `provisioner` in a StorageClass, and `secrets` in a
 /// ServiceAccount.
-const SHARED: [&str; 2] = ["provisioner", "secrets"];
+const SHARED_KEYS: [&str; 2] = ["provisioner", "secrets"];
 
 /// Whether a file is a Kubernetes manifest: it has `apiVersion` and `kind`, and no key of nix8s. A file with a key of
 /// nix8s is read as a source, and `apiVersion` is reported as an unknown key.
 pub fn is_kubernetes_manifest(source: &Source) -> bool {
     let place = match &source.at {
-        At::Document | At::Flake | At::Derived(_) => return false,
-        At::Node(name) => ["nodes", name],
-        At::Cluster(name) => ["clusters", name],
-        At::Key(key) => [key.as_str(), ""],
+        DocumentPart::Document | DocumentPart::Flake | DocumentPart::Derived(_) => return false,
+        DocumentPart::Node(name) => ["nodes", name],
+        DocumentPart::Cluster(name) => ["clusters", name],
+        DocumentPart::Key(key) => [key.as_str(), ""],
     };
-    let kind = place.iter().filter(|key| !key.is_empty()).try_fold(&DOCUMENT, |kind, key| kind.below(key));
+    let kind =
+        place.iter().filter(|key| !key.is_empty()).try_fold(&DOCUMENT, |kind, key| kind.find_value_kind(key));
     let keys = list_top_level_keys(&decode_lossy(&source.bytes));
     let has = |key: &str| keys.contains(key);
-    has("apiVersion") && has("kind") && kind.is_some_and(|kind| !is_managed(kind, &keys))
+    has("apiVersion") && has("kind") && kind.is_some_and(|kind| !has_nix8s_keys(kind, &keys))
 }
 
-fn is_managed(kind: &Kind, keys: &BTreeSet<String>) -> bool {
+fn has_nix8s_keys(kind: &Kind, keys: &BTreeSet<String>) -> bool {
     // In a map with names that users choose, any key may be a name. Kubernetes objects have `metadata`.
-    if !kind.insides().is_empty() {
+    if !kind.list_element_kinds().is_empty() {
         return !keys.contains("metadata");
     }
-    kind.keys().iter().any(|known| !SHARED.contains(&known.name) && keys.contains(known.name))
+    kind.keys().iter().any(|known| !SHARED_KEYS.contains(&known.name) && keys.contains(known.name))
 }
 
 /// The top-level keys of all YAML documents in a file. Works line by line, because Helm templates are not valid YAML.
@@ -55,13 +56,13 @@ fn list_top_level_keys(text: &str) -> BTreeSet<String> {
 mod tests {
     use super::*;
 
-    fn is_manifest(at: At, text: &str) -> bool {
+    fn is_manifest(at: DocumentPart, text: &str) -> bool {
         is_kubernetes_manifest(&Source { name: "x.yaml".to_owned(), at, bytes: text.as_bytes().to_vec() })
     }
 
     #[test]
     fn a_file_with_a_kind_and_no_key_of_nix8s_is_a_manifest() {
-        let cluster = || At::Cluster("x".to_owned());
+        let cluster = || DocumentPart::Cluster("x".to_owned());
         for text in [
             "apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nmetadata: { name: x }\nspec: {}\n",
             "# first\r\n---\r\n\"kind\": List\r\n'apiVersion' : v1\r\nitems:\r\n- members: {}\r\n",
@@ -85,14 +86,17 @@ mod tests {
     #[test]
     fn the_keys_of_nix8s_depend_on_the_place_of_the_file() {
         let policy = "apiVersion: nix8s/v1\nkind: Policy\ninterrupt: false\n";
-        assert!(!is_manifest(At::Key("policy".to_owned()), policy));
+        assert!(!is_manifest(DocumentPart::Key("policy".to_owned()), policy));
         let network = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {}\n";
-        assert!(is_manifest(At::Key("policy".to_owned()), network));
+        assert!(is_manifest(DocumentPart::Key("policy".to_owned()), network));
         let template = "apiVersion: v1\nkind: Node\nrole: worker\n";
-        assert!(!is_manifest(At::Node("w".to_owned()), template));
+        assert!(!is_manifest(DocumentPart::Node("w".to_owned()), template));
         let user = "apiVersion: v1\nkind: User\nalice: { sudo: password }\n";
-        assert!(!is_manifest(At::Key("users".to_owned()), user));
-        assert!(is_manifest(At::Key("users".to_owned()), "apiVersion: v1\nkind: User\nmetadata: {}\n"));
-        assert!(!is_manifest(At::Document, network));
+        assert!(!is_manifest(DocumentPart::Key("users".to_owned()), user));
+        assert!(is_manifest(
+            DocumentPart::Key("users".to_owned()),
+            "apiVersion: v1\nkind: User\nmetadata: {}\n"
+        ));
+        assert!(!is_manifest(DocumentPart::Document, network));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::At;
+use super::DocumentPart;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -15,7 +15,7 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Merges several trees into one document.
-pub fn merge_trees(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
+pub fn merge_trees(parts: Vec<(DocumentPart, Tree)>, report: &mut Report) -> Tree {
     let mut document = Tree::empty(Span::default());
     let mut derived = None;
     for (at, tree) in parts {
@@ -24,10 +24,10 @@ pub fn merge_trees(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
             document.span = span;
         }
         let tree = match at {
-            At::Document | At::Flake => tree,
-            At::Derived(notes) => {
+            DocumentPart::Document | DocumentPart::Flake => tree,
+            DocumentPart::Derived(notes) => {
                 for [path, message, help] in notes {
-                    report.warning(Problem {
+                    report.add_warning(Problem {
                         code: code::NO_EFFECT,
                         span,
                         path: &Path::Printed(&path),
@@ -38,36 +38,38 @@ pub fn merge_trees(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
                 derived = Some(tree);
                 continue;
             }
-            At::Key(key) => nest(&[&key], tree),
-            At::Node(name) => nest(&["nodes", &name], tree),
-            At::Cluster(name) => nest(&["clusters", &name], tree),
+            DocumentPart::Key(key) => nest_under_keys(&[&key], tree),
+            DocumentPart::Node(name) => nest_under_keys(&["nodes", &name], tree),
+            DocumentPart::Cluster(name) => nest_under_keys(&["clusters", &name], tree),
         };
         match &tree.value {
             Value::Null => {}
-            Value::Map(_) => merge_entries(&mut document, tree, &Path::Root, &Together::Document, report),
+            Value::Map(_) => merge_entries(&mut document, tree, &Path::Root, &MergeLevel::Document, report),
             _ => {
-                let message =
-                    format!("must be a map with nodes, clusters and provisioning, not {}", tree.kind());
-                report.error(Problem { code: code::KIND, span, path: &Path::Root, message, help: None });
+                let message = format!(
+                    "must be a map with nodes, clusters and provisioning, not {}",
+                    tree.describe_type()
+                );
+                report.add_error(Problem { code: code::KIND, span, path: &Path::Root, message, help: None });
             }
         }
     }
-    derived.into_iter().for_each(|defaults| fill_in(&mut document, defaults));
+    derived.into_iter().for_each(|defaults| fill_in_defaults(&mut document, defaults));
     document
 }
 
 /// Adds the keys that a tree does not have, at every depth.
-fn fill_in(tree: &mut Tree, defaults: Tree) {
+fn fill_in_defaults(tree: &mut Tree, defaults: Tree) {
     let (Some(entries), Value::Map(defaults)) = (tree.entries_mut(), defaults.value) else { return };
     for default in defaults {
         match entries.iter_mut().find(|entry| entry.key == default.key) {
-            Some(entry) => fill_in(&mut entry.tree, default.tree),
+            Some(entry) => fill_in_defaults(&mut entry.tree, default.tree),
             None => entries.push(default),
         }
     }
 }
 
-fn nest(keys: &[&str], tree: Tree) -> Tree {
+fn nest_under_keys(keys: &[&str], tree: Tree) -> Tree {
     keys.iter().rev().fold(tree, |tree, key| {
         let span = tree.span;
         let entry = Entry { key: Arc::from(*key), key_span: span, tree };
@@ -76,7 +78,7 @@ fn nest(keys: &[&str], tree: Tree) -> Tree {
 }
 
 /// Maps that are merged across sources. Every other key must be in one source only.
-enum Together {
+enum MergeLevel {
     /// The document and its top-level keys.
     Document,
     /// `clusters`: a fragment may add members to a cluster.
@@ -87,8 +89,8 @@ enum Together {
     Entries,
 }
 
-impl Together {
-    fn below(&self, key: &str) -> Option<Self> {
+impl MergeLevel {
+    fn find_child_level(&self, key: &str) -> Option<Self> {
         match self {
             Self::Document if key == "clusters" => Some(Self::Clusters),
             Self::Document => Some(Self::Entries),
@@ -99,7 +101,7 @@ impl Together {
     }
 }
 
-fn merge_entries(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &mut Report) {
+fn merge_entries(into: &mut Tree, from: Tree, path: &Path<'_>, here: &MergeLevel, report: &mut Report) {
     let Value::Map(new) = from.value else { return };
     let Some(entries) = into.entries_mut() else { return };
     if entries.is_empty() {
@@ -116,13 +118,13 @@ fn merge_entries(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, 
         };
         let path = &path.key(&entry.key);
         let maps = matches!((&entries[at].tree.value, &entry.tree.value), (Value::Map(_), Value::Map(_)));
-        if let Some(below) = here.below(&entry.key).filter(|_| maps) {
+        if let Some(below) = here.find_child_level(&entry.key).filter(|_| maps) {
             merge_entries(&mut entries[at].tree, entry.tree, path, &below, report);
         } else {
-            let first = report.show(entries[at].key_span);
+            let first = report.format_span(entries[at].key_span);
             let message = format!("{} is given here and {first}", quote_for_message(&entry.key));
             let help = Some("remove the key from one of the two files".to_owned());
-            report.error(Problem { code: code::GIVEN_TWICE, span: entry.key_span, path, message, help });
+            report.add_error(Problem { code: code::GIVEN_TWICE, span: entry.key_span, path, message, help });
         }
     }
 }

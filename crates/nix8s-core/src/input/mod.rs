@@ -38,14 +38,14 @@ pub struct Source {
     /// The file as the user named it; `<stdin>` for standard input.
     pub name: String,
     /// The part of the document that the file holds.
-    pub at: At,
+    pub at: DocumentPart,
     /// YAML or JSON.
     pub bytes: Vec<u8>,
 }
 
 /// The part of the document that a source holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum At {
+pub enum DocumentPart {
     /// The whole document, or a fragment with any of the top-level keys.
     Document,
     /// The whole document, as Nix printed it. Line and column numbers do not refer to any file that the user wrote.
@@ -74,21 +74,21 @@ pub struct Loaded {
 
 /// Reads a document from its sources.
 pub fn load(sources: &[Source]) -> Loaded {
-    load_and(sources, |_, _, _| {})
+    load_with_check(sources, |_, _, _| {})
 }
 
 /// Reads a document, and also reports the NixOS modules and other files that it names but that do not exist. `is_there` says
 /// whether a path in the project exists.
 pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> Loaded {
-    load_and(sources, |document, templates, report| {
+    load_with_check(sources, |document, templates, report| {
         check::module::check_modules_exist(document, templates, &is_there, report);
         check::file::check_files_exist(document, &is_there, report);
     })
 }
 
-fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Report)) -> Loaded {
+fn load_with_check(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Report)) -> Loaded {
     let (document, mut report) = read_document(sources);
-    let templates = Templates::of(&document, &mut report);
+    let templates = Templates::from_document(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     check(&document, &templates, &mut report);
     let credentials = check::credential::collect_credentials(&document, &mut report);
@@ -98,13 +98,13 @@ fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Repor
 
 /// Merges, checks and rewrites the document: the result has no deprecated keys.
 fn read_document(sources: &[Source]) -> (Tree, Report) {
-    let mut report = Report::on(sources.iter().map(choose_file_name).collect());
+    let mut report = Report::for_files(sources.iter().map(choose_file_name).collect());
     let mut parts = Vec::new();
     if sources.len() > usize::from(u16::MAX) {
         let message = format!("there are {} sources; the limit is {}", sources.len(), u16::MAX);
         let (code, span, path) = (code::TOO_LARGE, Span::default(), &Path::Root);
         let help = Some("put several clusters or templates into one file".to_owned());
-        report.error(Problem { code, span, path, message, help });
+        report.add_error(Problem { code, span, path, message, help });
         return (Tree::empty(span), report);
     }
     for (file, source) in (0..).zip(sources) {
@@ -113,7 +113,7 @@ fn read_document(sources: &[Source]) -> (Tree, Report) {
             let (span, message) = (Span { file, line: 1, column: 1 }, "the file is empty".to_owned());
             let help =
                 Some("restore the file, or write a comment into it if it is meant to be empty".to_owned());
-            report.error(Problem { code: code::MISSING, span, path: &Path::Root, message, help });
+            report.add_error(Problem { code: code::MISSING, span, path: &Path::Root, message, help });
         } else if let Some(tree) = parse_source(file, &source.bytes, &mut report) {
             parts.push((source.at.clone(), tree));
         }
@@ -135,8 +135,10 @@ fn read_document(sources: &[Source]) -> (Tree, Report) {
 /// The file to name in messages; `None` for the output of Nix, which the user cannot open.
 fn choose_file_name(source: &Source) -> Option<String> {
     match source.at {
-        At::Flake | At::Derived(_) => None,
-        At::Document | At::Node(_) | At::Cluster(_) | At::Key(_) => Some(source.name.clone()),
+        DocumentPart::Flake | DocumentPart::Derived(_) => None,
+        DocumentPart::Document | DocumentPart::Node(_) | DocumentPart::Cluster(_) | DocumentPart::Key(_) => {
+            Some(source.name.clone())
+        }
     }
 }
 
@@ -155,7 +157,7 @@ pub fn load_resolved_document(sources: &[Source]) -> (Option<serde_json::Value>,
 /// The resolved document with the credentials that users have written into NixOS options and flags, which the systems need.
 pub fn resolve_sources(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
     let (document, mut report) = read_document(sources);
-    let templates = Templates::of(&document, &mut report);
+    let templates = Templates::from_document(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     let shown = report.is_clean().then(|| document::build_resolved_document(&document, &templates, &fleet));
     (shown, report.into_diagnostics())
@@ -169,9 +171,11 @@ pub fn load_systems_document(sources: &[Source], cluster: &str) -> Option<serde_
 
 /// The document as it was written, merged from all sources and with current keys. `None` when there is at least one
 /// error.
-pub fn load_written_document(sources: &[Source]) -> (Option<source_document::Written>, Vec<Diagnostic>) {
+pub fn load_written_document(
+    sources: &[Source],
+) -> (Option<source_document::WrittenDocument>, Vec<Diagnostic>) {
     let (document, mut report) = read_document(sources);
-    let templates = Templates::of(&document, &mut report);
+    let templates = Templates::from_document(&document, &mut report);
     drop(build::build_fleet(&document, &templates, &mut report));
     let written = report.is_clean().then(|| source_document::build_written_document(&document));
     (written, report.into_diagnostics())
@@ -181,14 +185,14 @@ pub fn load_written_document(sources: &[Source]) -> (Option<source_document::Wri
 /// `tests/resolve/` has the expected results for Rust and Nix.
 pub fn load_resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnostic>) {
     let (document, mut report) = read_document(sources);
-    let templates = Templates::of(&document, &mut report);
+    let templates = Templates::from_document(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     drop(fleet);
     let mut clusters = serde_json::Map::new();
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
         let mut members = serde_json::Map::new();
         for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
-            let settings = templates.member(&member.tree, &Path::Root, &mut report);
+            let settings = templates.resolve_member(&member.tree, &Path::Root, &mut report);
             let mut settings = settings
                 .map_or_else(|| serde_json::json!({}), |settings| json::convert_without_nulls(&settings));
             if let Some(role) = member.tree.get("role") {

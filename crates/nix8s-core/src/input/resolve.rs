@@ -28,7 +28,7 @@ pub struct Templates {
 
 impl Templates {
     /// Resolves the templates of a document.
-    pub fn of(document: &Tree, report: &mut Report) -> Self {
+    pub fn from_document(document: &Tree, report: &mut Report) -> Self {
         let empty = Tree::empty(document.span);
         let nodes = document.get("nodes").unwrap_or(&empty);
         let own: BTreeMap<&str, &Entry> = nodes.entries().iter().map(|entry| (&*entry.key, entry)).collect();
@@ -86,9 +86,9 @@ impl Templates {
 
     /// Resolves the settings of a member. A member without overrides shares the tree of its template. If the template does not
     /// exist, reports an error and returns `None`.
-    pub fn member(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Tree>> {
+    pub fn resolve_member(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Tree>> {
         let base = match member.get("node") {
-            Some(node) => self.base(node, path, report)?,
+            Some(node) => self.resolve_template(node, path, report)?,
             None => Arc::new(Tree::empty(member.span)),
         };
         let overrides = |entry: &&Entry| !MEMBER_KEYS.contains(&&*entry.key) && *entry.key != *"role";
@@ -100,7 +100,7 @@ impl Templates {
         Some(base)
     }
 
-    fn base(&self, node: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Tree>> {
+    fn resolve_template(&self, node: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Tree>> {
         if let Value::Map(_) = node.value {
             let parent = node.get("extends").and_then(Tree::text);
             let above = match &parent {
@@ -133,7 +133,7 @@ impl Templates {
     ) {
         let message = format!("there is no template {} in nodes", quote_for_message(name));
         let help = suggest_name(name, self.names());
-        report.error(Problem { code: code::UNKNOWN_TEMPLATE, span, path, message, help });
+        report.add_error(Problem { code: code::UNKNOWN_TEMPLATE, span, path, message, help });
     }
 }
 
@@ -151,7 +151,7 @@ fn report_cycle(chain: &[&Entry], report: &mut Report) {
     let names: Vec<&str> = chain.iter().map(|entry| &*entry.key).chain([&*first.key]).take(20).collect();
     let message = format!("the templates form an extends cycle: {}", names.join(" → "));
     let span = first.tree.get("extends").map_or(first.key_span, |tree| tree.span);
-    report.error(Problem {
+    report.add_error(Problem {
         code: code::EXTENDS_CYCLE,
         span,
         path: &Path::Root.key("nodes").key(&first.key).key("extends"),
@@ -164,7 +164,7 @@ fn report_unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entr
     let message = format!("extends {}, which is not in nodes", quote_for_message(parent));
     let help = suggest_name(parent, own.keys().copied().filter(|name| *name != &*entry.key));
     let span = entry.tree.get("extends").map_or(entry.key_span, |tree| tree.span);
-    report.error(Problem {
+    report.add_error(Problem {
         code: code::UNKNOWN_TEMPLATE,
         span,
         path: &Path::Root.key("nodes").key(&entry.key).key("extends"),
@@ -176,7 +176,7 @@ fn report_unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entr
 /// Merges a machine's own settings (`below`) over the settings that it inherits (`above`).
 pub fn merge_machine(above: &Tree, below: &Tree) -> Tree {
     let gives = |key: &str| below.get(key).is_some();
-    let custom = below.at(&["install", "profile"]).and_then(Tree::text).as_deref() == Some("custom");
+    let custom = below.get_path(&["install", "profile"]).and_then(Tree::text).as_deref() == Some("custom");
     let dropped = |key: &str| match key {
         "extends" => true,
         "install" => gives("disko"),
@@ -185,25 +185,25 @@ pub fn merge_machine(above: &Tree, below: &Tree) -> Tree {
     };
     let mut entries: Vec<Entry> = above.entries().iter().filter(|e| !dropped(&e.key)).cloned().collect();
     for entry in below.entries().iter().filter(|entry| &*entry.key != "extends") {
-        merge_entry(&mut entries, entry, Lists::of(&entry.key));
+        merge_entry(&mut entries, entry, ListMerge::for_key(&entry.key));
     }
     Tree { value: Value::Map(entries), span: below.span }
 }
 
 /// How a list is merged with the inherited list.
 #[derive(Clone, Copy)]
-enum Lists {
+enum ListMerge {
     Replace,
     Add,
 }
 
-impl Lists {
-    fn of(key: &str) -> Self {
+impl ListMerge {
+    fn for_key(key: &str) -> Self {
         if key == "profiles" { Self::Add } else { Self::Replace }
     }
 }
 
-fn merge_entry(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
+fn merge_entry(entries: &mut Vec<Entry>, entry: &Entry, lists: ListMerge) {
     let at = entries.iter().position(|above| above.key == entry.key);
     match (at, &entry.tree.value) {
         (Some(at), Value::Null) => {
@@ -214,7 +214,7 @@ fn merge_entry(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
             let tree = merge_maps(&entries[at].tree, &entry.tree);
             entries[at] = Entry { tree, ..entry.clone() };
         }
-        (Some(at), Value::List(items)) if matches!(lists, Lists::Add) => {
+        (Some(at), Value::List(items)) if matches!(lists, ListMerge::Add) => {
             let mut all = entries[at].tree.items().to_vec();
             let new: Vec<Tree> =
                 items.iter().filter(|i| !all.iter().any(|a| a.value == i.value)).cloned().collect();
@@ -229,7 +229,7 @@ fn merge_entry(entries: &mut Vec<Entry>, entry: &Entry, lists: Lists) {
 fn merge_maps(above: &Tree, below: &Tree) -> Tree {
     let mut entries = above.entries().to_vec();
     for entry in below.entries() {
-        merge_entry(&mut entries, entry, Lists::Replace);
+        merge_entry(&mut entries, entry, ListMerge::Replace);
     }
     Tree { value: Value::Map(entries), span: below.span }
 }

@@ -5,15 +5,15 @@ use serde_json::Value as Json;
 
 use super::schema::DOCUMENT;
 use crate::redacted::reference::has_reference;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::syntax::report::Path;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// A document to write into a file.
 #[derive(Debug, Clone)]
-pub struct Written {
+pub struct WrittenDocument {
     /// The document. `null` is kept, because it removes a setting of the template.
     pub document: Json,
     /// The paths of the secrets that were left out.
@@ -21,10 +21,10 @@ pub struct Written {
 }
 
 /// Converts a checked document to the form that is written to a file, without secrets.
-pub fn build_written_document(document: &Tree) -> Written {
+pub fn build_written_document(document: &Tree) -> WrittenDocument {
     let mut secrets = Vec::new();
     let document = convert_to_json(document, Some(&DOCUMENT), &Path::Root, &mut secrets);
-    Written { document, secrets }
+    WrittenDocument { document, secrets }
 }
 
 fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<String>) -> Json {
@@ -38,7 +38,7 @@ fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &
         }
         Value::Text(text) => (**text).into(),
         Value::List(items) => {
-            let kind = kind.and_then(Kind::item);
+            let kind = kind.and_then(Kind::find_item_kind);
             let one = |(index, item)| convert_to_json(item, kind, &path.item(index), secrets);
             Json::Array(items.iter().enumerate().map(one).collect())
         }
@@ -53,7 +53,7 @@ fn convert_to_json(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &
                     secrets.push(path.to_string());
                     continue;
                 }
-                let below = kind.and_then(|kind| kind.below(&entry.key));
+                let below = kind.and_then(|kind| kind.find_value_kind(&entry.key));
                 map.insert(entry.key.to_string(), convert_to_json(&entry.tree, below, &path, secrets));
             }
             Json::Object(map)
@@ -68,5 +68,8 @@ fn refers_to_secret(table: &Tree) -> bool {
 
 fn is_secret(kind: &Kind, key: &str) -> bool {
     let Kind::Table(tables) = kind else { return false };
-    tables.iter().flat_map(|table| table.iter()).any(|known| known.name == key && known.note == Note::Secret)
+    tables
+        .iter()
+        .flat_map(|table| table.iter())
+        .any(|known| known.name == key && known.note == KeyStatus::Secret)
 }

@@ -12,15 +12,15 @@ use crate::model::Gates;
 use crate::model::Policy;
 use crate::model::ReconcilerSettings;
 use crate::model::Upgrade;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::syntax::json;
 use crate::syntax::report::Path;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Reads a table into a type of the model.
-pub fn read<T: DeserializeOwned>(configured: Option<&Tree>, table: &'static Kind) -> T {
+pub fn read_with_defaults<T: DeserializeOwned>(configured: Option<&Tree>, table: &'static Kind) -> T {
     convert_to_model(fill_defaults(configured, table))
 }
 
@@ -32,11 +32,13 @@ pub fn convert_to_model<T: DeserializeOwned>(filled: Json) -> T {
 /// Converts a table to JSON, with defaults for missing keys. Invalid values have already been reported, and count as missing.
 pub fn fill_defaults(configured: Option<&Tree>, table: &'static Kind) -> Json {
     let mut all = Map::new();
-    for key in table.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_))) {
+    for key in table.keys().into_iter().filter(|key| !matches!(key.note, KeyStatus::Older(_))) {
         let configured = configured.and_then(|tree| tree.get(key.name));
         let value = match (&key.kind, configured) {
             (Kind::Table(_), configured) => Some(fill_defaults(configured, &key.kind)),
-            (kind, Some(configured)) if fits(configured, kind) => Some(written(configured, kind)),
+            (kind, Some(configured)) if is_valid_value(configured, kind) => {
+                Some(convert_configured_value(configured, kind))
+            }
             (_, _) => key.default_value(),
         };
         all.extend(value.map(|value| (key.name.to_owned(), value)));
@@ -44,7 +46,7 @@ pub fn fill_defaults(configured: Option<&Tree>, table: &'static Kind) -> Json {
     Json::Object(all)
 }
 
-fn written(configured: &Tree, kind: &'static Kind) -> Json {
+fn convert_configured_value(configured: &Tree, kind: &'static Kind) -> Json {
     match kind {
         Kind::List(item) if matches!(item, Kind::Table(_)) => {
             configured.items().iter().map(|configured| fill_defaults(Some(configured), item)).collect()
@@ -53,7 +55,7 @@ fn written(configured: &Tree, kind: &'static Kind) -> Json {
     }
 }
 
-fn fits(configured: &Tree, kind: &Kind) -> bool {
+fn is_valid_value(configured: &Tree, kind: &Kind) -> bool {
     let mut report = Report::default();
     validate::check_value(configured, kind, &Path::Root, &mut report);
     report.is_clean()
@@ -61,30 +63,30 @@ fn fits(configured: &Tree, kind: &Kind) -> bool {
 
 impl Default for Upgrade {
     fn default() -> Self {
-        read(None, &cluster::UPGRADE)
+        read_with_defaults(None, &cluster::UPGRADE)
     }
 }
 
 impl Default for Gates {
     fn default() -> Self {
-        read(None, &cluster::GATES)
+        read_with_defaults(None, &cluster::GATES)
     }
 }
 
 impl Default for Backup {
     fn default() -> Self {
-        read(None, &cluster::BACKUP)
+        read_with_defaults(None, &cluster::BACKUP)
     }
 }
 
 impl Default for ReconcilerSettings {
     fn default() -> Self {
-        read(None, &document::RECONCILER)
+        read_with_defaults(None, &document::RECONCILER)
     }
 }
 
 impl Default for Policy {
     fn default() -> Self {
-        read(None, &document::POLICY)
+        read_with_defaults(None, &document::POLICY)
     }
 }

@@ -33,7 +33,7 @@ impl ImageAccess {
     }
 
     /// Whether the systems have health checks for a registry or a proxy.
-    pub fn is_checked(&self) -> bool {
+    pub fn has_health_checks(&self) -> bool {
         self.has_proxy || !self.registries.is_empty()
     }
 

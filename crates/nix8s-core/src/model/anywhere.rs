@@ -5,7 +5,7 @@ use serde::Serialize;
 
 /// How nixos-anywhere installs the machines of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Anywhere {
+pub struct AnywhereSettings {
     /// The installer image to boot with kexec, instead of the default one: a file on this computer or a URL.
     pub image: Option<String>,
     /// The phases to run, in order.
@@ -18,7 +18,7 @@ pub struct Anywhere {
     pub extra_flags: Vec<String>,
 }
 
-impl Default for Anywhere {
+impl Default for AnywhereSettings {
     fn default() -> Self {
         Self {
             image: None,
@@ -30,9 +30,9 @@ impl Default for Anywhere {
     }
 }
 
-impl Anywhere {
+impl AnywhereSettings {
     /// Whether a phase is included.
-    pub fn has(&self, phase: InstallPhase) -> bool {
+    pub fn has_phase(&self, phase: InstallPhase) -> bool {
         self.phases.contains(&phase)
     }
 }

@@ -42,13 +42,13 @@ pub struct Backup {
 fn one_or_several<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Destination>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Places {
+    enum OneOrSeveral {
         One(String),
         Several(Vec<String>),
     }
-    let texts = match Places::deserialize(from)? {
-        Places::One(place) => vec![place],
-        Places::Several(places) => places,
+    let texts = match OneOrSeveral::deserialize(from)? {
+        OneOrSeveral::One(place) => vec![place],
+        OneOrSeveral::Several(places) => places,
     };
     texts.iter().map(|place| place.parse().map_err(D::Error::custom)).collect()
 }

@@ -12,9 +12,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Anywhere;
+use super::AnywhereSettings;
 use super::Backup;
-use super::Body;
 use super::Bootstrap;
 use super::BuildOn;
 use super::ClusterName;
@@ -29,6 +28,7 @@ use super::Policy;
 use super::ReconcilerSettings;
 use super::Role;
 use super::RunsOn;
+use super::ScriptBody;
 use super::SecretSettings;
 use super::Terraform;
 use super::Version;
@@ -83,7 +83,7 @@ pub struct Cluster {
     #[serde(skip_serializing_if = "BuildOn::is_auto")]
     pub build: BuildOn,
     /// How nixos-anywhere installs the machines.
-    pub anywhere: Anywhere,
+    pub anywhere: AnywhereSettings,
     /// The flake that defines the cluster's systems, if it is not the project's flake.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flake: Option<String>,
@@ -265,7 +265,7 @@ pub struct Upgrade {
 
 impl Upgrade {
     /// The effective limit on unavailable workers, which depends on the strategy (rule 5).
-    pub fn workers_max(&self) -> u32 {
+    pub fn max_unavailable_workers(&self) -> u32 {
         match self.strategy {
             Strategy::Rolling => self.max_unavailable,
             Strategy::Parallel => u32::MAX,
@@ -341,7 +341,7 @@ pub struct HttpGate {
 #[derive(Debug, Clone, Deserialize, PartialEq, Eq)]
 pub struct ScriptGate {
     /// The command.
-    pub run: Body,
+    pub run: ScriptBody,
     /// Where the command runs.
     #[serde(rename = "where")]
     pub place: RunsOn,

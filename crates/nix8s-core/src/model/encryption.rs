@@ -50,10 +50,10 @@ impl Unlock {
     }
 
     /// The type of the LUKS token which records that a disk has the key slots of exactly this method.
-    pub fn name_marker(&self) -> String {
+    pub fn marker_token_type(&self) -> String {
         match self {
             Self::Tang { url, thumbprint } => {
-                format!("nix8s-tang-{}", &digest::of(format!("{url} {thumbprint}").as_bytes())[..8])
+                format!("nix8s-tang-{}", &digest::short_sha256(format!("{url} {thumbprint}").as_bytes())[..8])
             }
             Self::Console | Self::Tpm | Self::Ssh => format!("nix8s-{}", self.as_str()),
         }
@@ -63,7 +63,7 @@ impl Unlock {
 impl Encryption {
     /// Whether disks with these LUKS tokens have the key slots of the configured method.
     pub fn is_enrolled(&self, tokens: &BTreeSet<String>) -> bool {
-        self.unlock.as_ref().is_none_or(|unlock| tokens.contains(&unlock.name_marker()))
+        self.unlock.as_ref().is_none_or(|unlock| tokens.contains(&unlock.marker_token_type()))
     }
 
     /// Whether a person must type a key after a reboot. An update enrols the configured method first, and a plain reboot does not.

@@ -89,7 +89,7 @@ pub struct Machine {
 
 impl Machine {
     /// The configured method of unlocking the machine's disks.
-    pub fn unlock(&self) -> Option<&Unlock> {
+    pub fn unlock_method(&self) -> Option<&Unlock> {
         self.encryption.as_ref()?.unlock.as_ref()
     }
 
@@ -102,15 +102,15 @@ impl Machine {
     }
 
     /// The URL at which programs on this computer reach the machine's API server.
-    pub fn api_from_here(&self) -> Option<String> {
+    pub fn external_api_url(&self) -> Option<String> {
         let port = self.vm.as_ref().and_then(|vm| vm.api);
         let public = || self.public_ip.map(|ip| format!("https://{ip}:{API_PORT}"));
-        port.map(|port| format!("https://127.0.0.1:{port}")).or_else(public).or_else(|| self.api())
+        port.map(|port| format!("https://127.0.0.1:{port}")).or_else(public).or_else(|| self.api_url())
     }
 
     /// The URL of the machine's API server, at the machine's `ip` or else at its SSH host. Without a virtual IP, other machines
     /// join at this URL.
-    pub fn api(&self) -> Option<String> {
+    pub fn api_url(&self) -> Option<String> {
         let host = self.ip.map(|ip| ip.to_string()).or_else(|| self.ssh.host.clone())?;
         // IPv6 addresses need brackets (RFC 3986).
         Some(if host.contains(':') {
@@ -245,7 +245,7 @@ pub struct Ssh {
 
 impl Ssh {
     /// Creates settings that log in as root on port 22, with the key that OpenSSH chooses.
-    pub fn root_at(host: Option<String>) -> Self {
+    pub fn for_root(host: Option<String>) -> Self {
         let (port, user) = (22, "root".to_owned());
         let (key_file, password_file, jump, host_key) = (None, None, None, None);
         Self { host, port, user, sudo: Sudo::None, key_file, password_file, jump, host_key }
@@ -326,14 +326,14 @@ pub struct Disks {
 
 impl Disks {
     /// The disks that an installation with this scope erases.
-    pub fn erased(&self, scope: EraseScope) -> impl Iterator<Item = &str> {
+    pub fn list_erased(&self, scope: EraseScope) -> impl Iterator<Item = &str> {
         let system = self.main.iter().chain(&self.mirror).chain(&self.etcd).chain(&self.custom);
         let data = self.data.iter().filter(move |_| scope == EraseScope::All);
         system.chain(data).map(String::as_str)
     }
 
     /// The disks that an installation preserves if they contain data, each with the scope that is needed to erase the disk.
-    pub fn kept(&self) -> impl Iterator<Item = (&str, EraseScope)> {
+    pub fn list_preserved(&self) -> impl Iterator<Item = (&str, EraseScope)> {
         let mirror = self.mirror.iter().map(|path| (path.as_str(), EraseScope::Foreign));
         mirror.chain(self.data.iter().map(|path| (path.as_str(), EraseScope::All)))
     }

@@ -71,7 +71,7 @@ impl CrdPolicy {
 
 impl ObjectSet {
     /// Creates a set of the objects that nix8s generates for a feature. nix8s does not wait until these objects are ready.
-    pub fn of_feature(name: &str, objects: Vec<Value>) -> Self {
+    pub fn for_feature(name: &str, objects: Vec<Value>) -> Self {
         Self {
             name: name.to_owned(),
             source: ObjectSource::Objects(objects),
@@ -162,5 +162,5 @@ pub struct Chart {
 
 fn digested<S: Serializer>(value: &impl Serialize, serializer: S) -> Result<S::Ok, S::Error> {
     let text = serde_json::to_vec(value).map_err(serde::ser::Error::custom)?;
-    serializer.serialize_str(&digest::of(&text))
+    serializer.serialize_str(&digest::short_sha256(&text))
 }

@@ -30,7 +30,7 @@ impl Default for Bootstrap {
             condition: None,
             is_built_in: true,
         };
-        let phases = BUILT_IN.iter().map(phase).collect();
+        let phases = BUILT_IN_PHASES.iter().map(phase).collect();
         Self { phases, scripts: Vec::new(), reconcilers: BTreeMap::new() }
     }
 }
@@ -52,7 +52,7 @@ pub mod phase_name {
 }
 
 /// The built-in phases and their orders.
-pub const BUILT_IN: &[(&str, u32)] = &[
+pub const BUILT_IN_PHASES: &[(&str, u32)] = &[
     (phase_name::PRE, 0),
     (phase_name::DISCOVERY, 100),
     (phase_name::PROVISIONING, 200),
@@ -66,11 +66,11 @@ pub const PHASE_DEFAULT: &str = phase_name::POST;
 
 /// The name of a built-in reconciler that user-defined reconcilers may depend on. It never has any work, because extensions are
 /// part of the NixOS systems.
-pub const EXTENSION: &str = "extension";
+pub const EXTENSION_RECONCILER: &str = "extension";
 
 /// The pseudo-phase after all phases, for `bootstrap.activationScripts`. The name contains a dot, so it cannot collide with a real
 /// phase.
-pub const LAST: (&str, u32) = ("bootstrap.activationScripts", u32::MAX);
+pub const FINAL_PHASE: (&str, u32) = ("bootstrap.activationScripts", u32::MAX);
 
 /// A bootstrap phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -80,7 +80,7 @@ pub struct Phase {
     /// No step of a phase starts before all phases with lower orders are finished.
     pub order: u32,
     /// A command that must exit with 0 for the phase's scripts to run.
-    pub condition: Option<Body>,
+    pub condition: Option<ScriptBody>,
     /// Whether the phase is built in.
     pub is_built_in: bool,
 }
@@ -91,7 +91,7 @@ pub struct Script {
     /// The name of the script, which is unique among the scripts of a machine.
     pub name: String,
     /// When the script runs.
-    pub when: Moment,
+    pub when: ScriptTrigger,
     /// Once for the cluster, or once for each machine.
     pub scope: Scope,
     /// The machines that the script runs for. `None` means all machines.
@@ -102,14 +102,14 @@ pub struct Script {
     #[serde(rename = "where")]
     pub place: RunsOn,
     /// The command or the text of the script.
-    pub body: Body,
+    pub body: ScriptBody,
     /// The settings of an external provisioner. They may have passwords and references to secrets.
     #[serde(skip)]
     pub settings: Option<serde_json::Value>,
     /// The scripts that must run before this script.
     pub deps: BTreeSet<String>,
     /// A command that must exit with 0 for the script to run.
-    pub condition: Option<Body>,
+    pub condition: Option<ScriptBody>,
     /// How long the script may run.
     pub timeout: Duration,
     /// Whether a failure blocks the following steps.
@@ -123,7 +123,7 @@ pub struct Script {
 /// When a script runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Moment {
+pub enum ScriptTrigger {
     /// Before a transition of a machine.
     Before(Transition),
     /// After a transition of a machine.
@@ -180,7 +180,7 @@ pub enum RunsOn {
 /// The command of a script or a condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", from = "Written")]
-pub enum Body {
+pub enum ScriptBody {
     /// A program with its arguments.
     Run(Vec<String>),
     /// A bash script.
@@ -195,7 +195,7 @@ enum Written {
     Script(String),
 }
 
-impl From<Written> for Body {
+impl From<Written> for ScriptBody {
     fn from(written: Written) -> Self {
         match written {
             Written::Arguments(argv) => Self::Run(argv),
@@ -241,26 +241,26 @@ pub struct UserReconciler {
 
 impl Bootstrap {
     /// The script with this name, for this machine or for the cluster.
-    pub fn script(&self, name: &str, machine: Option<&MachineName>) -> Option<&Script> {
+    pub fn find_script(&self, name: &str, machine: Option<&MachineName>) -> Option<&Script> {
         self.scripts.iter().find(|script| {
             script.name == name
                 && match machine {
-                    Some(machine) => script.scope == Scope::Node && script.concerns(machine),
+                    Some(machine) => script.scope == Scope::Node && script.applies_to(machine),
                     None => script.scope == Scope::Cluster,
                 }
         })
     }
 
     /// The condition of a script's phase.
-    pub fn phase_condition(&self, script: &Script) -> Option<&Body> {
-        let Moment::Phase { name, .. } = &script.when else { return None };
+    pub fn find_phase_condition(&self, script: &Script) -> Option<&ScriptBody> {
+        let ScriptTrigger::Phase { name, .. } = &script.when else { return None };
         self.phases.iter().find(|phase| phase.name == *name)?.condition.as_ref()
     }
 }
 
 impl Script {
     /// Whether the script runs for this machine.
-    pub fn concerns(&self, machine: &MachineName) -> bool {
+    pub fn applies_to(&self, machine: &MachineName) -> bool {
         self.nodes.as_ref().is_none_or(|nodes| nodes.contains(machine))
     }
 }
@@ -285,7 +285,7 @@ impl Transition {
     }
 }
 
-impl std::fmt::Display for Moment {
+impl std::fmt::Display for ScriptTrigger {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Before(transition) => write!(f, "pre-{}", transition.as_str()),

@@ -59,7 +59,7 @@ pub struct SecretFile {
 
 impl SecretSettings {
     /// The default settings of a cluster.
-    pub fn of(cluster: &ClusterName) -> Self {
+    pub fn for_cluster(cluster: &ClusterName) -> Self {
         Self {
             provider: SecretProvider::Age,
             file: format!("secrets/{cluster}.yaml"),

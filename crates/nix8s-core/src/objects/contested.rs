@@ -16,10 +16,10 @@ use super::seen::ObjectChange;
 const REPAIRS_MAX: u32 = 3;
 
 /// How long a repair counts. After that time nix8s tries again, because the other controller may be gone.
-const MEMORY: SignedDuration = SignedDuration::from_hours(1);
+const REPAIR_WINDOW: SignedDuration = SignedDuration::from_hours(1);
 
 /// The key under which the repairs of a whole release are counted.
-const RELEASE: &str = "release";
+const RELEASE_KEY: &str = "release";
 
 /// The number of repairs and the time of the last repair of each field, for one version of an object set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ impl Repairs {
 
     /// Counts a new revision of a release as a repair if the revision replaces another program's revision.
     pub fn record_revision(&mut self, digest: &str, replaces_foreign: bool, now: Timestamp) {
-        self.count_repairs(digest, replaces_foreign.then(|| RELEASE.to_owned()), now);
+        self.count_repairs(digest, replaces_foreign.then(|| RELEASE_KEY.to_owned()), now);
     }
 
     fn count_repairs(&mut self, digest: &str, keys: impl IntoIterator<Item = String>, now: Timestamp) {
@@ -58,7 +58,7 @@ impl Repairs {
             *self = Self { digest: digest.to_owned(), fields: BTreeMap::new() };
             return;
         }
-        self.fields.retain(|_, (_, at)| now.duration_since(*at) < MEMORY);
+        self.fields.retain(|_, (_, at)| now.duration_since(*at) < REPAIR_WINDOW);
         for key in keys {
             let count = self.fields.get(&key).map_or(0, |(count, _)| *count);
             self.fields.insert(key, (count + 1, now));
@@ -67,7 +67,7 @@ impl Repairs {
 
     fn is_contested(&self, digest: &str, key: &str, now: Timestamp) -> bool {
         let repairs = self.fields.get(key).filter(|_| self.digest == digest);
-        repairs.is_some_and(|(count, at)| *count >= REPAIRS_MAX && now.duration_since(*at) < MEMORY)
+        repairs.is_some_and(|(count, at)| *count >= REPAIRS_MAX && now.duration_since(*at) < REPAIR_WINDOW)
     }
 
     /// Returns a message if nix8s has stopped upgrading the release because another program keeps upgrading it.
@@ -78,7 +78,7 @@ impl Repairs {
         now: Timestamp,
     ) -> Option<String> {
         let ReleaseId { name, namespace } = release;
-        self.is_contested(digest, RELEASE, now).then(|| {
+        self.is_contested(digest, RELEASE_KEY, now).then(|| {
             format!(
                 "another program keeps upgrading the release, so nix8s has stopped upgrading it for an hour: see \
                  `helm history {name} -n {namespace}`. To leave the chart to Flux or another tool, set `handOver: true`"
@@ -118,7 +118,7 @@ mod tests {
             let field =
                 FieldChange { path: "data.a".to_owned(), from: None, to: None, by: Some(by.to_owned()) };
             let changes = [ObjectChange {
-                object: Inventory::id("a"),
+                object: Inventory::secret_id("a"),
                 does: ObjectAction::Change,
                 fields: vec![field],
             }];
@@ -133,7 +133,7 @@ mod tests {
         assert!(!is_stopped("operator", 2, "one", SignedDuration::ZERO));
         assert!(!is_stopped("kubectl-edit", 3, "one", SignedDuration::ZERO));
         assert!(!is_stopped("operator", 3, "two", SignedDuration::ZERO));
-        assert!(!is_stopped("operator", 3, "one", MEMORY));
+        assert!(!is_stopped("operator", 3, "one", REPAIR_WINDOW));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde_json::Map;
 use serde_json::Value;
 
 use super::FieldChange;
-use super::Part;
+use super::PathSegment;
 use super::former;
 use super::owner;
 use super::path::format_path;
@@ -19,31 +19,31 @@ use crate::redacted::word;
 /// A field that differs. A map or list that was added or removed as a whole is one difference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Difference<'v> {
-    path: Vec<Part>,
+    path: Vec<PathSegment>,
     from: Option<&'v Value>,
     to: Option<&'v Value>,
 }
 
 /// Metadata that the API server writes itself.
-const OF_THE_SERVER: &[&str] =
+const SERVER_METADATA: &[&str] =
     &["managedFields", "resourceVersion", "generation", "creationTimestamp", "uid", "selfLink"];
 
 /// The fields that differ, without those that the API server and controllers write.
-fn differences<'v>(before: &'v Value, after: &'v Value) -> Vec<Difference<'v>> {
+fn list_differences<'v>(before: &'v Value, after: &'v Value) -> Vec<Difference<'v>> {
     let mut found = Vec::new();
-    walk(&mut Vec::new(), Some(before), Some(after), &mut found);
+    collect_differences(&mut Vec::new(), Some(before), Some(after), &mut found);
     found.retain(|difference| match difference.path.as_slice() {
-        [Part::Key(first), ..] if first == "status" => false,
-        [Part::Key(first), Part::Key(second), ..] if first == "metadata" => {
-            !OF_THE_SERVER.contains(&second.as_str())
+        [PathSegment::Key(first), ..] if first == "status" => false,
+        [PathSegment::Key(first), PathSegment::Key(second), ..] if first == "metadata" => {
+            !SERVER_METADATA.contains(&second.as_str())
         }
         _ => true,
     });
     found
 }
 
-fn walk<'v>(
-    path: &mut Vec<Part>,
+fn collect_differences<'v>(
+    path: &mut Vec<PathSegment>,
     before: Option<&'v Value>,
     after: Option<&'v Value>,
     found: &mut Vec<Difference<'v>>,
@@ -55,8 +55,8 @@ fn walk<'v>(
         (Some(Value::Object(before)), Some(Value::Object(after))) => {
             let keys: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
             for key in keys {
-                path.push(Part::Key(key.clone()));
-                walk(path, before.get(key), after.get(key), found);
+                path.push(PathSegment::Key(key.clone()));
+                collect_differences(path, before.get(key), after.get(key), found);
                 path.pop();
             }
         }
@@ -68,15 +68,15 @@ fn walk<'v>(
                         let item = |list: &'v [Value], names: &[&str]| {
                             names.iter().position(|other| other == name).map(|index| &list[index])
                         };
-                        path.push(Part::Named((*name).to_owned()));
-                        walk(path, item(before, &old), item(after, &new), found);
+                        path.push(PathSegment::Named((*name).to_owned()));
+                        collect_differences(path, item(before, &old), item(after, &new), found);
                         path.pop();
                     }
                 }
                 _ => {
                     for index in 0..before.len().max(after.len()) {
-                        path.push(Part::Item(index));
-                        walk(path, before.get(index), after.get(index), found);
+                        path.push(PathSegment::Item(index));
+                        collect_differences(path, before.get(index), after.get(index), found);
                         path.pop();
                     }
                 }
@@ -87,13 +87,13 @@ fn walk<'v>(
 }
 
 /// The maximum length of a value in output, in characters.
-const SHOWN: usize = 60;
+const VALUE_CHARS_MAX: usize = 60;
 
 /// Replaces values that are secrets.
 const HIDDEN: &str = "(hidden)";
 
 /// The annotation in which kubectl stores the whole manifest, including the data of Secrets.
-const OF_KUBECTL: &str = "kubectl.kubernetes.io/last-applied-configuration";
+const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Lists the fields that change when `wanted` is applied, each with the program that set the field, for display. `after` is the
 /// resulting object. For the data of a Secret, only the keys are shown.
@@ -111,7 +111,7 @@ pub fn diff_release_object(
 ) -> Vec<FieldChange> {
     let since_deployed = deployed
         .filter(|_| owner::is_client_side_applied(live))
-        .map(|deployed| differences(deployed, wanted));
+        .map(|deployed| list_differences(deployed, wanted));
     let removed = since_deployed.into_iter().flatten().filter(|field| field.to.is_none());
     let mut changes =
         describe_changes(live, after, removed.filter_map(|field| Some((field.path, field.from?))).collect());
@@ -121,18 +121,24 @@ pub fn diff_release_object(
     changes
 }
 
-fn describe_changes(live: &Value, after: &Value, removed: BTreeMap<Vec<Part>, &Value>) -> Vec<FieldChange> {
-    let mut all: BTreeMap<Vec<Part>, (Option<&Value>, Option<&Value>)> =
+fn describe_changes(
+    live: &Value,
+    after: &Value,
+    removed: BTreeMap<Vec<PathSegment>, &Value>,
+) -> Vec<FieldChange> {
+    let mut all: BTreeMap<Vec<PathSegment>, (Option<&Value>, Option<&Value>)> =
         removed.into_iter().map(|(path, from)| (path, (Some(from), None))).collect();
-    for Difference { path, from, to } in differences(live, after) {
+    for Difference { path, from, to } in list_differences(live, after) {
         all.insert(path, (from, to));
     }
-    let is_kubectls = |path: &[Part]| path.iter().any(|part| *part == Part::Key(OF_KUBECTL.to_owned()));
+    let is_kubectls = |path: &[PathSegment]| {
+        path.iter().any(|part| *part == PathSegment::Key(LAST_APPLIED_ANNOTATION.to_owned()))
+    };
     all.retain(|path, _| !is_kubectls(path));
     let is_secret = live["kind"] == "Secret" && live["apiVersion"] == "v1";
-    let change = |(path, (from, to)): (Vec<Part>, (Option<&Value>, Option<&Value>))| {
-        let hides = (is_secret && path.first() != Some(&Part::Key("metadata".to_owned())))
-            || path.iter().any(names_secret);
+    let change = |(path, (from, to)): (Vec<PathSegment>, (Option<&Value>, Option<&Value>))| {
+        let hides = (is_secret && path.first() != Some(&PathSegment::Key("metadata".to_owned())))
+            || path.iter().any(is_secret_name);
         let show = |value: &Value| if hides { HIDDEN.to_owned() } else { format_value(value) };
         FieldChange {
             path: format_path(&path),
@@ -151,17 +157,17 @@ pub fn hide_values(fields: &mut [FieldChange]) {
 }
 
 /// Whether a part of the path shows that the value is a secret: `env[DB_PASSWORD]`.
-fn names_secret(part: &Part) -> bool {
+fn is_secret_name(part: &PathSegment) -> bool {
     match part {
-        Part::Key(name) | Part::Named(name) => word::is_secret(name),
-        Part::Item(_) => false,
+        PathSegment::Key(name) | PathSegment::Named(name) => word::is_secret(name),
+        PathSegment::Item(_) => false,
     }
 }
 
 fn format_value(value: &Value) -> String {
     let text = value.to_string();
     let text = replace_ranges(&text, &find_credentials("", &text), HIDDEN).into_owned();
-    if text.chars().count() <= SHOWN {
+    if text.chars().count() <= VALUE_CHARS_MAX {
         return text;
     }
     let what = match value {
@@ -169,12 +175,12 @@ fn format_value(value: &Value) -> String {
         Value::Array(items) => return format!("a list of {}", items.len()),
         _ => text,
     };
-    what.chars().take(SHOWN - 1).chain(['…']).collect()
+    what.chars().take(VALUE_CHARS_MAX - 1).chain(['…']).collect()
 }
 
 fn format_keys(map: &Map<String, Value>) -> String {
     let all = map.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-    if all.chars().count() <= SHOWN { all } else { format!("{} keys", map.len()) }
+    if all.chars().count() <= VALUE_CHARS_MAX { all } else { format!("{} keys", map.len()) }
 }
 
 #[cfg(test)]
@@ -246,6 +252,6 @@ mod tests {
     #[test]
     fn long_values_are_cut() {
         let lines = describe_differences(json!({ "a": 1 }), json!({ "a": "x".repeat(100) }));
-        assert_eq!(lines[0].chars().count(), "a: 1 > ".len() + SHOWN);
+        assert_eq!(lines[0].chars().count(), "a: 1 > ".len() + VALUE_CHARS_MAX);
     }
 }

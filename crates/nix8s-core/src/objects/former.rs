@@ -10,20 +10,20 @@ use serde_json::Map;
 use serde_json::Value;
 
 use super::FIELD_MANAGER;
-use super::Part;
+use super::PathSegment;
 use super::owner::FieldManager;
 
 /// Field managers of programs that install objects, and lose their fields when nix8s takes over.
 const INSTALLERS: &[&str] = &["helm", "kubectl", "kubectl-client-side-apply", "kubectl-create"];
 
-fn is_former(entry: &Value) -> bool {
+fn is_installer_entry(entry: &Value) -> bool {
     entry["manager"].as_str().is_some_and(|name| INSTALLERS.contains(&name)) && entry["subresource"].is_null()
 }
 
 /// Returns an object's `metadata.managedFields` after nix8s has taken over the fields of the program that installed the object.
 /// Returns `None` if no such program owns any fields.
 pub fn transfer_to_nix8s(live: &Value) -> Option<Vec<Value>> {
-    transfer_fields(live, is_former, FIELD_MANAGER, "Apply")
+    transfer_fields(live, is_installer_entry, FIELD_MANAGER, "Apply")
 }
 
 /// The owners of an object's fields after a Helm release has taken the object over from nix8s.
@@ -49,10 +49,10 @@ fn transfer_fields(
     let is_managed = |entry: &&mut Value| entry["manager"] == manager && entry["operation"] == operation;
     let mut fields = Value::Object(Map::new());
     for entry in entries.iter().filter(|entry| is_former(entry) && entry["apiVersion"] == *version) {
-        unite(&mut fields, &entry["fieldsV1"]);
+        merge_field_sets(&mut fields, &entry["fieldsV1"]);
     }
     if let Some(managed) = all.iter_mut().find(is_managed) {
-        unite(&mut managed["fieldsV1"], &fields);
+        merge_field_sets(&mut managed["fieldsV1"], &fields);
         return Some(all);
     }
     let mut managed = entries.iter().find(|entry| is_former(entry))?.clone();
@@ -63,38 +63,38 @@ fn transfer_fields(
     Some(all)
 }
 
-fn unite(into: &mut Value, other: &Value) {
+fn merge_field_sets(into: &mut Value, other: &Value) {
     if let (Value::Object(into), Value::Object(other)) = (into, other) {
         for (key, below) in other {
-            unite(into.entry(key).or_insert_with(|| Value::Object(Map::new())), below);
+            merge_field_sets(into.entry(key).or_insert_with(|| Value::Object(Map::new())), below);
         }
     }
 }
 
 /// Fields that the previous owner of an object set and that are not configured: they are removed when nix8s takes over.
-pub fn list_leftover_fields<'v>(live: &'v Value, wanted: &Value) -> BTreeMap<Vec<Part>, &'v Value> {
+pub fn list_leftover_fields<'v>(live: &'v Value, wanted: &Value) -> BTreeMap<Vec<PathSegment>, &'v Value> {
     let mut found = BTreeMap::new();
     let entries = live["metadata"]["managedFields"].as_array().into_iter().flatten();
-    for entry in entries.filter(|entry| is_former(entry)) {
-        walk(&mut Vec::new(), &entry["fieldsV1"], live, wanted, &mut found);
+    for entry in entries.filter(|entry| is_installer_entry(entry)) {
+        collect_leftover_fields(&mut Vec::new(), &entry["fieldsV1"], live, wanted, &mut found);
     }
     found
 }
 
-fn walk<'v>(
-    path: &mut Vec<Part>,
+fn collect_leftover_fields<'v>(
+    path: &mut Vec<PathSegment>,
     fields: &Value,
     live: &'v Value,
     wanted: &Value,
-    found: &mut BTreeMap<Vec<Part>, &'v Value>,
+    found: &mut BTreeMap<Vec<PathSegment>, &'v Value>,
 ) {
     for (key, below) in fields.as_object().into_iter().flatten() {
         let (part, there, new) = if let Some(name) = key.strip_prefix("f:") {
-            (Part::Key(name.to_owned()), live.get(name), wanted.get(name))
+            (PathSegment::Key(name.to_owned()), live.get(name), wanted.get(name))
         } else if let Some(keys) = key.strip_prefix("k:").and_then(|keys| serde_json::from_str(keys).ok()) {
             let Some(index) = find_item_index(live, &keys) else { continue };
             let name = keys.get("name").and_then(Value::as_str);
-            let part = name.map_or(Part::Item(index), |name| Part::Named(name.to_owned()));
+            let part = name.map_or(PathSegment::Item(index), |name| PathSegment::Named(name.to_owned()));
             (part, live.get(index), find_item_index(wanted, &keys).and_then(|index| wanted.get(index)))
         } else {
             continue;
@@ -103,7 +103,7 @@ fn walk<'v>(
         path.push(part);
         match new {
             None => drop(found.insert(path.clone(), there)),
-            Some(new) => walk(path, below, there, new, found),
+            Some(new) => collect_leftover_fields(path, below, there, new, found),
         }
         path.pop();
     }
@@ -151,10 +151,10 @@ mod tests {
     #[test]
     fn fields_that_are_no_longer_configured_are_found() {
         let wanted = json!({ "spec": { "containers": [{ "name": "web", "image": "b", "env": [] }] } });
-        let key = |text: &str| Part::Key(text.to_owned());
-        let named = |text: &str| Part::Named(text.to_owned());
+        let key = |text: &str| PathSegment::Key(text.to_owned());
+        let named = |text: &str| PathSegment::Named(text.to_owned());
         let live = installed();
-        let paths: Vec<Vec<Part>> = list_leftover_fields(&live, &wanted).into_keys().collect();
+        let paths: Vec<Vec<PathSegment>> = list_leftover_fields(&live, &wanted).into_keys().collect();
         assert_eq!(paths, [vec![key("spec"), key("containers"), named("web"), key("env"), named("OLD")]]);
         assert!(list_leftover_fields(&live, &live).is_empty());
     }

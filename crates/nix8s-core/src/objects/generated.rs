@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use self::text::Replacements;
-use self::text::Texts;
-use super::path::Part;
+use self::text::TextVersions;
+use super::path::PathSegment;
 use super::path::format_path;
 use super::path::list_parts;
 use crate::authority::certificate;
@@ -19,22 +19,22 @@ use crate::authority::certificate;
 /// JSON pointers to the values in which two renderings of the same object differ.
 pub fn list_generated_pointers(one: &Value, other: &Value) -> Vec<String> {
     let mut found = Vec::new();
-    walk(String::new(), one, other, &mut found);
+    collect_differing_pointers(String::new(), one, other, &mut found);
     found
 }
 
-fn walk(at: String, one: &Value, other: &Value, found: &mut Vec<String>) {
+fn collect_differing_pointers(at: String, one: &Value, other: &Value, found: &mut Vec<String>) {
     match (one, other) {
         (one, other) if one == other => {}
         (Value::Object(a), Value::Object(b)) if a.keys().eq(b.keys()) => {
             for ((key, value), other) in a.iter().zip(b.values()) {
                 let key = key.replace('~', "~0").replace('/', "~1");
-                walk(format!("{at}/{key}"), value, other, found);
+                collect_differing_pointers(format!("{at}/{key}"), value, other, found);
             }
         }
         (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
             for (index, (value, other)) in a.iter().zip(b).enumerate() {
-                walk(format!("{at}/{index}"), value, other, found);
+                collect_differing_pointers(format!("{at}/{index}"), value, other, found);
             }
         }
         _ => found.push(at),
@@ -64,9 +64,9 @@ pub struct Renderings<'o> {
 /// A field that differs between the two renderings.
 struct GeneratedField {
     object: usize,
-    path: Vec<Part>,
+    path: Vec<PathSegment>,
     is_base64: bool,
-    texts: Texts,
+    texts: TextVersions,
     former: Option<Value>,
 }
 
@@ -108,7 +108,7 @@ pub fn restore_generated_values(
         fields.retain(|field| !field.is_certificate() && !is_key(field));
     }
     let replacements =
-        Replacements::learn(&fields.iter().map(|field| &field.texts).collect::<Vec<_>>(), is_hash_of);
+        Replacements::from_texts(&fields.iter().map(|field| &field.texts).collect::<Vec<_>>(), is_hash_of);
     for field in &fields {
         let first = &mut *objects[field.object].first;
         let Some(value) = field.path.iter().try_fold(first, |value, part| part.find_mut_in(value)) else {
@@ -128,9 +128,14 @@ pub fn restore_generated_values(
     }
 }
 
-fn collect_differences(path: &mut Vec<Part>, first: &Value, second: &Value, found: &mut Vec<Vec<Part>>) {
+fn collect_differences(
+    path: &mut Vec<PathSegment>,
+    first: &Value,
+    second: &Value,
+    found: &mut Vec<Vec<PathSegment>>,
+) {
     // A checksum in an annotation has to restart pods, even if it also covers a random value.
-    if first == second || matches!(path.last(), Some(Part::Key(key)) if key == "annotations") {
+    if first == second || matches!(path.last(), Some(PathSegment::Key(key)) if key == "annotations") {
         return;
     }
     if first.is_string() || first.is_number() {
@@ -145,7 +150,7 @@ fn collect_differences(path: &mut Vec<Part>, first: &Value, second: &Value, foun
     }
 }
 
-fn read_field(object: usize, renderings: &Renderings<'_>, path: Vec<Part>) -> GeneratedField {
+fn read_field(object: usize, renderings: &Renderings<'_>, path: Vec<PathSegment>) -> GeneratedField {
     let find = |object: &Value| path.iter().try_fold(object, |value, part| part.find_in(value)).cloned();
     let name = format_path(&path);
     let is_base64 =
@@ -155,7 +160,7 @@ fn read_field(object: usize, renderings: &Renderings<'_>, path: Vec<Part>) -> Ge
         if is_base64 { String::from_utf8(STANDARD.decode(text).ok()?).ok() } else { Some(text) }
     };
     let former = renderings.former.iter().find(|former| find(former).is_some_and(|value| value != ""));
-    let texts = Texts {
+    let texts = TextVersions {
         first: decode(renderings.first).unwrap_or_default(),
         second: decode(renderings.second).unwrap_or_default(),
         former: former.and_then(decode),

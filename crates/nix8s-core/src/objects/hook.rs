@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Whether a chart is being installed or upgraded. Some hooks run for only one of these operations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum During {
+pub enum ChartOperation {
     /// The chart was never applied as a whole.
     Install,
     /// The chart was applied as a whole before.
@@ -24,25 +24,27 @@ pub enum Hook {
 
 impl Hook {
     /// Whether an object is a hook.
-    pub fn is(object: &Value) -> bool {
+    pub fn is_hook(object: &Value) -> bool {
         object["metadata"]["annotations"]["helm.sh/hook"].is_string()
     }
 
     /// Whether an object is a hook that nix8s never runs.
-    pub fn is_left_out(object: &Value) -> bool {
-        [During::Install, During::Upgrade].iter().all(|during| Self::of(object, *during) == Some(Self::Never))
+    pub fn is_never_run(object: &Value) -> bool {
+        [ChartOperation::Install, ChartOperation::Upgrade]
+            .iter()
+            .all(|during| Self::from_object(object, *during) == Some(Self::Never))
     }
 
     /// Reads the annotation `helm.sh/hook` of an object and its weight; `None` if the object is not a hook.
-    pub fn of(object: &Value, during: During) -> Option<Self> {
+    pub fn from_object(object: &Value, during: ChartOperation) -> Option<Self> {
         let annotations = &object["metadata"]["annotations"];
         let moments = annotations["helm.sh/hook"].as_str()?;
         let weight = annotations["helm.sh/hook-weight"].as_str().and_then(|text| text.parse().ok());
         let weight = weight.unwrap_or_default();
         let is = |names: &[&str]| moments.split(',').any(|moment| names.contains(&moment.trim()));
         let (before, after) = match during {
-            During::Install => (["pre-install", "crd-install"], ["post-install"]),
-            During::Upgrade => (["pre-upgrade", "crd-install"], ["post-upgrade"]),
+            ChartOperation::Install => (["pre-install", "crd-install"], ["post-install"]),
+            ChartOperation::Upgrade => (["pre-upgrade", "crd-install"], ["post-upgrade"]),
         };
         Some(match (is(&before), is(&after)) {
             (true, _) => Self::Before(weight),
@@ -72,15 +74,15 @@ mod tests {
             json!({ "metadata": { "annotations": annotations } })
         };
         let hook = |moments: &str, weight: &str| {
-            [During::Install, During::Upgrade]
-                .map(|during| Hook::of(&object(moments, weight), during).unwrap())
+            [ChartOperation::Install, ChartOperation::Upgrade]
+                .map(|during| Hook::from_object(&object(moments, weight), during).unwrap())
         };
         assert_eq!(hook("pre-install,pre-upgrade", "-5"), [Hook::Before(-5), Hook::Before(-5)]);
         assert_eq!(hook("post-install", ""), [Hook::After(0), Hook::Never]);
         assert_eq!(hook("post-install, pre-upgrade", "1"), [Hook::After(1), Hook::Before(1)]);
         assert_eq!(hook("test", "1"), [Hook::Never, Hook::Never]);
-        assert!(Hook::is_left_out(&object("test", "")) && !Hook::is_left_out(&object("post-upgrade", "")));
-        assert_eq!(Hook::of(&json!({}), During::Install), None);
+        assert!(Hook::is_never_run(&object("test", "")) && !Hook::is_never_run(&object("post-upgrade", "")));
+        assert_eq!(Hook::from_object(&json!({}), ChartOperation::Install), None);
     }
 
     #[test]

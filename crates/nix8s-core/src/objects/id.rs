@@ -34,18 +34,18 @@ impl ObjectKind {
     }
 
     /// Whether this is a third-party kind: its API group is a domain outside k8s.io.
-    pub fn is_added(&self) -> bool {
+    pub fn is_third_party(&self) -> bool {
         self.group().contains('.') && !self.group().ends_with(".k8s.io")
     }
 
     /// Whether this kind is CustomResourceDefinition.
-    pub fn is_definition(&self) -> bool {
-        self.is("apiextensions.k8s.io", "CustomResourceDefinition")
+    pub fn is_crd(&self) -> bool {
+        self.is_kind("apiextensions.k8s.io", "CustomResourceDefinition")
     }
 
     /// Whether the API server refuses other objects until an object of this kind exists.
-    pub fn is_foundation(&self) -> bool {
-        self.is_definition() || self.is("", "Namespace")
+    pub fn is_prerequisite(&self) -> bool {
+        self.is_crd() || self.is_kind("", "Namespace")
     }
 
     /// Whether deleting an object of this kind may end a service. A custom resource may be a database, unless its group is known.
@@ -56,12 +56,12 @@ impl ObjectKind {
             "batch" => self.kind == "CronJob",
             "metallb.io" => false,
             "monitoring.coreos.com" => !self.kind.ends_with("Monitor") && self.kind != "PrometheusRule",
-            _ => self.is_added(),
+            _ => self.is_third_party(),
         }
     }
 
     /// Whether this kind has the given group and name, in any API version.
-    pub fn is(&self, group: &str, kind: &str) -> bool {
+    pub fn is_kind(&self, group: &str, kind: &str) -> bool {
         self.group() == group && self.kind == kind
     }
 }
@@ -94,7 +94,7 @@ pub type ObjectKey<'i> = (&'i str, &'i str, Option<&'i str>, &'i str);
 
 /// Why a value is not a Kubernetes object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoObject {
+pub enum InvalidObject {
     /// The value lacks an identifying field.
     #[error("an object has no {0}")]
     Lacks(&'static str),
@@ -112,16 +112,16 @@ pub enum NoObject {
 
 impl ObjectId {
     /// Whether deleting the object also deletes other objects or data. Only the user may delete such an object.
-    pub fn is_precious(&self) -> bool {
+    pub fn is_deletion_protected(&self) -> bool {
         let kind = &self.kind;
-        kind.is("", "Namespace")
-            || kind.is("", "PersistentVolumeClaim")
-            || kind.is("", "PersistentVolume")
-            || kind.is_definition()
+        kind.is_kind("", "Namespace")
+            || kind.is_kind("", "PersistentVolumeClaim")
+            || kind.is_kind("", "PersistentVolume")
+            || kind.is_crd()
             // Deleting the Package uninstalls Cozystack.
-            || kind.is("cozystack.io", "Package")
+            || kind.is_kind("cozystack.io", "Package")
             // Every LINSTOR volume depends on the LinstorCluster.
-            || kind.is("piraeus.io", "LinstorCluster")
+            || kind.is_kind("piraeus.io", "LinstorCluster")
     }
 
     /// Reads the identity of an object.
@@ -129,17 +129,17 @@ impl ObjectId {
     /// # Errors
     /// If the object has no kind, API version or name. `generateName` is not enough, because each attempt would create another
     /// object.
-    pub fn of(object: &Value) -> Result<Self, NoObject> {
+    pub fn from_object(object: &Value) -> Result<Self, InvalidObject> {
         let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-        let kind = text(&object["kind"]).ok_or(NoObject::Lacks("kind"))?;
+        let kind = text(&object["kind"]).ok_or(InvalidObject::Lacks("kind"))?;
         let metadata = &object["metadata"];
-        let name = text(&metadata["name"]).ok_or_else(|| NoObject::Named {
+        let name = text(&metadata["name"]).ok_or_else(|| InvalidObject::Named {
             kind: kind.clone(),
             name: text(&metadata["generateName"]).unwrap_or_default(),
             lacks: "metadata.name",
         })?;
         let Some(api_version) = text(&object["apiVersion"]) else {
-            return Err(NoObject::Named { kind, name, lacks: "apiVersion" });
+            return Err(InvalidObject::Named { kind, name, lacks: "apiVersion" });
         };
         Ok(Self { kind: ObjectKind { api_version, kind }, namespace: text(&metadata["namespace"]), name })
     }
@@ -176,7 +176,7 @@ mod tests {
         let of = |version: &str| {
             let metadata = json!({ "name": "web", "namespace": "shop" });
             let object = json!({ "apiVersion": version, "kind": "Deployment", "metadata": metadata });
-            ObjectId::of(&object).unwrap()
+            ObjectId::from_object(&object).unwrap()
         };
         assert_eq!(of("apps/v1").to_string(), "Deployment shop/web");
         assert!(of("apps/v1").is_same(&of("apps/v1beta1")));
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn objects_without_an_identity_are_refused() {
-        let why = |object: Value| ObjectId::of(&object).unwrap_err().to_string();
+        let why = |object: Value| ObjectId::from_object(&object).unwrap_err().to_string();
         assert_eq!(why(json!([])), "an object has no kind");
         assert_eq!(
             why(json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "generateName": "a-" } })),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::path::Part;
+use super::path::PathSegment;
 use super::path::format_path;
 use super::path::list_parts;
 
@@ -12,12 +12,12 @@ use super::path::list_parts;
 /// many lists as a whole, and Helm 3 deletes every field that has left a manifest.
 pub fn keep_ignored_fields(wanted: &mut Value, live: &Value, paths: &[String]) {
     if !paths.is_empty() {
-        copy_below(&mut Vec::new(), wanted, live, paths);
+        copy_ignored_fields(&mut Vec::new(), wanted, live, paths);
     }
 }
 
-fn copy_below(path: &mut Vec<Part>, wanted: &mut Value, live: &Value, ignored: &[String]) {
-    let parts: BTreeSet<Part> = list_parts(wanted).into_iter().chain(list_parts(live)).collect();
+fn copy_ignored_fields(path: &mut Vec<PathSegment>, wanted: &mut Value, live: &Value, ignored: &[String]) {
+    let parts: BTreeSet<PathSegment> = list_parts(wanted).into_iter().chain(list_parts(live)).collect();
     for part in parts {
         path.push(part.clone());
         let (text, live) = (format_path(path), part.find_in(live));
@@ -26,22 +26,26 @@ fn copy_below(path: &mut Vec<Part>, wanted: &mut Value, live: &Value, ignored: &
         } else if ignored.iter().any(|other| other.starts_with(&text))
             && let Some(wanted) = part.find_mut_in(wanted)
         {
-            copy_below(path, wanted, live.unwrap_or(&Value::Null), ignored);
+            copy_ignored_fields(path, wanted, live.unwrap_or(&Value::Null), ignored);
         }
         path.pop();
     }
 }
 
-fn set_part(parent: &mut Value, part: &Part, value: Option<&Value>) {
+fn set_part(parent: &mut Value, part: &PathSegment, value: Option<&Value>) {
     if let (Some(own), Some(value)) = (part.find_mut_in(parent), value) {
         return own.clone_from(value);
     }
     match (parent, part, value) {
-        (Value::Object(map), Part::Key(key), Some(value)) => drop(map.insert(key.clone(), value.clone())),
-        (Value::Object(map), Part::Key(key), None) => drop(map.remove(key)),
-        (Value::Array(items), Part::Named(_) | Part::Item(_), Some(value)) => items.push(value.clone()),
-        (Value::Array(items), Part::Named(name), None) => items.retain(|item| item["name"] != *name),
-        (Value::Array(items), Part::Item(index), None) => items.truncate(*index),
+        (Value::Object(map), PathSegment::Key(key), Some(value)) => {
+            drop(map.insert(key.clone(), value.clone()))
+        }
+        (Value::Object(map), PathSegment::Key(key), None) => drop(map.remove(key)),
+        (Value::Array(items), PathSegment::Named(_) | PathSegment::Item(_), Some(value)) => {
+            items.push(value.clone())
+        }
+        (Value::Array(items), PathSegment::Named(name), None) => items.retain(|item| item["name"] != *name),
+        (Value::Array(items), PathSegment::Item(index), None) => items.truncate(*index),
         _ => {}
     }
 }

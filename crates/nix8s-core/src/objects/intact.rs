@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::id::ObjectId;
 use super::id::ObjectKind;
-use super::inventory::Applied;
+use super::inventory::AppliedObject;
 use super::inventory::Inventory;
 use super::outline::ChartOutline;
 use super::outline::digest_selection;
@@ -17,10 +17,10 @@ use crate::model::ObjectSet;
 /// The outline of a chart, if the outline describes the whole inventory and was made with these settings.
 pub fn find_current_outline<'i>(settings: &ObjectSet, inventory: &'i Inventory) -> Option<&'i ChartOutline> {
     let outline = inventory.outline.as_ref().filter(|_| inventory.settled && !settings.hand_over)?;
-    let applied = inventory.by_key();
+    let applied = inventory.index_by_key();
     // With `forceConflicts`, a chart takes a shared CRD over as soon as the owner gives the CRD up.
     let awaits_crd = settings.force_conflicts
-        && outline.prerequisites.iter().any(|id| id.kind.is_definition() && !applied.contains_key(&id.key()));
+        && outline.prerequisites.iter().any(|id| id.kind.is_crd() && !applied.contains_key(&id.key()));
     let selection = digest_selection(settings, inventory.objects.iter().map(|applied| &applied.id));
     (outline.selection == selection && !awaits_crd).then_some(outline)
 }
@@ -66,12 +66,12 @@ impl ClusterMetadata {
             && inventory.objects.iter().all(|applied| self.is_as_applied(applied))
     }
 
-    fn is_as_applied(&self, Applied { id, digests, .. }: &Applied) -> bool {
+    fn is_as_applied(&self, AppliedObject { id, digests, .. }: &AppliedObject) -> bool {
         let recorded = digests.as_ref().filter(|(content, _)| !content.is_empty());
         match (recorded, self.objects.get(id)) {
             (Some((_, recorded)), Some(Some(fields))) => fields == recorded,
             // The namespace of `createNamespace` has no field that anyone could own.
-            (Some((_, recorded)), Some(None)) => recorded.is_empty() && id.kind.is("", "Namespace"),
+            (Some((_, recorded)), Some(None)) => recorded.is_empty() && id.kind.is_kind("", "Namespace"),
             (None, _) | (_, None) => false,
         }
     }
@@ -95,18 +95,18 @@ mod tests {
     }
 
     fn is_intact(change: fn(&mut Scene)) -> bool {
-        let id = Inventory::id("web");
+        let id = Inventory::secret_id("web");
         let kind = ObjectKind::new("apiextensions.k8s.io/v1", "CustomResourceDefinition");
         let crd = ObjectId { kind, namespace: None, name: "racks".to_owned() };
         let owners = json!([{ "manager": "helm", "fieldsV1": { "f:data": { "f:a": {} } } }]);
         let secret =
             json!({ "metadata": { "name": id.name, "namespace": id.namespace, "managedFields": owners } });
-        let settings = ObjectSet::of_feature("helm.web", Vec::new());
+        let settings = ObjectSet::for_feature("helm.web", Vec::new());
         let selection = digest_selection(&settings, [&id].into_iter());
         let release = ReleaseId { name: "web".to_owned(), namespace: "shop".to_owned() };
         let digests = Some(("content".to_owned(), digest_owned_fields(&secret).unwrap()));
         let inventory = Inventory {
-            objects: vec![Applied { id: id.clone(), digests, has_secrets: false }],
+            objects: vec![AppliedObject { id: id.clone(), digests, has_secrets: false }],
             settled: true,
             release: Some(ReleaseLog {
                 id: release,
@@ -153,7 +153,7 @@ mod tests {
             |scene| scene.revisions = vec![("10", "deployed")],
             |scene| scene.revisions = vec![("9", "uninstalling")],
             |scene| scene.inventory.settled = false,
-            |scene| scene.inventory.doubt([&Inventory::id("web")].into_iter()),
+            |scene| scene.inventory.invalidate_digests([&Inventory::secret_id("web")].into_iter()),
             |scene| scene.inventory.objects.clear(),
             |scene| scene.settings.crds = CrdPolicy::Skip,
             |scene| scene.settings.namespace = Some("other".to_owned()),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::During;
+use super::ChartOperation;
 use super::EarlierObject;
 use super::ObjectId;
 use super::ObjectKey;
@@ -20,13 +20,13 @@ use super::release::ReleaseId;
 pub const INVENTORY_NAMESPACE: &str = "kube-system";
 
 /// The prefix of an inventory's name, which is followed by the name of the set.
-pub const PREFIX: &str = "nix8s.objects.";
+pub const INVENTORY_PREFIX: &str = "nix8s.objects.";
 
 /// The objects of a set that nix8s has applied or was about to apply.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     /// The objects.
-    pub objects: Vec<Applied>,
+    pub objects: Vec<AppliedObject>,
     /// Whether the whole set was applied and, if nix8s waits for that, became ready.
     pub settled: bool,
     /// The set's `prune` setting, which is needed after the set has been removed from the configuration.
@@ -81,7 +81,7 @@ pub struct Fallback {
 
 /// An object that was applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
+pub struct AppliedObject {
     /// The identity of the object.
     #[serde(flatten)]
     pub id: ObjectId,
@@ -95,25 +95,25 @@ pub struct Applied {
 
 impl Inventory {
     /// Whether applying the set is an installation or an upgrade. Inventories of earlier versions only record whether the set is settled.
-    pub fn during(&self) -> During {
-        if self.installed || self.settled { During::Upgrade } else { During::Install }
+    pub fn chart_operation(&self) -> ChartOperation {
+        if self.installed || self.settled { ChartOperation::Upgrade } else { ChartOperation::Install }
     }
 
     /// Whether an earlier nix8s has installed this chart, and no Helm release has the objects yet.
     pub fn awaits_adoption(&self) -> bool {
-        self.during() == During::Upgrade
+        self.chart_operation() == ChartOperation::Upgrade
             && !self.handed_over
             && self.release.as_ref().is_none_or(|log| log.is_adopting)
     }
 
     /// The entries, by the identity of their objects.
-    pub fn by_key(&self) -> BTreeMap<ObjectKey<'_>, &Applied> {
+    pub fn index_by_key(&self) -> BTreeMap<ObjectKey<'_>, &AppliedObject> {
         self.objects.iter().map(|applied| (applied.id.key(), applied)).collect()
     }
 
     /// Clears the content digests of objects that are about to be written. If the run is killed, the next run cannot know the
     /// content of these objects, and compares them in full.
-    pub fn doubt<'i>(&mut self, ids: impl Iterator<Item = &'i ObjectId>) {
+    pub fn invalidate_digests<'i>(&mut self, ids: impl Iterator<Item = &'i ObjectId>) {
         let keys: BTreeSet<ObjectKey<'_>> = ids.map(ObjectId::key).collect();
         for applied in &mut self.objects {
             if let Some((content, _)) = applied.digests.as_mut().filter(|_| keys.contains(&applied.id.key()))
@@ -125,11 +125,11 @@ impl Inventory {
 
     /// The object that stores the inventory of a set. It is a Secret, because small secrets could be guessed
     /// from their digests.
-    pub fn id(set: &str) -> ObjectId {
+    pub fn secret_id(set: &str) -> ObjectId {
         ObjectId {
             kind: ObjectKind::new("v1", "Secret"),
             namespace: Some(INVENTORY_NAMESPACE.to_owned()),
-            name: format!("{PREFIX}{set}"),
+            name: format!("{INVENTORY_PREFIX}{set}"),
         }
     }
 }
@@ -145,11 +145,11 @@ mod tests {
             namespace: Some("shop".to_owned()),
             name: "web".to_owned(),
         };
-        let applied = Applied { id: id("apps/v1"), digests: None, has_secrets: false };
+        let applied = AppliedObject { id: id("apps/v1"), digests: None, has_secrets: false };
         let inventory =
             Inventory { objects: vec![applied], settled: true, prune: true, ..Inventory::default() };
-        assert!(inventory.by_key().contains_key(&id("apps/v2").key()));
-        assert!(!inventory.by_key().contains_key(&id("batch/v1").key()));
+        assert!(inventory.index_by_key().contains_key(&id("apps/v2").key()));
+        assert!(!inventory.index_by_key().contains_key(&id("batch/v1").key()));
         let text = serde_json::to_string(&inventory).unwrap();
         assert_eq!(serde_json::from_str::<Inventory>(&text).unwrap(), inventory);
         assert!(

@@ -25,7 +25,7 @@ pub struct ChartOutline {
 
 /// Computes [`ChartOutline::selection`].
 pub fn digest_selection<'i>(settings: &ObjectSet, ids: impl Iterator<Item = &'i ObjectId>) -> String {
-    // The pattern names every field, so that whoever adds a setting must decide whether it changes a chart's objects.
+    // The pattern names every field, so that the author of a new setting must decide whether it changes a chart's objects.
     let ObjectSet {
         namespace,
         force_conflicts,
@@ -42,7 +42,7 @@ pub fn digest_selection<'i>(settings: &ObjectSet, ids: impl Iterator<Item = &'i 
     } = settings;
     let creates_namespace = settings.as_chart().map(|chart| chart.create_namespace);
     let ids: BTreeSet<_> = ids.collect();
-    digest::of(
+    digest::short_sha256(
         json!([namespace, force_conflicts, ignore_fields, crds, creates_namespace, ids])
             .to_string()
             .as_bytes(),

@@ -5,7 +5,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::ObjectId;
-use super::Part;
+use super::PathSegment;
 use super::path::list_parts;
 use crate::digest;
 
@@ -33,21 +33,21 @@ impl FieldManager {
 
 /// Whether nix8s has applied the object under its own name.
 pub fn is_applied_by_nix8s(object: &Value) -> bool {
-    entries(object).any(is_managed)
+    list_managed_fields(object).any(is_nix8s_entry)
 }
 
 /// Whether Helm has written the object without server-side apply, as Helm 3 does.
 pub fn is_client_side_applied(object: &Value) -> bool {
-    entries(object)
+    list_managed_fields(object)
         .any(|entry| entry["manager"] == FieldManager::Helm.as_str() && entry["operation"] == "Update")
 }
 
 /// The entries of all field managers.
-fn entries(object: &Value) -> impl Iterator<Item = &Value> {
+fn list_managed_fields(object: &Value) -> impl Iterator<Item = &Value> {
     object["metadata"]["managedFields"].as_array().into_iter().flatten()
 }
 
-fn is_managed(entry: &Value) -> bool {
+fn is_nix8s_entry(entry: &Value) -> bool {
     entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply"
 }
 
@@ -57,11 +57,11 @@ fn is_managed(entry: &Value) -> bool {
 /// as after nix8s applied the object, no other program has changed these fields.
 pub fn digest_owned_fields(object: &Value) -> Option<String> {
     let is_own = is_applied_by_nix8s(object);
-    let owners = entries(object).filter(|entry| {
-        if is_own { is_managed(entry) } else { entry["manager"] == FieldManager::Helm.as_str() }
+    let owners = list_managed_fields(object).filter(|entry| {
+        if is_own { is_nix8s_entry(entry) } else { entry["manager"] == FieldManager::Helm.as_str() }
     });
     let fields: String = owners.map(|entry| entry["fieldsV1"].to_string()).collect();
-    (!fields.is_empty()).then(|| digest::of(fields.as_bytes()))
+    (!fields.is_empty()).then(|| digest::short_sha256(fields.as_bytes()))
 }
 
 /// Adds an annotation to an object that has only a name, as many ServiceAccounts do. The API server records no field manager for
@@ -74,20 +74,21 @@ pub fn annotate_empty_object(object: &mut Value) {
     };
     let is_bare = has_only(object, &["apiVersion", "kind", "metadata"])
         && has_only(&object["metadata"], &["name", "namespace"]);
-    if is_bare && ObjectId::of(object).is_ok_and(|id| !id.is_precious()) {
+    if is_bare && ObjectId::from_object(object).is_ok_and(|id| !id.is_deletion_protected()) {
         object["metadata"]["annotations"] = json!({ "nix8s.io/applied": "true" });
     }
 }
 
 /// Finds the field manager other than nix8s that has most recently set a field.
-pub fn find_other_manager(live: &Value, path: &[Part]) -> Option<String> {
-    let others = entries(live).filter(|entry| !is_managed(entry) && has(&entry["fieldsV1"], path));
+pub fn find_other_manager(live: &Value, path: &[PathSegment]) -> Option<String> {
+    let others = list_managed_fields(live)
+        .filter(|entry| !is_nix8s_entry(entry) && contains_field(&entry["fieldsV1"], path));
     let last = others.max_by_key(|entry| entry["time"].as_str().unwrap_or_default())?;
     last["manager"].as_str().map(str::to_owned)
 }
 
 /// Whether a `fieldsV1` set contains the field at `path`, or owns an enclosing list or map as a whole.
-fn has(fields: &Value, path: &[Part]) -> bool {
+fn contains_field(fields: &Value, path: &[PathSegment]) -> bool {
     let mut at = fields;
     for part in path {
         let Some(below) = at.as_object() else { return false };
@@ -96,9 +97,11 @@ fn has(fields: &Value, path: &[Part]) -> bool {
             keys.is_some_and(|keys| keys["name"] == name)
         };
         let next = match part {
-            Part::Key(key) => below.get(&format!("f:{key}")),
-            Part::Named(name) => below.iter().find(|(key, _)| is_named(key, name)).map(|(_, fields)| fields),
-            Part::Item(_) => None,
+            PathSegment::Key(key) => below.get(&format!("f:{key}")),
+            PathSegment::Named(name) => {
+                below.iter().find(|(key, _)| is_named(key, name)).map(|(_, fields)| fields)
+            }
+            PathSegment::Item(_) => None,
         };
         match next {
             Some(next) => at = next,
@@ -110,10 +113,11 @@ fn has(fields: &Value, path: &[Part]) -> bool {
 }
 
 /// Whether a controller owns a field. After an upgrade, Helm owns the same field as well.
-fn is_set_by_controller(live: &Value, path: &[Part]) -> bool {
+fn is_set_by_controller(live: &Value, path: &[PathSegment]) -> bool {
     let is_controller = |name: &str| ![FIELD_MANAGER, "helm"].contains(&name) && !name.starts_with("kubectl");
-    entries(live)
-        .any(|entry| entry["manager"].as_str().is_some_and(is_controller) && has(&entry["fieldsV1"], path))
+    list_managed_fields(live).any(|entry| {
+        entry["manager"].as_str().is_some_and(is_controller) && contains_field(&entry["fieldsV1"], path)
+    })
 }
 
 /// Keeps the keys and passwords that a controller has written into the empty placeholders of a Secret. There may be no other copy.
@@ -122,7 +126,7 @@ pub fn keep_filled_placeholders(object: &mut Value, live: &Value) {
         return;
     }
     for (key, value) in object.get_mut("data").and_then(Value::as_object_mut).into_iter().flatten() {
-        let path = [Part::Key("data".to_owned()), Part::Key(key.clone())];
+        let path = [PathSegment::Key("data".to_owned()), PathSegment::Key(key.clone())];
         if (value.is_null() || *value == "") && is_set_by_controller(live, &path) {
             value.clone_from(&live["data"][key]);
         }
@@ -131,7 +135,7 @@ pub fn keep_filled_placeholders(object: &mut Value, live: &Value) {
 
 /// Removes the empty fields that Kubernetes fills itself. Applying them again would take all permissions from an aggregated role, and the
 /// API server refuses to unbind a claim.
-pub fn drop_fields_of_kubernetes(object: &mut Value) {
+pub fn drop_server_filled_fields(object: &mut Value) {
     let (parent, key) = match object["kind"].as_str() {
         Some("ClusterRole") if object["aggregationRule"].is_object() => ("", "rules"),
         Some("PersistentVolumeClaim") => ("/spec", "volumeName"),
@@ -147,7 +151,7 @@ pub fn drop_fields_of_kubernetes(object: &mut Value) {
 /// Keeps the CA bundles that a controller has injected into webhooks, CRDs and APIServices. Manifests ship placeholders there, and
 /// MetalLB's placeholder is even a real certificate.
 pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
-    let keys = |path: &str| path.split('.').map(|key| Part::Key(key.to_owned())).collect::<Vec<_>>();
+    let keys = |path: &str| path.split('.').map(|key| PathSegment::Key(key.to_owned())).collect::<Vec<_>>();
     let webhooks = list_parts(&object["webhooks"])
         .into_iter()
         .map(|hook| [keys("webhooks"), vec![hook], keys("clientConfig")].concat());
@@ -177,12 +181,12 @@ pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
 
 /// Removes `spec.replicas` from an object that will be applied, if an autoscaler has set the field. A replica count that the user
 /// has set with kubectl is overwritten.
-pub fn leave_to_autoscaler(object: &mut Value, live: &Value) {
+pub fn drop_autoscaled_replicas(object: &mut Value, live: &Value) {
     let scales = |entry: &Value| {
         let by_hand = entry["manager"].as_str().is_none_or(|manager| manager.starts_with("kubectl"));
         entry["subresource"] == "scale" && !by_hand && !entry["fieldsV1"]["f:spec"]["f:replicas"].is_null()
     };
-    if entries(live).any(scales)
+    if list_managed_fields(live).any(scales)
         && let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut)
     {
         spec.remove("replicas");
@@ -209,16 +213,16 @@ mod tests {
         ] } })
     }
 
-    fn key(key: &str) -> Part {
-        Part::Key(key.to_owned())
+    fn key(key: &str) -> PathSegment {
+        PathSegment::Key(key.to_owned())
     }
 
     #[test]
     fn the_last_program_that_set_a_field_is_found() {
-        let image = [key("spec"), key("containers"), Part::Named("web".to_owned()), key("image")];
+        let image = [key("spec"), key("containers"), PathSegment::Named("web".to_owned()), key("image")];
         assert_eq!(find_other_manager(&live(), &image).as_deref(), Some("kubectl-edit"));
         assert_eq!(
-            find_other_manager(&live(), &[key("spec"), key("args"), Part::Item(1)]).as_deref(),
+            find_other_manager(&live(), &[key("spec"), key("args"), PathSegment::Item(1)]).as_deref(),
             Some("argo")
         );
         assert_eq!(find_other_manager(&live(), &[key("data"), key("a")]), None);
@@ -255,7 +259,7 @@ mod tests {
     fn only_empty_fields_that_kubernetes_fills_are_dropped() {
         let is_changed = |object: Value| {
             let mut dropped = object.clone();
-            drop_fields_of_kubernetes(&mut dropped);
+            drop_server_filled_fields(&mut dropped);
             dropped != object
         };
         assert!(is_changed(json!({ "kind": "ClusterRole", "aggregationRule": {}, "rules": [] })));
@@ -268,11 +272,11 @@ mod tests {
     fn replicas_are_left_to_autoscalers_but_not_to_kubectl() {
         let wanted = || json!({ "spec": { "replicas": 2, "other": 1 } });
         let (mut scaled, mut by_hand) = (wanted(), wanted());
-        leave_to_autoscaler(&mut scaled, &live());
+        drop_autoscaled_replicas(&mut scaled, &live());
         assert_eq!(scaled, json!({ "spec": { "other": 1 } }));
         let mut live = live();
         live["metadata"]["managedFields"][5]["manager"] = json!("kubectl");
-        leave_to_autoscaler(&mut by_hand, &live);
+        drop_autoscaled_replicas(&mut by_hand, &live);
         assert_eq!(by_hand, wanted());
     }
 }

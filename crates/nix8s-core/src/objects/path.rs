@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// A part of the path to a field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
+pub enum PathSegment {
     /// A key of a map.
     Key(String),
     /// The item with this name in a list.
@@ -22,18 +22,18 @@ pub fn list_item_names(list: &[Value]) -> Option<Vec<&str>> {
 }
 
 /// The keys of a map, or the items of a list.
-pub fn list_parts(value: &Value) -> Vec<Part> {
+pub fn list_parts(value: &Value) -> Vec<PathSegment> {
     match value {
-        Value::Object(map) => map.keys().cloned().map(Part::Key).collect(),
+        Value::Object(map) => map.keys().cloned().map(PathSegment::Key).collect(),
         Value::Array(items) => match list_item_names(items) {
-            Some(names) => names.into_iter().map(|name| Part::Named(name.to_owned())).collect(),
-            None => (0..items.len()).map(Part::Item).collect(),
+            Some(names) => names.into_iter().map(|name| PathSegment::Named(name.to_owned())).collect(),
+            None => (0..items.len()).map(PathSegment::Item).collect(),
         },
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
     }
 }
 
-impl Part {
+impl PathSegment {
     /// The value of this part in a map or list.
     pub fn find_in<'v>(&self, parent: &'v Value) -> Option<&'v Value> {
         match self {
@@ -54,15 +54,15 @@ impl Part {
 }
 
 /// Formats a path: `spec.template.spec.containers[web].image`.
-pub fn format_path(path: &[Part]) -> String {
+pub fn format_path(path: &[PathSegment]) -> String {
     let mut text = String::new();
     for part in path {
         match part {
-            Part::Key(key) if key.contains(['.', '/', '[']) => text.push_str(&format!("[{key}]")),
-            Part::Key(key) if text.is_empty() => text.push_str(key),
-            Part::Key(key) => text.push_str(&format!(".{key}")),
-            Part::Named(name) => text.push_str(&format!("[{name}]")),
-            Part::Item(index) => text.push_str(&format!("[{index}]")),
+            PathSegment::Key(key) if key.contains(['.', '/', '[']) => text.push_str(&format!("[{key}]")),
+            PathSegment::Key(key) if text.is_empty() => text.push_str(key),
+            PathSegment::Key(key) => text.push_str(&format!(".{key}")),
+            PathSegment::Named(name) => text.push_str(&format!("[{name}]")),
+            PathSegment::Item(index) => text.push_str(&format!("[{index}]")),
         }
     }
     text

@@ -16,8 +16,9 @@ pub fn format_pod_selector(workload: &Value) -> Option<String> {
 pub fn find_pod_problem(pods: &[Value]) -> Option<String> {
     let staying = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     let troubled = staying.filter_map(|pod| Some((&pod["metadata"], diagnose_pod(&pod["status"])?)));
-    let (metadata, why) = troubled.max_by_key(|(metadata, _)| text(&metadata["creationTimestamp"]))?;
-    Some(format!("pod {}: {why}", text(&metadata["name"])))
+    let (metadata, why) =
+        troubled.max_by_key(|(metadata, _)| str_or_empty(&metadata["creationTimestamp"]))?;
+    Some(format!("pod {}: {why}", str_or_empty(&metadata["name"])))
 }
 
 fn diagnose_pod(status: &Value) -> Option<String> {
@@ -25,7 +26,7 @@ fn diagnose_pod(status: &Value) -> Option<String> {
     let is_unplaced =
         |condition: &&Value| condition["type"] == "PodScheduled" && condition["status"] == "False";
     if let Some(condition) = items("conditions").find(is_unplaced) {
-        return Some(format!("cannot be scheduled: {}", text(&condition["message"])));
+        return Some(format!("cannot be scheduled: {}", str_or_empty(&condition["message"])));
     }
     let is_unready =
         |container: &&Value| container["ready"] != true && container["state"]["running"].is_object();
@@ -34,7 +35,7 @@ fn diagnose_pod(status: &Value) -> Option<String> {
             let container = items("containerStatuses").find(is_unready)?;
             Some(format!(
                 "its container {} is running, but fails its readiness probe",
-                text(&container["name"])
+                str_or_empty(&container["name"])
             ))
         },
     )
@@ -44,20 +45,23 @@ fn diagnose_container(container: &Value) -> Option<String> {
     if container["ready"] == true {
         return None;
     }
-    let (name, state) = (text(&container["name"]), &container["state"]);
-    let (reason, message) = (text(&state["waiting"]["reason"]), text(&state["waiting"]["message"]));
+    let (name, state) = (str_or_empty(&container["name"]), &container["state"]);
+    let (reason, message) =
+        (str_or_empty(&state["waiting"]["reason"]), str_or_empty(&state["waiting"]["message"]));
     match reason {
         "ErrImagePull" | "ImagePullBackOff" => {
             let cause = message.rsplit_once(": ").map(|(_, cause)| format!(": {cause}")).unwrap_or_default();
-            Some(format!("the image {} cannot be pulled{cause}", text(&container["image"])))
+            Some(format!("the image {} cannot be pulled{cause}", str_or_empty(&container["image"])))
         }
         "" | "ContainerCreating" | "PodInitializing" | "CrashLoopBackOff" => {
             let ended = state.get("terminated").unwrap_or(&container["lastState"]["terminated"]);
             let code =
                 ended["exitCode"].as_i64().filter(|code| *code != 0 || reason == "CrashLoopBackOff")?;
-            Some(match text(&ended["reason"]) {
+            Some(match str_or_empty(&ended["reason"]) {
                 "OOMKilled" => format!("its container {name} ran out of memory"),
-                "StartError" => format!("its container {name} cannot start: {}", text(&ended["message"])),
+                "StartError" => {
+                    format!("its container {name} cannot start: {}", str_or_empty(&ended["message"]))
+                }
                 _ => format!("its container {name} exits with code {code}"),
             })
         }
@@ -65,7 +69,7 @@ fn diagnose_container(container: &Value) -> Option<String> {
     }
 }
 
-fn text(value: &Value) -> &str {
+fn str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 

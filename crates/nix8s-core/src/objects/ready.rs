@@ -7,7 +7,7 @@ use super::ObjectKind;
 
 /// Whether objects of a kind report a status.
 pub fn has_status(kind: &ObjectKind) -> bool {
-    matches!(kind.group(), "apps" | "batch" | "apiextensions.k8s.io") || kind.is_added()
+    matches!(kind.group(), "apps" | "batch" | "apiextensions.k8s.io") || kind.is_third_party()
 }
 
 /// Whether Kubernetes deletes the object once it has finished. The absence of such an object does not count as drift.
@@ -18,7 +18,7 @@ pub fn is_deleted_when_finished(object: &Value) -> bool {
 /// Lists the kinds that a CRD defines, one for each served version. The list is empty for any other object.
 pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
     let spec = &live["spec"];
-    let versions = spec["versions"].as_array().filter(|_| id.kind.is_definition()).into_iter().flatten();
+    let versions = spec["versions"].as_array().filter(|_| id.kind.is_crd()).into_iter().flatten();
     let kind = |version: &Value| {
         let api_version = format!("{}/{}", spec["group"].as_str()?, version["name"].as_str()?);
         Some(ObjectKind::new(&api_version, spec["names"]["kind"].as_str()?))
@@ -29,13 +29,13 @@ pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
 /// Whether a Job or a Pod has failed permanently.
 pub fn has_failed(id: &ObjectId, live: &Value) -> bool {
     let status = &live["status"];
-    (id.kind.is("batch", "Job") && is_condition_true(status, "Failed"))
-        || (id.kind.is("", "Pod") && status["phase"] == "Failed")
+    (id.kind.is_kind("batch", "Job") && is_condition_true(status, "Failed"))
+        || (id.kind.is_kind("", "Pod") && status["phase"] == "Failed")
 }
 
 /// Returns the reason why an object is not ready, for display, or `None` if the object is ready. An object whose kind has no
 /// status is ready as soon as it exists.
-pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
+pub fn find_unready_reason(id: &ObjectId, live: &Value) -> Option<String> {
     let status = &live["status"];
     let observed = status["observedGeneration"].as_i64();
     if observed.is_some_and(|seen| live["metadata"]["generation"].as_i64().is_some_and(|now| seen < now)) {
@@ -82,7 +82,9 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
             enough(ready, number(&status["desiredNumberScheduled"]))
         }
         ("batch", "Job") => match find_condition(status, "Failed") {
-            Some(failed) if failed["status"] == "True" => Some(format!("it failed: {}", message_of(failed))),
+            Some(failed) if failed["status"] == "True" => {
+                Some(format!("it failed: {}", describe_condition(failed)))
+            }
             _ => (!is_condition_true(status, "Complete")).then(|| "it has not finished yet".to_owned()),
         },
         ("apiextensions.k8s.io", "CustomResourceDefinition") => {
@@ -94,7 +96,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
         // The condition that most controllers set on custom resources.
         _ => match find_condition(status, "Ready") {
             Some(ready) if ready["status"] != "True" => {
-                Some(format!("it is not Ready: {}", message_of(ready)))
+                Some(format!("it is not Ready: {}", describe_condition(ready)))
             }
             _ => None,
         },
@@ -112,10 +114,10 @@ fn is_condition_true(status: &Value, kind: &str) -> bool {
 fn find_rollout_failure(status: &Value) -> Option<String> {
     let progressing =
         find_condition(status, "Progressing").filter(|condition| condition["status"] == "False");
-    progressing.or_else(|| find_condition(status, "ReplicaFailure")).map(message_of)
+    progressing.or_else(|| find_condition(status, "ReplicaFailure")).map(describe_condition)
 }
 
-fn message_of(condition: &Value) -> String {
+fn describe_condition(condition: &Value) -> String {
     let text = |key: &str| condition[key].as_str().filter(|text| !text.is_empty());
     text("message").or_else(|| text("reason")).unwrap_or("no reason is given").to_owned()
 }
@@ -128,7 +130,7 @@ mod tests {
 
     fn why(api: &str, kind: &str, live: impl Into<Value>) -> Option<String> {
         let id = ObjectId { kind: ObjectKind::new(api, kind), namespace: None, name: "a".to_owned() };
-        check_readiness(&id, &live.into())
+        find_unready_reason(&id, &live.into())
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Interprets the errors of API servers.
 
 /// Parts of the error messages for immutable fields of existing objects.
-const IMMUTABLE: &[&str] = &[
+const IMMUTABLE_ERRORS: &[&str] = &[
     " is immutable",
     "may not change these fields",
     // The API server has added defaults for the previous strategy, and no field manager can remove these defaults.
@@ -15,11 +15,11 @@ const IMMUTABLE: &[&str] = &[
 
 /// Whether an error says that a field is immutable. Deleting and recreating the object would work.
 pub fn is_immutable(message: &str) -> bool {
-    IMMUTABLE.iter().any(|words| message.contains(words))
+    IMMUTABLE_ERRORS.iter().any(|words| message.contains(words))
 }
 
 /// Parts of the error messages that appear when the API server or an admission webhook is temporarily unavailable.
-const PASSING: &[&str] = &[
+const TRANSIENT_ERRORS: &[&str] = &[
     "failed calling webhook",
     "etcdserver: ",
     "too many requests",
@@ -30,10 +30,10 @@ const PASSING: &[&str] = &[
 
 /// Whether an object was refused for a transient reason.
 pub fn is_transient(message: &str) -> bool {
-    PASSING.iter().any(|words| message.contains(words))
+    TRANSIENT_ERRORS.iter().any(|words| message.contains(words))
 }
 
 /// Whether an error says that a webhook with side effects refuses dry runs. The diff of the object is then unknown.
-pub fn is_untried(message: &str) -> bool {
+pub fn is_dry_run_unsupported(message: &str) -> bool {
     message.contains("does not support dry run")
 }

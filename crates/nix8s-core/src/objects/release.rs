@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
-use super::hook::During;
+use super::hook::ChartOperation;
 use super::read::parse_objects;
 use crate::syntax::parse::kubernetes::ParseError;
 
@@ -111,7 +111,7 @@ pub enum ReleaseNeed {
     /// The deployed revision was made from the configured chart and values.
     Nothing,
     /// A new revision.
-    Deployment(During),
+    Deployment(ChartOperation),
     /// The last revision was interrupted, and must be marked as failed.
     Unlocking,
     /// Another program is changing the release, so nix8s waits.
@@ -127,7 +127,7 @@ pub fn assess_release(
 ) -> ReleaseNeed {
     /// After this time, a pending revision of another program counts as interrupted.
     const PENDING_MAX: SignedDuration = SignedDuration::from_hours(1);
-    let Some(last) = last else { return ReleaseNeed::Deployment(During::Install) };
+    let Some(last) = last else { return ReleaseNeed::Deployment(ChartOperation::Install) };
     let began = last.0["info"]["last_deployed"].as_str().and_then(|time| time.parse().ok());
     let is_foreign =
         made_from.is_none() && began.is_some_and(|began| now.duration_since(began) < PENDING_MAX);
@@ -136,9 +136,13 @@ pub fn assess_release(
         "pending-install" | "pending-upgrade" | "pending-rollback" if is_foreign => ReleaseNeed::Patience,
         "pending-upgrade" | "pending-rollback" => ReleaseNeed::Unlocking,
         // `helm upgrade` would never run the installation hooks. The release of another program may have been in use for months.
-        "failed" if last.number() == 1 && made_from.is_some() => ReleaseNeed::Deployment(During::Install),
-        "pending-install" | "uninstalling" | "uninstalled" => ReleaseNeed::Deployment(During::Install),
-        _ => ReleaseNeed::Deployment(During::Upgrade),
+        "failed" if last.number() == 1 && made_from.is_some() => {
+            ReleaseNeed::Deployment(ChartOperation::Install)
+        }
+        "pending-install" | "uninstalling" | "uninstalled" => {
+            ReleaseNeed::Deployment(ChartOperation::Install)
+        }
+        _ => ReleaseNeed::Deployment(ChartOperation::Upgrade),
     }
 }
 
@@ -154,8 +158,10 @@ mod tests {
 
     #[test]
     fn the_last_revision_decides_what_a_release_needs() {
-        let (install, upgrade) =
-            (ReleaseNeed::Deployment(During::Install), ReleaseNeed::Deployment(During::Upgrade));
+        let (install, upgrade) = (
+            ReleaseNeed::Deployment(ChartOperation::Install),
+            ReleaseNeed::Deployment(ChartOperation::Upgrade),
+        );
         for (number, status, made_from, age_s, need) in [
             (2, "deployed", Some("new"), 0, ReleaseNeed::Nothing),
             (2, "deployed", Some("old"), 0, upgrade),

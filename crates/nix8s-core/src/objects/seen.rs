@@ -37,7 +37,7 @@ pub struct ObjectChange {
 
 impl ObjectChange {
     /// Whether the change stops pods.
-    pub fn interrupts(&self) -> bool {
+    pub fn stops_pods(&self) -> bool {
         let restarts = |change: &FieldChange| change.path.starts_with("spec.template.");
         self.does == ObjectAction::Replace
             || (self.does == ObjectAction::Change && self.fields.iter().any(restarts))
@@ -62,7 +62,7 @@ pub struct FieldChange {
 
 /// The state of an object set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SetSeen {
+pub struct ObservedObjectSet {
     /// Digest of the wanted objects; `None` if the set is no longer configured or its objects could not be determined.
     pub digest: Option<String>,
     /// The changes that applying the set would make.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::During;
+use super::ChartOperation;
 use super::Hook;
 use super::ObjectKind;
 
@@ -29,16 +29,16 @@ impl Stage {
         [Self::Foundation, Self::Class, Self::HookBefore, Self::Rest, Self::Webhook, Self::HookAfter];
 
     /// The stage of an object.
-    pub fn of(kind: &ObjectKind, object: &Value, during: During) -> Self {
-        match Hook::of(object, during) {
+    pub fn for_object(kind: &ObjectKind, object: &Value, during: ChartOperation) -> Self {
+        match Hook::from_object(object, during) {
             Some(Hook::Before(_)) => Self::HookBefore,
             Some(Hook::After(_) | Hook::Never) => Self::HookAfter,
-            None => Self::of_kind(kind),
+            None => Self::for_kind(kind),
         }
     }
 
     /// The stage of objects of a kind, except hooks.
-    pub fn of_kind(kind: &ObjectKind) -> Self {
+    pub fn for_kind(kind: &ObjectKind) -> Self {
         match (kind.group(), kind.kind.as_str()) {
             ("apiextensions.k8s.io", "CustomResourceDefinition")
             | ("", "Namespace")
@@ -58,8 +58,9 @@ mod tests {
 
     #[test]
     fn dependencies_are_applied_first() {
-        let stage =
-            |api: &str, kind: &str| Stage::of(&ObjectKind::new(api, kind), &json!({}), During::Install);
+        let stage = |api: &str, kind: &str| {
+            Stage::for_object(&ObjectKind::new(api, kind), &json!({}), ChartOperation::Install)
+        };
         assert_eq!(stage("v1", "Namespace"), Stage::Foundation);
         assert_eq!(stage("storage.k8s.io/v1", "StorageClass"), Stage::Class);
         assert_eq!(stage("apps/v1", "Deployment"), Stage::Rest);
@@ -67,7 +68,7 @@ mod tests {
         assert_eq!(webhook, Stage::Webhook);
         let hook = json!({ "metadata": { "annotations": { "helm.sh/hook": "pre-install" } } });
         let job = ObjectKind::new("batch/v1", "Job");
-        assert_eq!(Stage::of(&job, &hook, During::Install), Stage::HookBefore);
+        assert_eq!(Stage::for_object(&job, &hook, ChartOperation::Install), Stage::HookBefore);
         assert!(Stage::ALL.is_sorted());
     }
 }

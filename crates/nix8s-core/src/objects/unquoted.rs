@@ -8,5 +8,8 @@ use super::id::ObjectId;
 pub fn find_unquoted_value(object: &Value) -> Option<String> {
     let texts = object["stringData"].as_object().filter(|_| object["kind"] == "Secret")?;
     let (key, _) = texts.iter().find(|(_, value)| !value.is_string() && !value.is_null())?;
-    Some(format!("{}: stringData.{key} is not a string: put its value in quotes", ObjectId::of(object).ok()?))
+    Some(format!(
+        "{}: stringData.{key} is not a string: put its value in quotes",
+        ObjectId::from_object(object).ok()?
+    ))
 }

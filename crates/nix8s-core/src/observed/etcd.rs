@@ -39,13 +39,13 @@ impl Probe {
     pub fn sees_quorum(&self) -> bool {
         let members = self.etcd.as_deref().unwrap_or_default();
         !members.is_empty()
-            && list_voters(members).filter(|member| member.healthy).count() >= compute_majority(members)
+            && list_voters(members).filter(|member| member.healthy).count() >= compute_quorum(members)
     }
 }
 
 impl Observed {
     /// Lists the etcd members as each machine reports them, for the machines whose etcd has quorum.
-    pub fn working_etcd(&self) -> impl Iterator<Item = &[EtcdMember]> {
+    pub fn list_etcd_views_with_quorum(&self) -> impl Iterator<Item = &[EtcdMember]> {
         let probes = self.machines.values().filter_map(|machine| machine.probe.as_ref());
         probes.filter(|probe| probe.sees_quorum()).filter_map(|probe| probe.etcd.as_deref())
     }
@@ -55,11 +55,11 @@ impl Observed {
     /// same name.
     pub fn has_lost_data(&self, name: &MachineName) -> bool {
         let probe = self.machines.get(name).and_then(|machine| machine.probe.as_ref());
-        let node = self.api.known().and_then(|api| api.nodes.get(name));
+        let node = self.api.as_option().and_then(|api| api.nodes.get(name));
         let is_ill = |member: &EtcdMember| member.name == name.as_str() && !member.healthy;
         probe.is_some_and(|probe| probe.data_lost || !probe.datastore)
             && node.is_some_and(|node| node.control_plane)
-            && self.working_etcd().any(|members| members.iter().any(is_ill))
+            && self.list_etcd_views_with_quorum().any(|members| members.iter().any(is_ill))
     }
 }
 
@@ -69,7 +69,7 @@ pub fn list_voters(members: &[EtcdMember]) -> impl Iterator<Item = &EtcdMember> 
 }
 
 /// The number of votes that a quorum needs.
-pub fn compute_majority(members: &[EtcdMember]) -> usize {
+pub fn compute_quorum(members: &[EtcdMember]) -> usize {
     list_voters(members).count() / 2 + 1
 }
 
@@ -86,7 +86,7 @@ pub enum Outage {
 
 /// Predicts the outage that a restart of this member causes, if `others` other voters are available.
 pub fn predict_outage(members: &[EtcdMember], name: &MachineName, others: usize) -> Outage {
-    if !is_healthy_voter(members, name) || others >= compute_majority(members) {
+    if !is_healthy_voter(members, name) || others >= compute_quorum(members) {
         return Outage::None;
     }
     if list_voters(members).count() < 3 { Outage::Short } else { Outage::MajorityLost }
@@ -126,7 +126,7 @@ mod tests {
         // Two of three would be left if the learner counted.
         assert_eq!(predict_outage(&members("++l"), &first, 1), Outage::Short);
         assert!(!needed("++l") && needed("++-l"));
-        assert_eq!((compute_majority(&members("++l")), compute_majority(&members("+++l"))), (2, 2));
+        assert_eq!((compute_quorum(&members("++l")), compute_quorum(&members("+++l"))), (2, 2));
         assert!(!is_healthy_voter(&members("l++"), &first));
     }
 

@@ -10,7 +10,7 @@ use crate::model::Disks;
 
 /// A changed configuration key that cannot take effect without a reinstallation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OtherLayout<'a> {
+pub struct LayoutChange<'a> {
     /// The key.
     pub key: &'a str,
     /// The configured value.
@@ -21,14 +21,21 @@ pub struct OtherLayout<'a> {
 
 impl Probe {
     /// Finds a change of the disks that prevents the machine from switching to this system without a reinstallation.
-    pub fn other_layout<'a>(&'a self, wanted: &'a System, disks: &'a Disks) -> Option<OtherLayout<'a>> {
+    pub fn find_layout_change<'a>(
+        &'a self,
+        wanted: &'a System,
+        disks: &'a Disks,
+    ) -> Option<LayoutChange<'a>> {
         let (wanted, is) = (wanted.layout.as_ref()?, self.running.as_ref()?.layout.as_ref()?);
-        (wanted != is).then(|| changed_key(wanted, is)).flatten().or_else(|| self.other_disk(disks))
+        (wanted != is)
+            .then(|| find_changed_key(wanted, is))
+            .flatten()
+            .or_else(|| self.find_system_disk_change(disks))
     }
 
     /// Detects that the configured system disk exists, but the system is installed on a different disk. An update would write GRUB
     /// to the configured disk, whatever that disk contains.
-    fn other_disk<'a>(&'a self, configured: &'a Disks) -> Option<OtherLayout<'a>> {
+    fn find_system_disk_change<'a>(&'a self, configured: &'a Disks) -> Option<LayoutChange<'a>> {
         // Mirrors are exempt, because both disks hold the system, even while one disk is being replaced. Disk rules are exempt,
         // because a rule applies only during an installation.
         let wanted = configured
@@ -43,16 +50,16 @@ impl Probe {
         let is_for_data =
             |disk: &Disk| configured.data.iter().chain(&configured.etcd).any(|path| has(disk, path));
         let system = disks.iter().find(|disk| disk.content == DiskContent::Managed && !is_for_data(disk))?;
-        Some(OtherLayout { key: "install.disk", wanted, is: system.lasting_path()? })
+        Some(LayoutChange { key: "install.disk", wanted, is: system.stable_path()? })
     }
 }
 
 /// Finds the first key whose value differs between two layouts.
-fn changed_key<'a>(
+fn find_changed_key<'a>(
     wanted: &'a BTreeMap<String, String>,
     is: &'a BTreeMap<String, String>,
-) -> Option<OtherLayout<'a>> {
+) -> Option<LayoutChange<'a>> {
     let key = wanted.keys().chain(is.keys()).find(|key| wanted.get(*key) != is.get(*key))?;
     let value = |layout: &'a BTreeMap<String, String>| layout.get(key).map_or("not set", String::as_str);
-    Some(OtherLayout { key, wanted: value(wanted), is: value(is) })
+    Some(LayoutChange { key, wanted: value(wanted), is: value(is) })
 }

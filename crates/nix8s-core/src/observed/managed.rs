@@ -20,18 +20,18 @@ pub const MANAGED_ANNOTATION: &str = "nix8s.io/managed-metadata";
 /// The content of [`MANAGED_ANNOTATION`]: the metadata that nix8s has set on a Node. The Node itself stores this record, so
 /// that nix8s can remove entries that are no longer configured, and never touches the entries of other programs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Managed {
+pub struct ManagedMetadata {
     /// Keys of labels.
     pub labels: BTreeSet<String>,
     /// Keys of annotations.
     pub annotations: BTreeSet<String>,
-    /// Taints, as in [`NodeSeen::taints`].
+    /// Taints, as in [`ObservedNode::taints`].
     pub taints: BTreeSet<String>,
 }
 
-impl Managed {
+impl ManagedMetadata {
     /// Reads the record from a Node's annotations. The result is empty if the record is missing or unreadable.
-    pub fn of(annotations: &BTreeMap<String, String>) -> Self {
+    pub fn from_annotations(annotations: &BTreeMap<String, String>) -> Self {
         annotations
             .get(MANAGED_ANNOTATION)
             .and_then(|text| serde_json::from_str(text).ok())

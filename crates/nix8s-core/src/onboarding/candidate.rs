@@ -22,7 +22,7 @@ use crate::setting::form;
 const NAMESERVERS_MAX: usize = 3;
 
 /// A disk below this size is proposed only if there is no larger disk.
-const ROOMY_BYTES: u64 = 30_000_000_000;
+const PREFERRED_DISK_BYTES_MIN: u64 = 30_000_000_000;
 
 /// A machine that nix8s can install.
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ pub struct Candidate {
 /// Why nix8s writes no configuration for a machine. Each message follows the machine's address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each message documents its variant")]
-pub enum Unfit {
+pub enum UnsuitableMachine {
     #[error(
         "is the machine {machine} of the cluster {cluster}. Remove it from that cluster, and boot it from the installer"
     )]
@@ -73,33 +73,35 @@ impl Candidate {
     ///
     /// # Errors
     /// If the machine is in use, or nix8s cannot derive a working configuration for it.
-    pub fn new(ip: IpAddr, probe: Probe) -> Result<Self, Unfit> {
+    pub fn new(ip: IpAddr, probe: Probe) -> Result<Self, UnsuitableMachine> {
         match &probe.mark {
             // Someone has booted the installer on purpose. `apply` still erases a marked disk only if the user names the machine.
             _ if probe.os == Os::Installer => {}
             Some(mark) => {
-                return Err(Unfit::OtherCluster {
+                return Err(UnsuitableMachine::OtherCluster {
                     cluster: mark.cluster.clone(),
                     machine: mark.machine.clone(),
                 });
             }
-            None if probe.kubelet || probe.distribution_state => return Err(Unfit::RunsKubernetes),
+            None if probe.kubelet || probe.distribution_state => {
+                return Err(UnsuitableMachine::RunsKubernetes);
+            }
             None => {}
         }
         let equipment = probe.equipment.clone().unwrap_or_default();
         match equipment.architecture.as_deref() {
-            Some("x86_64" | "aarch64") if equipment.secure_boot => return Err(Unfit::SecureBoot),
+            Some("x86_64" | "aarch64") if equipment.secure_boot => return Err(UnsuitableMachine::SecureBoot),
             Some("x86_64" | "aarch64") => {}
-            other => return Err(Unfit::Architecture(other.unwrap_or("unknown").to_owned())),
+            other => return Err(UnsuitableMachine::Architecture(other.unwrap_or("unknown").to_owned())),
         }
         let found = equipment.interfaces.iter().find(|(_, interface)| interface.addresses.contains(&ip));
         let address = equipment.prefix_lengths.get(&ip).and_then(|length| IpNet::new(ip, *length).ok());
-        let ((name, interface), address) = found.zip(address).ok_or(Unfit::NotOwnAddress)?;
+        let ((name, interface), address) = found.zip(address).ok_or(UnsuitableMachine::NotOwnAddress)?;
         if interface.kind == InterfaceKind::Wireless {
-            return Err(Unfit::Wireless(name.clone()));
+            return Err(UnsuitableMachine::Wireless(name.clone()));
         }
         if !interface.lower.is_empty() {
-            return Err(Unfit::Layered(name.clone()));
+            return Err(UnsuitableMachine::Layered(name.clone()));
         }
         // NixOS uses predictable names, which another Linux may only have as alternative names.
         let predictable =
@@ -135,15 +137,20 @@ impl Candidate {
     ///
     /// # Errors
     /// If no disk matches.
-    pub fn list_suitable_disks(&self, rule: &DiskRule) -> Result<Vec<&Disk>, Unfit> {
+    pub fn list_suitable_disks(&self, rule: &DiskRule) -> Result<Vec<&Disk>, UnsuitableMachine> {
         let all = &self.probe.hardware.disks;
         let mut disks: Vec<&Disk> = all.iter().filter(|disk| rule.matches(disk)).collect();
         disks.sort_by_key(|disk| {
-            (disk.size < ROOMY_BYTES, disk.content != DiskContent::Empty, disk.details.kind, disk.size)
+            (
+                disk.size < PREFERRED_DISK_BYTES_MIN,
+                disk.content != DiskContent::Empty,
+                disk.details.kind,
+                disk.size,
+            )
         });
         match (all.is_empty(), disks.is_empty()) {
-            (true, _) => Err(Unfit::NoDisk),
-            (false, true) => Err(Unfit::NoSuitableDisk(List::of(all))),
+            (true, _) => Err(UnsuitableMachine::NoDisk),
+            (false, true) => Err(UnsuitableMachine::NoSuitableDisk(List::new(all))),
             (false, false) => Ok(disks),
         }
     }
@@ -152,14 +159,14 @@ impl Candidate {
     ///
     /// # Errors
     /// If there is no such disk, or the disk is the installer's own medium.
-    pub fn find_disk(&self, named: &str) -> Result<&Disk, Unfit> {
+    pub fn find_disk(&self, named: &str) -> Result<&Disk, UnsuitableMachine> {
         let usable = || self.probe.hardware.disks.iter().filter(|disk| !disk.details.is_unusable);
         usable().find(|disk| disk.has_path(named) || (!named.is_empty() && disk.serial == named)).ok_or_else(
             || {
-                let has = List::of(usable().filter_map(|disk| disk.paths.first()));
-                Unfit::UnknownDisk {
+                let has = List::new(usable().filter_map(|disk| disk.paths.first()));
+                UnsuitableMachine::UnknownDisk {
                     path: named.to_owned(),
-                    has: if has.is_empty() { List::of(["no other disk"]) } else { has },
+                    has: if has.is_empty() { List::new(["no other disk"]) } else { has },
                 }
             },
         )

@@ -14,8 +14,9 @@ pub fn may_offer_erasure(cluster: &Cluster, machine: &Machine, probe: &Probe) ->
     let contains = |path: &str, content: DiskContent| {
         probe.hardware.disks.iter().any(|disk| disk.has_path(path) && disk.content == content)
     };
-    let is_installed_by_nix8s =
-        machine.install && machine.provisioner.is_by_anywhere() && cluster.anywhere.has(InstallPhase::Disko);
+    let is_installed_by_nix8s = machine.install
+        && machine.provisioner.uses_nixos_anywhere()
+        && cluster.anywhere.has_phase(InstallPhase::Disko);
     let is_in_cluster = probe.mark.is_some()
         || probe.kubelet
         || probe.distribution_state
@@ -23,8 +24,9 @@ pub fn may_offer_erasure(cluster: &Cluster, machine: &Machine, probe: &Probe) ->
         || probe.running.as_ref().is_some_and(|system| system.layout.is_some())
         || probe.hardware.disks.iter().any(|disk| disk.content == DiskContent::Managed);
     let is_expected_machine = machine.mac.is_none_or(|mac| probe.hardware.macs.contains(&mac));
-    let has_used_data_disk = machine.disks.kept().any(|(path, _)| contains(path, DiskContent::Foreign));
+    let has_used_data_disk =
+        machine.disks.list_preserved().any(|(path, _)| contains(path, DiskContent::Foreign));
     let has_data = probe.os != Os::Installer
-        || machine.disks.erased(EraseScope::System).any(|path| contains(path, DiskContent::Foreign));
+        || machine.disks.list_erased(EraseScope::System).any(|path| contains(path, DiskContent::Foreign));
     is_installed_by_nix8s && is_expected_machine && has_data && !is_in_cluster && !has_used_data_disk
 }

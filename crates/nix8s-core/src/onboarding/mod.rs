@@ -7,7 +7,7 @@ mod erasure;
 mod tests;
 
 pub use candidate::Candidate;
-pub use candidate::Unfit;
+pub use candidate::UnsuitableMachine;
 pub use configuration::NewCluster;
 pub use configuration::NewMember;
 pub use configuration::list_vip_candidates;

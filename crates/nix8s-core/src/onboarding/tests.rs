@@ -3,10 +3,10 @@
 use super::Candidate;
 use super::NewCluster;
 use super::NewMember;
-use super::Unfit;
+use super::UnsuitableMachine;
 use super::list_vip_candidates;
 use super::may_offer_erasure;
-use crate::input::At;
+use crate::input::DocumentPart;
 use crate::input::Source;
 use crate::input::load;
 use crate::model::DiskRule;
@@ -19,7 +19,7 @@ const WINDOWS: &str = r#"{"path":"/dev/nvme0n1","type":"disk","size":51211019059
 const EMPTY: &str = r#"{"path":"/dev/sdb","type":"disk","size":"1000204886016","serial":"W1","model":"WDC","tran":"sata","rota":"1"}"#;
 
 /// The probe of an installer with the address 192.168.1.`host`. The first of two sections with one name counts.
-fn inspect(host: u8, disks: &[&str], changes: &str) -> Result<Candidate, Unfit> {
+fn inspect(host: u8, disks: &[&str], changes: &str) -> Result<Candidate, UnsuitableMachine> {
     let text = format!(
         "nix8s facts 1\n{changes}= os-release\n VARIANT_ID=installer\n= macs\n 02:00:00:00:00:{host:02x}\n= architecture\n x86_64\n\
          = interfaces\n eno1 kind card\n= firmware\n uefi\n= memory\n MemTotal: 16100000 kB\n\
@@ -62,8 +62,11 @@ fn shared_settings_go_into_a_template_and_the_configuration_is_valid() {
     ] {
         assert!(text.lines().any(|written| written == line), "{line} is missing in\n{text}");
     }
-    let loaded =
-        load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() }]);
+    let loaded = load(&[Source {
+        name: "nix8s.yaml".to_owned(),
+        at: DocumentPart::Document,
+        bytes: text.into_bytes(),
+    }]);
     assert_eq!(loaded.diagnostics, []);
 }
 
@@ -82,7 +85,7 @@ fn an_empty_disk_is_proposed_before_a_disk_with_windows_and_a_usb_stick_is_never
             .to_string()
             .starts_with("has no suitable disk, only Cruzer (31 GB USB, serial U1)")
     );
-    assert_eq!(list(&[]), Err(Unfit::NoDisk));
+    assert_eq!(list(&[]), Err(UnsuitableMachine::NoDisk));
 }
 
 #[test]
@@ -98,13 +101,13 @@ fn a_machine_in_use_or_with_an_unusual_network_is_refused() {
     let mark = r#"{"cluster":"prod","machine":"prod-w1","installation":"a"}"#;
     assert!(matches!(
         refusal(&format!("= os-release\n ID=nixos\n= mark\n {mark}\n")),
-        Unfit::OtherCluster { .. }
+        UnsuitableMachine::OtherCluster { .. }
     ));
-    assert_eq!(refusal("= os-release\n ID=debian\n= kubelet\n active\n"), Unfit::RunsKubernetes);
-    assert_eq!(refusal("= secure-boot\n 6 0 0 0 1\n"), Unfit::SecureBoot);
-    assert_eq!(refusal("= ip-addresses\n 2: eno1 inet 10.0.0.2/24\n"), Unfit::NotOwnAddress);
-    assert_eq!(refusal("= interfaces\n eno1 kind wlan\n"), Unfit::Wireless("eno1".to_owned()));
-    assert_eq!(refusal("= interfaces\n eno1 lower eth0\n"), Unfit::Layered("eno1".to_owned()));
+    assert_eq!(refusal("= os-release\n ID=debian\n= kubelet\n active\n"), UnsuitableMachine::RunsKubernetes);
+    assert_eq!(refusal("= secure-boot\n 6 0 0 0 1\n"), UnsuitableMachine::SecureBoot);
+    assert_eq!(refusal("= ip-addresses\n 2: eno1 inet 10.0.0.2/24\n"), UnsuitableMachine::NotOwnAddress);
+    assert_eq!(refusal("= interfaces\n eno1 kind wlan\n"), UnsuitableMachine::Wireless("eno1".to_owned()));
+    assert_eq!(refusal("= interfaces\n eno1 lower eth0\n"), UnsuitableMachine::Layered("eno1".to_owned()));
 }
 
 #[test]
@@ -122,10 +125,13 @@ fn erasure_is_offered_only_for_a_system_disk_that_belongs_to_no_cluster() {
         let text = format!(
             "clusters: {{ c: {{ distribution: k3s, version: '1.36', members: {{ a: {{ role: control-plane, ip: 192.168.1.11, {settings} }} }} }} }}"
         );
-        let fleet =
-            load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() }])
-                .fleet
-                .unwrap();
+        let fleet = load(&[Source {
+            name: "nix8s.yaml".to_owned(),
+            at: DocumentPart::Document,
+            bytes: text.into_bytes(),
+        }])
+        .fleet
+        .unwrap();
         let cluster = fleet.clusters.values().next().unwrap();
         may_offer_erasure(
             cluster,

@@ -7,13 +7,13 @@ use regex_lite::Regex;
 
 use super::Kind;
 use super::Metadata;
-use super::RETRY;
+use super::RETRY_ANNOTATION;
 
 /// How a command begins in a message.
-const COMMAND: &str = "`nix8s ";
+const COMMAND_PREFIX: &str = "`nix8s ";
 
 /// Patterns for advice about flags, each with the equivalent annotation or field.
-const FLAGS: [(&str, &str); 4] = [
+const FLAG_REPLACEMENTS: [(&str, &str); 4] = [
     (r" \(or `--erase all-new`\)", ""),
     (r"`--erase ([^`:]+):(foreign|all)`", "`nix8s.io/approve=erase-$2/$1`"),
     (r"`--erase ([^`:]+)`", "`nix8s.io/approve=erase/$1`"),
@@ -23,26 +23,29 @@ const FLAGS: [(&str, &str); 4] = [
     ),
 ];
 
-fn without_flags(message: &str) -> String {
-    static ALL: LazyLock<[(Regex, &str); FLAGS.len()]> =
-        LazyLock::new(|| FLAGS.map(|(flag, other)| (Regex::new(flag).expect("the tests compile it"), other)));
+fn replace_flags(message: &str) -> String {
+    static ALL: LazyLock<[(Regex, &str); FLAG_REPLACEMENTS.len()]> = LazyLock::new(|| {
+        FLAG_REPLACEMENTS.map(|(flag, other)| (Regex::new(flag).expect("the tests compile it"), other))
+    });
     ALL.iter().fold(message.to_owned(), |text, (flag, other)| flag.replace_all(&text, *other).into_owned())
 }
 
 /// Replaces the commands and flags in a message, which are between backticks, with their equivalents for this object.
 pub fn rewrite_for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
-    let object = kind.row().kind.to_lowercase();
+    let object = kind.names().kind.to_lowercase();
     let replaced = |part: &str| match part.split_once('`') {
         Some((command, rest)) if command.starts_with("node retry") => {
-            format!("`kubectl annotate --overwrite -n {namespace} {object} {name} {RETRY}=$(date +%s)`{rest}")
+            format!(
+                "`kubectl annotate --overwrite -n {namespace} {object} {name} {RETRY_ANNOTATION}=$(date +%s)`{rest}"
+            )
         }
         Some(_) if kind == Kind::KubernetesCluster => {
             format!("`nix8s operator exec -n {namespace} {name} -- {part}")
         }
-        Some(_) | None => format!("{COMMAND}{part}"),
+        Some(_) | None => format!("{COMMAND_PREFIX}{part}"),
     };
-    let message = without_flags(message);
-    let mut parts = message.split(COMMAND);
+    let message = replace_flags(message);
+    let mut parts = message.split(COMMAND_PREFIX);
     parts.next().into_iter().map(str::to_owned).chain(parts.map(replaced)).collect()
 }
 

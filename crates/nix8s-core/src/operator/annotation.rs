@@ -18,33 +18,34 @@ use crate::plan::Reason;
 use crate::plan::Wait;
 
 /// The annotation with the approvals, which are words separated by spaces or commas.
-pub const ANNOTATION: &str = "nix8s.io/approve";
+pub const APPROVE_ANNOTATION: &str = "nix8s.io/approve";
 
 /// The prefix of the word that approves destroying a cluster.
-const DESTROY: &str = "destroy/";
+const DESTROY_PREFIX: &str = "destroy/";
 
 /// For each approval word, how often the approved action had happened when the word was added. An approval is valid once: it is
 /// used up when the action happens again.
-pub type Before = BTreeMap<String, u32>;
+pub type ApprovalBaselines = BTreeMap<String, u32>;
 
 /// Returns the annotation without the approvals that are used up. `before` is stored with the cluster's state, and is updated to
 /// match the annotation.
 pub fn remove_used_words(
     annotations: &BTreeMap<String, String>,
-    before: &mut Before,
+    before: &mut ApprovalBaselines,
     history: &History,
 ) -> BTreeMap<String, String> {
-    let all: BTreeSet<&str> = list_words(annotations).collect();
+    let all: BTreeSet<&str> = list_approval_words(annotations).collect();
     before.retain(|word, _| all.contains(word.as_str()));
     for word in &all {
         before.entry((*word).to_owned()).or_insert_with(|| count_occurrences(word, history));
     }
-    let open: Vec<&str> = all.into_iter().filter(|word| !is_used(word, before[*word], history)).collect();
-    BTreeMap::from([(ANNOTATION.to_owned(), open.join(","))])
+    let open: Vec<&str> =
+        all.into_iter().filter(|word| !is_approval_used(word, before[*word], history)).collect();
+    BTreeMap::from([(APPROVE_ANNOTATION.to_owned(), open.join(","))])
 }
 
 /// Whether an approval is used up: the approved action has happened since the word was added.
-pub fn is_used(word: &str, before: u32, history: &History) -> bool {
+pub fn is_approval_used(word: &str, before: u32, history: &History) -> bool {
     count_occurrences(word, history) > before
 }
 
@@ -64,8 +65,8 @@ fn count_occurrences(word: &str, history: &History) -> u32 {
 /// Adds the approvals in the annotation to `approval`, and returns the words that are not valid approvals.
 pub fn grant_approvals(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
     let mut unknown = Vec::new();
-    for word in list_words(annotations)
-        .filter(|word| parse_lost_machine(word).is_none() && !word.starts_with(DESTROY))
+    for word in list_approval_words(annotations)
+        .filter(|word| parse_lost_machine(word).is_none() && !word.starts_with(DESTROY_PREFIX))
     {
         let Some((risk, machine, scope)) = parse_approval(word) else {
             unknown.push(word.to_owned());
@@ -82,7 +83,7 @@ pub fn grant_approvals(approval: &mut Approval, annotations: &BTreeMap<String, S
 }
 
 /// Whether `--unattended` may erase a machine: it has no Kubernetes data, and no installation of nix8s except a released installation.
-pub fn is_unused(probe: &Probe, status: &MachineStatus) -> bool {
+pub fn is_machine_unused(probe: &Probe, status: &MachineStatus) -> bool {
     let released = status.released_installation.as_ref();
     // An installer cannot read the mark on every disk.
     let is_released = probe.mark.as_ref().map_or_else(
@@ -109,7 +110,7 @@ pub fn grant_unattended(
     for name in unused {
         let is_new =
             history.machines.get(name).is_none_or(|it| it.provisioned.is_none() && it.joined.is_none());
-        if is_new && cluster.machines.get(name).is_some_and(|it| it.provisioner.is_by_anywhere()) {
+        if is_new && cluster.machines.get(name).is_some_and(|it| it.provisioner.uses_nixos_anywhere()) {
             approval.erase.entry(name.clone()).or_insert(EraseScope::Foreign);
             approval.approved.insert(name.clone(), Risk::Erases);
         }
@@ -119,16 +120,16 @@ pub fn grant_unattended(
 /// Returns the approval word that is still missing before a deleted cluster with machines is destroyed. Deletion alone is not
 /// enough, because objects are also deleted with their namespace or CRD, and by tools that prune.
 pub fn find_missing_destroy_approval(cluster: &KubernetesCluster) -> Option<String> {
-    let (status, word) = (&cluster.status, format!("{DESTROY}{}", cluster.metadata.name));
+    let (status, word) = (&cluster.status, format!("{DESTROY_PREFIX}{}", cluster.metadata.name));
     let has_machines = !(status.selected_control_plane_machines.is_empty()
         && status.selected_data_plane_machines.is_empty());
-    let is_approved = list_words(&cluster.metadata.annotations).any(|given| given == word);
-    (cluster.is_leaving() && has_machines && !is_approved).then_some(word)
+    let is_approved = list_approval_words(&cluster.metadata.annotations).any(|given| given == word);
+    (cluster.is_being_deleted() && has_machines && !is_approved).then_some(word)
 }
 
 /// Lists the machines that the annotation declares permanently lost (`lost/w3`). nix8s changes nothing on these machines.
 pub fn list_lost_machines(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
-    list_words(annotations).filter_map(parse_lost_machine).collect()
+    list_approval_words(annotations).filter_map(parse_lost_machine).collect()
 }
 
 fn parse_lost_machine(word: &str) -> Option<MachineName> {
@@ -136,8 +137,8 @@ fn parse_lost_machine(word: &str) -> Option<MachineName> {
 }
 
 /// The words of the annotation.
-pub fn list_words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
-    let text = annotations.get(ANNOTATION).map(String::as_str).unwrap_or_default();
+pub fn list_approval_words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+    let text = annotations.get(APPROVE_ANNOTATION).map(String::as_str).unwrap_or_default();
     text.split([',', ' ', '\n', '\t']).filter(|word| !word.is_empty())
 }
 
@@ -186,7 +187,8 @@ mod tests {
     fn granted(text: &str) -> (Approval, Vec<String>) {
         let mut approval =
             Approval { denied: [Risk::Interrupts, Risk::Removes].into(), ..Approval::default() };
-        let unknown = grant_approvals(&mut approval, &[(ANNOTATION.to_owned(), text.to_owned())].into());
+        let unknown =
+            grant_approvals(&mut approval, &[(APPROVE_ANNOTATION.to_owned(), text.to_owned())].into());
         (approval, unknown)
     }
 
@@ -203,10 +205,10 @@ mod tests {
 
     #[test]
     fn an_approval_to_erase_is_for_one_installation() {
-        let annotations = [(ANNOTATION.to_owned(), "erase/w3, interrupt/w3".to_owned())].into();
-        let (mut before, mut history) = (Before::new(), History::default());
-        let open = |before: &mut Before, history: &History| {
-            remove_used_words(&annotations, before, history)[ANNOTATION].clone()
+        let annotations = [(APPROVE_ANNOTATION.to_owned(), "erase/w3, interrupt/w3".to_owned())].into();
+        let (mut before, mut history) = (ApprovalBaselines::new(), History::default());
+        let open = |before: &mut ApprovalBaselines, history: &History| {
+            remove_used_words(&annotations, before, history)[APPROVE_ANNOTATION].clone()
         };
         assert_eq!(open(&mut before, &history), "erase/w3,interrupt/w3");
         let machine = history.machines.entry("w3".parse().unwrap()).or_default();
@@ -228,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_machine_that_is_gone_is_named_too() {
-        let annotations = [(ANNOTATION.to_owned(), "lost/w3,remove/w4".to_owned())].into();
+        let annotations = [(APPROVE_ANNOTATION.to_owned(), "lost/w3,remove/w4".to_owned())].into();
         assert_eq!(list_lost_machines(&annotations), ["w3".parse().unwrap()]);
         assert_eq!(granted("lost/w3").1, Vec::<String>::new());
     }

@@ -12,14 +12,14 @@ use super::machine::Selector;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Claim {
     /// The machines that are chosen as control planes, beginning with the first server.
-    pub control_planes: Chosen,
+    pub control_planes: ChosenMachines,
     /// The machines that are chosen as workers.
-    pub workers: Chosen,
+    pub workers: ChosenMachines,
 }
 
 /// The machines for one role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Chosen {
+pub struct ChosenMachines {
     /// The names of the machines, in the order in which they were chosen.
     pub machines: Vec<String>,
     /// The desired number of machines.
@@ -30,8 +30,8 @@ pub struct Chosen {
 
 impl Claim {
     /// Creates the claim that keeps a cluster's current machines, regardless of its spec.
-    pub fn unchanged(status: &KubernetesClusterStatus) -> Self {
-        let of = |machines: &[String]| Chosen {
+    pub fn from_status(status: &KubernetesClusterStatus) -> Self {
+        let of = |machines: &[String]| ChosenMachines {
             machines: machines.to_vec(),
             wanted: machines.len(),
             lacks: Vec::new(),
@@ -47,7 +47,7 @@ impl Claim {
 }
 
 /// The machines that a spec requests for one role.
-struct Wanted<'a> {
+struct RoleRequest<'a> {
     named: &'a [String],
     selector: Option<&'a Selector>,
     count: usize,
@@ -80,13 +80,13 @@ pub fn assign_machines(
     let mut claims = BTreeMap::new();
     for cluster in order {
         let (spec, status, name) = (&cluster.spec, &cluster.status, &cluster.metadata.name);
-        if cluster.is_leaving() || cluster.spec.paused || cluster.is_paused() {
-            claims.insert(name.clone(), Claim::unchanged(status));
+        if cluster.is_being_deleted() || cluster.spec.paused || cluster.is_paused() {
+            claims.insert(name.clone(), Claim::from_status(status));
             continue;
         }
         let (control, data) = (&spec.control_plane, &spec.data_plane);
-        let control_planes = choose(
-            &Wanted {
+        let control_planes = choose_machines(
+            &RoleRequest {
                 named: &control.machines,
                 selector: control.machine_selector.as_ref(),
                 count: control.count.unwrap_or(1).max(1) as usize,
@@ -94,10 +94,10 @@ pub fn assign_machines(
                 others: status.selected_data_plane_machines.iter().chain(&data.machines).collect(),
                 together: true,
             },
-            &View { cluster: name, machines, busy, owners: &owners },
+            &MachinePool { cluster: name, machines, busy, owners: &owners },
         );
-        let workers = choose(
-            &Wanted {
+        let workers = choose_machines(
+            &RoleRequest {
                 named: &data.machines,
                 selector: data.machine_selector.as_ref(),
                 count: data.count.unwrap_or(0) as usize,
@@ -105,7 +105,7 @@ pub fn assign_machines(
                 others: control_planes.machines.iter().chain(&control.machines).collect(),
                 together: false,
             },
-            &View { cluster: name, machines, busy, owners: &owners },
+            &MachinePool { cluster: name, machines, busy, owners: &owners },
         );
         let claim = Claim { control_planes, workers };
         owners.extend(claim.machines().map(|machine| (machine.clone(), name.clone())));
@@ -115,16 +115,16 @@ pub fn assign_machines(
 }
 
 /// The machines and their owners at the time when a cluster chooses its machines.
-struct View<'a> {
+struct MachinePool<'a> {
     cluster: &'a str,
     machines: &'a BTreeMap<String, Machine>,
     busy: &'a BTreeSet<String>,
     owners: &'a BTreeMap<String, String>,
 }
 
-impl View<'_> {
+impl MachinePool<'_> {
     /// Whether the cluster already has this machine. A cluster keeps its machines, even if it could not claim them now.
-    fn has(&self, name: &str) -> bool {
+    fn owns_machine(&self, name: &str) -> bool {
         self.owners.get(name).is_some_and(|owner| owner == self.cluster)
     }
 
@@ -142,7 +142,7 @@ impl View<'_> {
         if self.busy.contains(name) {
             return Some(format!("{name} already has a NixosConfiguration"));
         }
-        if machine.is_leaving() {
+        if machine.is_being_deleted() {
             return Some(format!("{name} is being deleted"));
         }
         (!machine.status.discoverable)
@@ -151,7 +151,7 @@ impl View<'_> {
 
     /// Whether a machine is a recent member of the cluster: the machine has not left yet, or the KubernetesCluster was restored
     /// without its status.
-    fn has_lately(&self, machine: &Machine) -> bool {
+    fn is_recent_member(&self, machine: &Machine) -> bool {
         [&machine.status.claimed_by, &machine.status.installed_for]
             .iter()
             .any(|it| it.as_deref() == Some(self.cluster))
@@ -161,21 +161,21 @@ impl View<'_> {
     fn is_free(&self, name: &str, machine: &Machine, selector: Option<&Selector>) -> bool {
         selector.is_none_or(|selector| selector.matches(&machine.metadata.labels))
             && !machine.is_paused()
-            && (!machine.status.has_configuration || self.has_lately(machine))
+            && (!machine.status.has_configuration || self.is_recent_member(machine))
             && !self.owners.contains_key(name)
             && self.find_obstacle(name).is_none()
     }
 }
 
-fn choose(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
+fn choose_machines(wanted: &RoleRequest<'_>, view: &MachinePool<'_>) -> ChosenMachines {
     if wanted.named.is_empty() { choose_by_count(wanted, view) } else { choose_by_name(wanted, view) }
 }
 
-fn choose_by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
-    let mut chosen = Chosen::default();
+fn choose_by_name(wanted: &RoleRequest<'_>, view: &MachinePool<'_>) -> ChosenMachines {
+    let mut chosen = ChosenMachines::default();
     let mut seen = BTreeSet::new();
     for name in wanted.named.iter().filter(|name| seen.insert(*name)) {
-        let is_kept = wanted.before.contains(name) && view.has(name);
+        let is_kept = wanted.before.contains(name) && view.owns_machine(name);
         match view.find_obstacle(name).filter(|_| !is_kept) {
             None => chosen.machines.push(name.clone()),
             Some(why) => chosen.lacks.push(why),
@@ -189,17 +189,17 @@ fn choose_by_name(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     chosen
 }
 
-fn choose_by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
+fn choose_by_count(wanted: &RoleRequest<'_>, view: &MachinePool<'_>) -> ChosenMachines {
     // Machines whose object is being deleted leave in any case. Among the others, the newest members leave first.
-    let is_deleted = |name: &String| view.machines.get(name).is_some_and(Machine::is_leaving);
+    let is_deleted = |name: &String| view.machines.get(name).is_some_and(Machine::is_being_deleted);
     let stay = |name: &&String| {
         !wanted.others.contains(name)
             && !is_deleted(name)
-            && (view.has(name) || view.find_obstacle(name).is_none())
+            && (view.owns_machine(name) || view.find_obstacle(name).is_none())
     };
     let mut machines: Vec<String> = wanted.before.iter().filter(stay).take(wanted.count).cloned().collect();
     if machines.len() == wanted.count {
-        return Chosen { machines, wanted: wanted.count, lacks: Vec::new() };
+        return ChosenMachines { machines, wanted: wanted.count, lacks: Vec::new() };
     }
     let free = view.machines.iter().filter(|(name, machine)| {
         !machines.contains(name)
@@ -208,7 +208,7 @@ fn choose_by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     });
     let more = wanted.count - machines.len();
     // Former members come first.
-    let (lately, others): (Vec<_>, Vec<_>) = free.partition(|(_, machine)| view.has_lately(machine));
+    let (lately, others): (Vec<_>, Vec<_>) = free.partition(|(_, machine)| view.is_recent_member(machine));
     let new: Vec<String> =
         lately.into_iter().chain(others).map(|(name, _)| name.clone()).take(more).collect();
     let mut lacks = Vec::new();
@@ -224,7 +224,7 @@ fn choose_by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     } else {
         machines = wanted.before.to_vec();
     }
-    Chosen { machines, wanted: wanted.count, lacks }
+    ChosenMachines { machines, wanted: wanted.count, lacks }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use super::machine::MachineSpec;
 use super::pod;
 use crate::export::nix;
 use crate::input;
-use crate::input::At;
+use crate::input::DocumentPart;
 use crate::input::Source;
 use crate::setting::form;
 use crate::setting::form::Form;
@@ -46,7 +46,7 @@ impl fmt::Display for Refusal {
 
 /// The subdirectory of the project directory that holds the private keys of machines. All other files in this subdirectory are
 /// deleted, so it has a name that repositories do not use.
-pub const KEYS: &str = "nix8s.keys";
+pub const KEYS_DIRECTORY: &str = "nix8s.keys";
 
 /// Converts a cluster to the document that nix8s.yaml would hold. `base` is the configuration from the cluster's flake, if there
 /// is one.
@@ -65,7 +65,7 @@ pub fn build_cluster_document(
     let mut written = cluster.spec.configuration.clone();
     if written.contains_key("clusters") {
         let message = "put this cluster's settings under `cluster`, and create a KubernetesCluster for each other cluster";
-        refusals.push(Refusal::own("spec.configuration.clusters", message));
+        refusals.push(Refusal::new("spec.configuration.clusters", message));
     }
     let settings = written.remove("cluster").unwrap_or_else(|| json!({}));
     let is_own = base.is_none();
@@ -80,17 +80,17 @@ pub fn build_cluster_document(
     let described =
         document["clusters"][name].as_object_mut().and_then(|settings| settings.remove("members"));
     let described = described.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
-    let key_of = |machine: &str| member_key(&described, name, machine);
+    let key_of = |machine: &str| find_member_key(&described, name, machine);
     let mut members = Map::new();
     let roles = [("control-plane", &claim.control_planes), ("worker", &claim.workers)];
     for (role, chosen) in roles {
         for name in &chosen.machines {
             let Some(machine) = machines.get(name) else {
                 // A deleted cluster does not need the object: the cluster's state still has the machine's SSH settings.
-                if !cluster.is_leaving() {
+                if !cluster.is_being_deleted() {
                     let message = "this machine is still in the cluster, but its Machine object is gone: create the object again. \
                                    To remove the machine, delete the object afterwards";
-                    let refusal = Refusal::own("metadata.name", message);
+                    let refusal = Refusal::new("metadata.name", message);
                     refusals.push(Refusal { object: Some(format!("Machine {name}")), ..refusal });
                 }
                 continue;
@@ -120,7 +120,7 @@ pub fn build_cluster_document(
 }
 
 /// Finds the key of a machine in a configuration's `members`. Falls back to the machine's name.
-fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> String {
+fn find_member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> String {
     let is_it = |(key, member): &(&String, &Value)| match member["name"].as_str() {
         Some(name) => name == machine,
         None => format!("{cluster}-{key}") == machine,
@@ -130,7 +130,7 @@ fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> Str
 }
 
 /// Removes `secrets.file` and `secrets.provider` from a cluster's settings, because the operator has its own file and key.
-pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
+pub(super) fn remove_secret_storage_settings(settings: &mut Value) {
     if let Some(secrets) = settings.get_mut("secrets").and_then(Value::as_object_mut) {
         secrets.retain(|key, _| !["file", "provider"].contains(&key.as_str()));
     }
@@ -138,24 +138,24 @@ pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
 
 /// Adds the operator's defaults to a document, and returns the document if it is valid.
 pub(super) fn validate_document(mut document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
-    leave_secrets_to_operator(&mut document["clusters"][name]);
+    remove_secret_storage_settings(&mut document["clusters"][name]);
     // The operator cannot prompt a user, so interruptions wait for the approval annotation, unless `policy` allows them.
     let mut with_defaults = json!({ "policy": { "interrupt": false } });
     merge_into(&mut with_defaults, document);
     let document = with_defaults;
     let bytes = document.to_string().into_bytes();
-    let loaded = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
+    let loaded = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes }]);
     let problems = loaded.diagnostics.iter().filter(|problem| problem.severity == Severity::Error);
     let mut refusals: Vec<Refusal> = problems.map(|problem| convert_to_refusal(problem, name)).collect();
     let made = loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values());
     refusals.extend(
         made.flat_map(|cluster| pod::check_forbidden_settings(cluster))
-            .map(|message| Refusal::own("spec.configuration", message)),
+            .map(|message| Refusal::new("spec.configuration", message)),
     );
     if refusals.is_empty() { Ok(document) } else { Err(refusals) }
 }
 
-/// Builds the document with which machines are only observed: a cluster named [`INVENTORY`], in which no machine has a role.
+/// Builds the document with which machines are only observed: a cluster named [`INVENTORY_CLUSTER`], in which no machine has a role.
 /// Machines with invalid values are left out, and are returned with their errors.
 pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<String, Vec<Refusal>>) {
     let (mut members, mut left_out) = (Map::new(), BTreeMap::new());
@@ -164,11 +164,11 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
         let mut refusals = check_machine_spec(name, &machine.spec);
         let address = machine.spec.ip_address.as_ref().or(machine.spec.hostname.as_ref());
         match address {
-            None => refusals.push(Refusal::own("spec.ipAddress", "set either ipAddress or hostname")),
+            None => refusals.push(Refusal::new("spec.ipAddress", "set either ipAddress or hostname")),
             Some(address) => {
                 if let Some(other) = taken.get(address) {
                     let message = format!("the Machine {other} already has the address {address}");
-                    refusals.push(Refusal::own("spec.ipAddress", message));
+                    refusals.push(Refusal::new("spec.ipAddress", message));
                 }
                 taken.entry(address.clone()).or_insert(name);
             }
@@ -181,7 +181,7 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
         // A mistake in one machine must not prevent the observation of the other machines.
         if refusals.is_empty() && has_settings {
             refusals.extend(
-                validate_document(build_inventory_document(&json!({ name: member })), INVENTORY)
+                validate_document(build_inventory_document(&json!({ name: member })), INVENTORY_CLUSTER)
                     .err()
                     .unwrap_or_default(),
             );
@@ -197,11 +197,11 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
 }
 
 fn build_inventory_document(members: &Value) -> Value {
-    json!({ "clusters": { INVENTORY: { "members": members } }, "provisioning": { "manual": {} } })
+    json!({ "clusters": { INVENTORY_CLUSTER: { "members": members } }, "provisioning": { "manual": {} } })
 }
 
 /// The name of the pseudo-cluster through which all machines of a namespace are observed.
-pub const INVENTORY: &str = "inventory";
+pub const INVENTORY_CLUSTER: &str = "inventory";
 
 /// The file `cluster.nix` for a flake: names and addresses by role, as the NICO operator's flakes read them.
 pub fn render_cluster_nix(
@@ -257,7 +257,7 @@ pub fn release_members(document: &mut Value, cluster: &str) {
 
 impl Refusal {
     /// Creates a refusal for a field of the object that is being converted.
-    pub fn own(path: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(path: impl Into<String>, message: impl Into<String>) -> Self {
         Self { object: None, path: path.into(), message: message.into() }
     }
 }
@@ -265,7 +265,7 @@ impl Refusal {
 pub(super) fn check_form(form: &Form, text: &str, path: &str, refusals: &mut Vec<Refusal>) {
     if (form.check)(text).is_err() {
         let shown: String = text.chars().take(80).collect();
-        refusals.push(Refusal::own(path, format!("{shown:?} is not {}", form.what)));
+        refusals.push(Refusal::new(path, format!("{shown:?} is not {}", form.what)));
     }
 }
 
@@ -311,12 +311,12 @@ pub(super) fn build_member(name: &str, spec: &MachineSpec) -> Map<String, Value>
         merge_into(&mut member, json!({ "ssh": { "sudo": "passwordless" } }));
     }
     if spec.ssh_key_secret_ref.is_some() {
-        merge_into(&mut member, json!({ "ssh": { "keyFile": format!("./{KEYS}/{name}") } }));
+        merge_into(&mut member, json!({ "ssh": { "keyFile": format!("./{KEYS_DIRECTORY}/{name}") } }));
     }
     if spec.ssh_password_secret_ref.is_some() {
         merge_into(
             &mut member,
-            json!({ "ssh": { "passwordFile": format!("./{KEYS}/{}", format_password_file_name(name)) } }),
+            json!({ "ssh": { "passwordFile": format!("./{KEYS_DIRECTORY}/{}", format_password_file_name(name)) } }),
         );
     }
     if let Some(mac) = &spec.mac_address {
@@ -336,13 +336,13 @@ pub fn format_password_file_name(machine: &str) -> String {
 /// Sets the system disk of a member without disk settings to the disk that was chosen when the machine first answered.
 pub(super) fn set_default_disk(member: &mut Map<String, Value>, machine: &Machine) {
     let says = ["install", "disko", "node"].iter().any(|key| member.contains_key(*key));
-    if let Some(disk) = machine.status.hardware_facts.get(SYSTEM_DISK).filter(|_| !says) {
+    if let Some(disk) = machine.status.hardware_facts.get(SYSTEM_DISK_FACT).filter(|_| !says) {
         member.insert("install".to_owned(), json!({ "disk": disk }));
     }
 }
 
 /// The key in `status.hardwareFacts` that names the system disk.
-pub const SYSTEM_DISK: &str = "systemDisk";
+pub const SYSTEM_DISK_FACT: &str = "systemDisk";
 
 /// Converts a diagnostic of the document to a refusal for the resource field that the value came from.
 fn convert_to_refusal(problem: &Diagnostic, cluster: &str) -> Refusal {
@@ -363,13 +363,13 @@ fn convert_to_refusal(problem: &Diagnostic, cluster: &str) -> Refusal {
         rest.is_empty().then(String::new).or_else(|| rest.strip_prefix('.').map(str::to_owned))
     };
     let Some(rest) = below(&problem.path, &format!("clusters.{cluster}")) else {
-        return Refusal::own(
+        return Refusal::new(
             join_path("spec.configuration", &problem.path),
             message.replace("clusters.NAME.", "cluster."),
         );
     };
     let Some(member) = below(&rest, "members").filter(|member| !member.is_empty()) else {
-        return Refusal::own(join_path("spec.configuration.cluster", &rest), message);
+        return Refusal::new(join_path("spec.configuration.cluster", &rest), message);
     };
     let (name, key) = member.split_once('.').unwrap_or((&member, ""));
     let field = FIELDS.iter().find(|(from, _)| *from == key).map(|(_, field)| (*field).to_owned());

@@ -13,7 +13,7 @@ use super::VERSION;
 use super::claim::assign_machines;
 use super::convert;
 use crate::input;
-use crate::input::At;
+use crate::input::DocumentPart;
 use crate::input::Source;
 use crate::model::Cluster;
 use crate::model::Machine;
@@ -34,7 +34,7 @@ pub struct Destination<'a> {
 
 /// The resources that describe a cluster.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Described {
+pub struct ClusterResources {
     /// The Machine objects.
     pub machines: Vec<Value>,
     /// The KubernetesCluster object, which lists the machines by name.
@@ -45,7 +45,7 @@ pub struct Described {
 
 /// Why resources cannot describe a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unfit {
+pub enum NotConvertible {
     /// These keys name files, and there is no repository.
     Files(Vec<String>),
     /// The operator would refuse or change the cluster, for these reasons.
@@ -65,7 +65,7 @@ pub fn build_resources(
     document: &Value,
     cluster: &Cluster,
     to: &Destination<'_>,
-) -> Result<Described, Unfit> {
+) -> Result<ClusterResources, NotConvertible> {
     let name = cluster.name.as_str();
     let mut spec = match to.repository {
         Some(repository) => repository.clone(),
@@ -79,45 +79,50 @@ pub fn build_resources(
     spec["controlPlane"] = json!({ "machines": control_planes });
     spec["dataPlane"] = json!({ "machines": workers });
     let machine = |machine: &&Machine| {
-        object(Kind::Machine, machine.name.as_str(), to.namespace, &build_machine_spec(cluster, machine, to))
+        build_resource(
+            Kind::Machine,
+            machine.name.as_str(),
+            to.namespace,
+            &build_machine_spec(cluster, machine, to),
+        )
     };
-    let described = Described {
+    let described = ClusterResources {
         machines: all.iter().map(machine).collect(),
-        cluster: object(Kind::KubernetesCluster, name, to.namespace, &spec),
+        cluster: build_resource(Kind::KubernetesCluster, name, to.namespace, &spec),
         status: json!({ "selectedControlPlaneMachines": control_planes, "selectedDataPlaneMachines": workers }),
     };
     let differences = list_differences(&described, cluster, to.repository.map(|_| document.clone()));
-    if differences.is_empty() { Ok(described) } else { Err(Unfit::Differs(differences)) }
+    if differences.is_empty() { Ok(described) } else { Err(NotConvertible::Differs(differences)) }
 }
 
 /// The configuration of one cluster, as `spec.configuration` has it.
-fn extract_configuration(document: &Value, name: &str) -> Result<Value, Unfit> {
+fn extract_configuration(document: &Value, name: &str) -> Result<Value, NotConvertible> {
     let mut configuration = document.clone();
     let clusters = configuration.as_object_mut().and_then(|all| all.remove("clusters")).unwrap_or_default();
     let mut settings = clusters[name].clone();
-    convert::leave_secrets_to_operator(&mut settings);
+    convert::remove_secret_storage_settings(&mut settings);
     let mut files = Vec::new();
     for (value, path) in [(&mut configuration, String::new()), (&mut settings, format!("clusters.{name}"))] {
-        take_files(value, &path, &mut files);
+        collect_file_settings(value, &path, &mut files);
     }
     configuration["cluster"] = settings;
-    if files.is_empty() { Ok(configuration) } else { Err(Unfit::Files(files)) }
+    if files.is_empty() { Ok(configuration) } else { Err(NotConvertible::Files(files)) }
 }
 
 /// Removes `ssh.keyFile` and `ssh.passwordFile`, because machines accept the deploy key, and adds all other keys with a relative
 /// path to `files`.
-fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
+fn collect_file_settings(value: &mut Value, path: &str, files: &mut Vec<String>) {
     match value {
         Value::String(text) if text.starts_with("./") || text.starts_with("../") => {
             files.push(path.to_owned());
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| take_files(item, path, files)),
+        Value::Array(items) => items.iter_mut().for_each(|item| collect_file_settings(item, path, files)),
         Value::Object(map) => {
             if path.ends_with(".ssh") {
                 map.retain(|key, _| key != "keyFile" && key != "passwordFile");
             }
             for (key, value) in map {
-                take_files(value, format!("{path}.{key}").trim_start_matches('.'), files);
+                collect_file_settings(value, format!("{path}.{key}").trim_start_matches('.'), files);
             }
         }
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -145,7 +150,7 @@ fn build_machine_spec(cluster: &Cluster, machine: &Machine, to: &Destination<'_>
 
 /// Lists the differences between `cluster` and the cluster that the operator derives from the resources, apart from SSH
 /// credentials and the storage of secrets.
-fn list_differences(described: &Described, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
+fn list_differences(described: &ClusterResources, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
     let machines =
         described.machines.iter().filter_map(|it| serde_json::from_value::<super::Machine>(it.clone()).ok());
     let machines = machines.map(|machine| (machine.metadata.name.clone(), machine)).collect();
@@ -158,7 +163,8 @@ fn list_differences(described: &Described, cluster: &Cluster, base: Option<Value
         Ok(document) => document.to_string().into_bytes(),
         Err(refusals) => return refusals.iter().map(ToString::to_string).collect(),
     };
-    let fleet = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]).fleet;
+    let fleet =
+        input::load(&[Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes }]).fleet;
     let after = fleet.and_then(|mut fleet| fleet.clusters.remove(&cluster.name));
     let comparable = |machine: &Machine| {
         let mut machine = machine.clone();
@@ -179,8 +185,8 @@ fn list_differences(described: &Described, cluster: &Cluster, base: Option<Value
     cluster.machines.values().filter_map(|machine| differs(machine)).collect()
 }
 
-fn object(kind: Kind, name: &str, namespace: &str, spec: &Value) -> Value {
-    let row = kind.row();
+fn build_resource(kind: Kind, name: &str, namespace: &str, spec: &Value) -> Value {
+    let row = kind.names();
     json!({
         "apiVersion": format!("{}/{VERSION}", row.group),
         "kind": row.kind,

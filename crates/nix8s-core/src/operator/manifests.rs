@@ -24,39 +24,39 @@ pub struct Settings {
 }
 
 /// The name of every object of the operator.
-pub const NAME: &str = "nix8s-operator";
+pub const OPERATOR_NAME: &str = "nix8s-operator";
 
 /// The port for health checks.
-pub const HEALTH: u16 = 8080;
+pub const HEALTH_PORT: u16 = 8080;
 
 /// The port for metrics.
-pub const METRICS: u16 = 8000;
+pub const METRICS_PORT: u16 = 8000;
 
 /// The unprivileged user in the image.
-const USER: u32 = 65532;
+const USER_ID: u32 = 65532;
 
 /// Every object, in the order in which they can be applied.
 pub fn build_objects(settings: &Settings) -> Vec<Value> {
     let definitions = Kind::ALL.map(schema::build_crd);
     let rights = settings.watched.iter().flat_map(|namespace| build_role_and_binding(settings, namespace));
     let own = [
-        object("v1", "Namespace", &settings.namespace, None, json!({})),
-        object("v1", "ServiceAccount", NAME, Some(&settings.namespace), json!({})),
+        build_object("v1", "Namespace", &settings.namespace, None, json!({})),
+        build_object("v1", "ServiceAccount", OPERATOR_NAME, Some(&settings.namespace), json!({})),
     ];
     let program = [
-        leases(settings),
-        binding(settings, &settings.namespace, LEASES),
-        deployment(settings),
-        service(settings),
+        build_leader_role(settings),
+        build_role_binding(settings, &settings.namespace, LEADER_ROLE),
+        build_deployment(settings),
+        build_service(settings),
     ];
     definitions.into_iter().chain(own).chain(rights).chain(program).collect()
 }
 
 /// The role for leader election.
-const LEASES: &str = "nix8s-operator-leader";
+const LEADER_ROLE: &str = "nix8s-operator-leader";
 
-fn object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Value) -> Value {
-    let labels = json!({ "app.kubernetes.io/name": NAME, "app.kubernetes.io/part-of": "nix8s" });
+fn build_object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Value) -> Value {
+    let labels = json!({ "app.kubernetes.io/name": OPERATOR_NAME, "app.kubernetes.io/part-of": "nix8s" });
     let mut object =
         json!({ "apiVersion": api, "kind": kind, "metadata": { "name": name, "labels": labels } });
     if let Some(namespace) = namespace {
@@ -70,10 +70,10 @@ fn object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Valu
 
 /// Builds the operator's permissions for one watched namespace. The operator reads Secrets by name, and cannot list them.
 pub fn build_role_and_binding(settings: &Settings, namespace: &str) -> [Value; 2] {
-    let [machines, configurations, clusters] = Kind::ALL.map(Kind::row);
+    let [machines, configurations, clusters] = Kind::ALL.map(Kind::names);
     let rule = |group: &str, resources: &[String], verbs: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": verbs });
-    let status = |row: super::ResourceRow| format!("{}/status", row.plural);
-    let finalizers = |row: super::ResourceRow| format!("{}/finalizers", row.plural);
+    let status = |row: super::ResourceNames| format!("{}/status", row.plural);
+    let finalizers = |row: super::ResourceNames| format!("{}/finalizers", row.plural);
     let all = [machines, configurations].map(|row| row.plural.to_owned());
     let rules = json!([
         rule(machines.group, &all, &["get", "list", "watch", "patch"]),
@@ -86,34 +86,39 @@ pub fn build_role_and_binding(settings: &Settings, namespace: &str) -> [Value; 2
         rule("", &["secrets".to_owned()], &["get", "create", "update", "patch"]),
         rule("events.k8s.io", &["events".to_owned()], &["create"]),
     ]);
-    let role =
-        object("rbac.authorization.k8s.io/v1", "Role", NAME, Some(namespace), json!({ "rules": rules }));
-    [role, binding(settings, namespace, NAME)]
+    let role = build_object(
+        "rbac.authorization.k8s.io/v1",
+        "Role",
+        OPERATOR_NAME,
+        Some(namespace),
+        json!({ "rules": rules }),
+    );
+    [role, build_role_binding(settings, namespace, OPERATOR_NAME)]
 }
 
-fn leases(settings: &Settings) -> Value {
+fn build_leader_role(settings: &Settings) -> Value {
     let rules = json!([
         { "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"] },
-        { "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [NAME], "verbs": ["get", "update"] },
+        { "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": [OPERATOR_NAME], "verbs": ["get", "update"] },
     ]);
     let more = json!({ "rules": rules });
-    object("rbac.authorization.k8s.io/v1", "Role", LEASES, Some(&settings.namespace), more)
+    build_object("rbac.authorization.k8s.io/v1", "Role", LEADER_ROLE, Some(&settings.namespace), more)
 }
 
-fn binding(settings: &Settings, namespace: &str, role: &str) -> Value {
+fn build_role_binding(settings: &Settings, namespace: &str, role: &str) -> Value {
     let more = json!({
         "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": role },
-        "subjects": [{ "kind": "ServiceAccount", "name": NAME, "namespace": settings.namespace }],
+        "subjects": [{ "kind": "ServiceAccount", "name": OPERATOR_NAME, "namespace": settings.namespace }],
     });
-    object("rbac.authorization.k8s.io/v1", "RoleBinding", role, Some(namespace), more)
+    build_object("rbac.authorization.k8s.io/v1", "RoleBinding", role, Some(namespace), more)
 }
 
-fn deployment(settings: &Settings) -> Value {
+fn build_deployment(settings: &Settings) -> Value {
     let mut arguments = ["operator", "run", "--collect-garbage=24h"].map(str::to_owned).to_vec();
     arguments.extend(settings.watched.iter().map(|namespace| format!("--watch={namespace}")));
     arguments.extend(settings.git_repo.iter().map(|repo| format!("--default-git-repo={repo}")));
     arguments.extend(settings.unattended.then(|| "--unattended".to_owned()));
-    arguments.extend([format!("--health=[::]:{HEALTH}"), format!("--metrics=[::]:{METRICS}")]);
+    arguments.extend([format!("--health=[::]:{HEALTH_PORT}"), format!("--metrics=[::]:{METRICS_PORT}")]);
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
     let probe = |path: &str, failures: u32| json!({ "httpGet": { "path": path, "port": "health" }, "periodSeconds": 10, "failureThreshold": failures });
@@ -128,8 +133,8 @@ fn deployment(settings: &Settings) -> Value {
             { "name": "NIX8S_STATE_DIR", "value": "/data/state" },
         ],
         "ports": [
-            { "name": "health", "containerPort": HEALTH },
-            { "name": "metrics", "containerPort": METRICS },
+            { "name": "health", "containerPort": HEALTH_PORT },
+            { "name": "metrics", "containerPort": METRICS_PORT },
         ],
         "livenessProbe": probe("/healthz", 6),
         "readinessProbe": probe("/readyz", 1),
@@ -145,9 +150,9 @@ fn deployment(settings: &Settings) -> Value {
             { "name": "tmp", "mountPath": "/tmp" },
         ],
     });
-    let labels = json!({ "app.kubernetes.io/name": NAME });
+    let labels = json!({ "app.kubernetes.io/name": OPERATOR_NAME });
     let pod = json!({
-        "serviceAccountName": NAME,
+        "serviceAccountName": OPERATOR_NAME,
         // The operator finishes running steps before it exits, and an installation takes a while.
         "terminationGracePeriodSeconds": 900,
         // The pause container then reaps the connection processes that ssh leaves in the background.
@@ -155,8 +160,8 @@ fn deployment(settings: &Settings) -> Value {
         // No fsGroup: directories would be setgid, which Nix does not allow in builds.
         "securityContext": {
             "runAsNonRoot": true,
-            "runAsUser": USER,
-            "runAsGroup": USER,
+            "runAsUser": USER_ID,
+            "runAsGroup": USER_ID,
             "seccompProfile": { "type": "RuntimeDefault" },
         },
         // A standby replica is of little use on the leader's node. A cluster with one node still runs all replicas.
@@ -179,15 +184,15 @@ fn deployment(settings: &Settings) -> Value {
         "selector": { "matchLabels": labels },
         "template": { "metadata": { "labels": labels }, "spec": pod },
     });
-    object("apps/v1", "Deployment", NAME, Some(&settings.namespace), json!({ "spec": spec }))
+    build_object("apps/v1", "Deployment", OPERATOR_NAME, Some(&settings.namespace), json!({ "spec": spec }))
 }
 
-fn service(settings: &Settings) -> Value {
+fn build_service(settings: &Settings) -> Value {
     let spec = json!({
-        "selector": { "app.kubernetes.io/name": NAME },
-        "ports": [{ "name": "metrics", "port": METRICS, "targetPort": "metrics" }],
+        "selector": { "app.kubernetes.io/name": OPERATOR_NAME },
+        "ports": [{ "name": "metrics", "port": METRICS_PORT, "targetPort": "metrics" }],
     });
-    object("v1", "Service", NAME, Some(&settings.namespace), json!({ "spec": spec }))
+    build_object("v1", "Service", OPERATOR_NAME, Some(&settings.namespace), json!({ "spec": spec }))
 }
 
 /// Wraps objects in a Kubernetes `List`, which kubectl reads as one document.

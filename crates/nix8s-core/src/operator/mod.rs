@@ -43,20 +43,20 @@ pub const MANAGER: &str = "nix8s-operator";
 pub const FINALIZER: &str = "nix8s.io/machines";
 
 /// The finalizer of a Machine that a cluster has claimed. The object stays until the machine has left the cluster.
-pub const CLAIMED: &str = "nix8s.io/cluster";
+pub const CLAIM_FINALIZER: &str = "nix8s.io/cluster";
 
 /// The finalizer that the NICO and NIO operators left on their objects. Those operators no longer run, so nix8s removes the
 /// finalizer.
 const FORMER_FINALIZER: &str = "kopf.zalando.org/KopfFinalizerMarker";
 
 /// The annotation that pauses an object of any kind, unless its value is `false`.
-pub const PAUSED: &str = "nix8s.io/paused";
+pub const PAUSE_ANNOTATION: &str = "nix8s.io/paused";
 
 /// The annotation that pauses a cluster while `nix8s operator exec` uses the cluster's state. The value identifies that process.
-pub const EXEC: &str = "nix8s.io/exec";
+pub const EXEC_ANNOTATION: &str = "nix8s.io/exec";
 
 /// The annotation that retries failed steps each time its value changes.
-pub const RETRY: &str = "nix8s.io/retry";
+pub const RETRY_ANNOTATION: &str = "nix8s.io/retry";
 
 /// The label with the cluster that a NixosConfiguration belongs to.
 pub const CLUSTER_LABEL: &str = "nico.homystack.com/cluster";
@@ -77,7 +77,7 @@ pub enum Kind {
 
 /// The API group and the names of a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ResourceRow {
+pub struct ResourceNames {
     /// The API group.
     pub group: &'static str,
     /// The name of the kind.
@@ -91,15 +91,17 @@ impl Kind {
     pub const ALL: [Self; 3] = [Self::Machine, Self::NixosConfiguration, Self::KubernetesCluster];
 
     /// The API group and the names of this kind.
-    pub fn row(self) -> ResourceRow {
+    pub fn names(self) -> ResourceNames {
         match self {
-            Self::Machine => ResourceRow { group: "nio.homystack.com", kind: "Machine", plural: "machines" },
-            Self::NixosConfiguration => ResourceRow {
+            Self::Machine => {
+                ResourceNames { group: "nio.homystack.com", kind: "Machine", plural: "machines" }
+            }
+            Self::NixosConfiguration => ResourceNames {
                 group: "nio.homystack.com",
                 kind: "NixosConfiguration",
                 plural: "nixosconfigurations",
             },
-            Self::KubernetesCluster => ResourceRow {
+            Self::KubernetesCluster => ResourceNames {
                 group: "nico.homystack.com",
                 kind: "KubernetesCluster",
                 plural: "kubernetesclusters",
@@ -162,14 +164,15 @@ pub struct Resource<S, T> {
 
 impl<S, T> Resource<S, T> {
     /// Whether the object is being deleted.
-    pub fn is_leaving(&self) -> bool {
+    pub fn is_being_deleted(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
     /// Whether an annotation pauses the object.
     pub fn is_paused(&self) -> bool {
         let annotations = &self.metadata.annotations;
-        annotations.get(PAUSED).is_some_and(|value| value != "false") || annotations.contains_key(EXEC)
+        annotations.get(PAUSE_ANNOTATION).is_some_and(|value| value != "false")
+            || annotations.contains_key(EXEC_ANNOTATION)
     }
 }
 

@@ -127,9 +127,9 @@ pub struct NixosConfigurationStatus {
 
 impl NixosConfigurationStatus {
     /// Records that the machine now runs this spec. `commit` is the applied commit or system.
-    pub fn has(&mut self, commit: &str, spec: &NixosConfigurationSpec, now: Timestamp) {
-        let files = (!spec.additional_files.is_empty()).then(|| digest(&spec.additional_files));
-        let all = Some(digest(&(commit, spec)));
+    pub fn record_applied(&mut self, commit: &str, spec: &NixosConfigurationSpec, now: Timestamp) {
+        let files = (!spec.additional_files.is_empty()).then(|| digest_as_json(&spec.additional_files));
+        let all = Some(digest_as_json(&(commit, spec)));
         if self.configuration_hash != all {
             self.last_applied_time = Some(truncate_to_seconds(now));
         }
@@ -139,8 +139,10 @@ impl NixosConfigurationStatus {
     }
 }
 
-fn digest(value: &impl Serialize) -> String {
-    crate::digest::of(serde_json::to_string(value).expect("plain data with text for keys").as_bytes())
+fn digest_as_json(value: &impl Serialize) -> String {
+    crate::digest::short_sha256(
+        serde_json::to_string(value).expect("plain data with text for keys").as_bytes(),
+    )
 }
 
 #[cfg(test)]
@@ -151,12 +153,12 @@ mod tests {
     fn a_time_changes_with_what_the_machine_has() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let (mut status, mut spec) = (NixosConfigurationStatus::default(), NixosConfigurationSpec::default());
-        status.has("a", &spec, at(1));
+        status.record_applied("a", &spec, at(1));
         let first = status.clone();
-        status.has("a", &spec, at(2));
+        status.record_applied("a", &spec, at(2));
         assert_eq!(status, first, "nothing is written while nothing happens");
         spec.flake = Some("#other".to_owned());
-        status.has("a", &spec, at(3));
+        status.record_applied("a", &spec, at(3));
         assert_eq!((status.last_applied_time, status.additional_files_hash.as_ref()), (Some(at(3)), None));
         assert_ne!(status.configuration_hash, first.configuration_hash);
     }

@@ -6,6 +6,7 @@ use crate::model::Bootstrap;
 use crate::model::Cluster;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
+use crate::model::Power;
 use crate::model::Provisioner;
 use crate::model::RunsOn;
 use crate::value::Destination;
@@ -70,9 +71,14 @@ fn list_local_paths(cluster: &Cluster) -> BTreeSet<&String> {
     let machines = cluster.machines.values();
     let keys =
         machines.flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key]);
-    let bmc_certificates = cluster.machines.values().filter_map(|machine| Some(&machine.power.as_ref()?.ca));
+    let bmc_certificates =
+        cluster.machines.values().filter_map(|machine| match machine.power.as_deref()? {
+            Power::Bmc(bmc) => Some(&bmc.ca),
+            Power::WakeOnLan { .. } => None,
+        });
     let objects = cluster.objects.iter().flat_map(list_source_paths);
-    keys.chain(bmc_certificates).chain([&cluster.anywhere.image, &cluster.flake])
+    keys.chain(bmc_certificates)
+        .chain([&cluster.anywhere.image, &cluster.flake])
         .flatten()
         .chain([&cluster.secrets.file])
         .chain(cluster.secrets.authority.iter().flatten())

@@ -19,12 +19,12 @@ struct Column(&'static str, &'static str, &'static str);
 /// A CEL rule that the API server checks, and the error message for a violation.
 struct Rule(&'static str, &'static str);
 
-const MACHINE: &[Rule] =
+const MACHINE_RULES: &[Rule] =
     &[Rule("has(self.hostname) || has(self.ipAddress)", "either hostname or ipAddress is needed")];
 
-const CONFIGURATION: &[Rule] = &[Rule("has(self.machineRef)", "machineRef is required")];
+const CONFIGURATION_RULES: &[Rule] = &[Rule("has(self.machineRef)", "machineRef is required")];
 
-const FILE: &[Rule] = &[
+const FILE_RULES: &[Rule] = &[
     Rule(
         "!self.path.startsWith('/') && !self.path.startsWith('~') && !('..' in self.path.split('/'))",
         "the path must be inside the repository",
@@ -33,7 +33,7 @@ const FILE: &[Rule] = &[
     Rule("self.valueType != 'SecretRef' || has(self.secretRef)", "valueType SecretRef requires `secretRef`"),
 ];
 
-const CLUSTER: &[Rule] = &[
+const CLUSTER_RULES: &[Rule] = &[
     Rule(
         "has(self.controlPlane) && (has(self.controlPlane.machines) || has(self.controlPlane.machineSelector) || has(self.controlPlane.count))",
         "controlPlane needs machines, machineSelector or count",
@@ -87,7 +87,7 @@ pub fn build_crd(kind: Kind) -> Value {
     };
     let column = |Column(name, kind, path): &Column| json!({ "name": name, "type": kind, "jsonPath": path });
     let columns: Vec<Value> = columns.iter().map(column).collect();
-    let row = kind.row();
+    let row = kind.names();
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -118,21 +118,23 @@ pub fn build_crd(kind: Kind) -> Value {
 /// The schema of an object.
 fn build_object_schema(kind: Kind) -> Value {
     let (mut spec, status, rules) = match kind {
-        Kind::Machine => (generate_schema::<MachineSpec>(), generate_schema::<MachineStatus>(), MACHINE),
+        Kind::Machine => {
+            (generate_schema::<MachineSpec>(), generate_schema::<MachineStatus>(), MACHINE_RULES)
+        }
         Kind::NixosConfiguration => (
             generate_schema::<NixosConfigurationSpec>(),
             generate_schema::<NixosConfigurationStatus>(),
-            CONFIGURATION,
+            CONFIGURATION_RULES,
         ),
         Kind::KubernetesCluster => (
             generate_schema::<KubernetesClusterSpec>(),
             generate_schema::<KubernetesClusterStatus>(),
-            CLUSTER,
+            CLUSTER_RULES,
         ),
     };
     add_rules(&mut spec, rules);
     if let Some(file) = spec.pointer_mut("/properties/additionalFiles/items") {
-        add_rules(file, FILE);
+        add_rules(file, FILE_RULES);
     }
     json!({
         "type": "object",
@@ -251,7 +253,7 @@ mod tests {
     fn every_schema_is_structural() {
         let mut all = Vec::new();
         for kind in Kind::ALL {
-            collect_violations(build_object_schema(kind).as_object().unwrap(), kind.row().kind, &mut all);
+            collect_violations(build_object_schema(kind).as_object().unwrap(), kind.names().kind, &mut all);
         }
         assert_eq!(all, Vec::<String>::new());
     }

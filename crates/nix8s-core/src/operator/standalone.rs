@@ -22,12 +22,12 @@ use super::nixos_configuration::AdditionalFile;
 use super::nixos_configuration::NixosConfigurationStatus;
 use super::nixos_configuration::ValueType;
 use super::status;
-use super::status::ClusterSeen;
+use super::status::ClusterObservation;
 use crate::lifecycle::Stage;
 use crate::syntax::json::merge_into;
 
 /// A placeholder for the Kubernetes version, which every configuration needs. Kubernetes is not installed.
-pub const VERSION: &str = "1.34";
+pub const PLACEHOLDER_VERSION: &str = "1.34";
 
 /// Whether a user has created this NixosConfiguration. The operator creates the others, for information only.
 pub fn is_standalone(configuration: &NixosConfiguration) -> bool {
@@ -53,13 +53,13 @@ pub fn check_machine_ref<'a>(
         (_, None, Some(cluster)) => format!("{name} belongs to the cluster {cluster}"),
         (_, None, None) => return None,
     };
-    Some(Refusal::own("spec.machineRef.name", message))
+    Some(Refusal::new("spec.machineRef.name", message))
 }
 
 /// The name under `nixosConfigurations` of the system that the machine should run now; `None` if the machine keeps its system.
 pub fn find_flake_output(configuration: &NixosConfiguration) -> Option<String> {
     let spec = &configuration.spec;
-    let named = match configuration.is_leaving() {
+    let named = match configuration.is_being_deleted() {
         true => spec.on_remove_flake.as_deref()?,
         false => spec.flake.as_deref().unwrap_or(&spec.machine_ref.name),
     };
@@ -71,7 +71,7 @@ pub fn find_flake_output(configuration: &NixosConfiguration) -> Option<String> {
 /// Chooses the provisioner: nixos-anywhere for `fullInstall`, and otherwise nixos-rebuild, which only switches the system. A
 /// deleted configuration also uses nixos-rebuild, so that the machine's final system needs no disk layout.
 pub fn choose_provisioner(configuration: &NixosConfiguration) -> &'static str {
-    let installs = configuration.spec.full_install && !configuration.is_leaving();
+    let installs = configuration.spec.full_install && !configuration.is_being_deleted();
     if installs { "nixos-anywhere" } else { "nixos-rebuild" }
 }
 
@@ -112,7 +112,7 @@ pub fn read_file_content(
 }
 
 /// Settings of a Machine that configure the connection, and not the system.
-const REACHING: [&str; 2] = ["ssh", "skip"];
+const CONNECTION_KEYS: [&str; 2] = ["ssh", "skip"];
 
 /// Converts a configuration to the document that nix8s.yaml would hold. `base` holds the settings from the configuration's
 /// flake, and is `None` if the machine is simulated or keeps its system.
@@ -131,10 +131,10 @@ pub fn build_document(
     let mut members = Map::new();
     if let Some(machine) = machines.get(machine_name) {
         refusals.extend(convert::check_machine_spec(machine_name, &machine.spec));
-        let others = machine.spec.configuration.keys().filter(|key| !REACHING.contains(&key.as_str()));
+        let others = machine.spec.configuration.keys().filter(|key| !CONNECTION_KEYS.contains(&key.as_str()));
         for key in others.filter(|_| base.is_some()) {
             let message = "the flake defines this machine's system: move this setting into the flake";
-            let refusal = Refusal::own(format!("spec.configuration.{key}"), message);
+            let refusal = Refusal::new(format!("spec.configuration.{key}"), message);
             refusals.push(Refusal { object: Some(format!("Machine {machine_name}")), ..refusal });
         }
         let mut member = convert::build_member(machine_name, &machine.spec);
@@ -150,9 +150,12 @@ pub fn build_document(
             .and_then(|members| members.get(machine_name))
             .is_some_and(|member| member.get("disko").is_some())
     };
-    if spec.full_install && !configuration.is_leaving() && base.as_ref().is_some_and(|base| !lays_out(base)) {
+    if spec.full_install
+        && !configuration.is_being_deleted()
+        && base.as_ref().is_some_and(|base| !lays_out(base))
+    {
         let message = "the system has no disko layout, which an installation needs to partition the disks";
-        refusals.push(Refusal::own("spec.fullInstall", message));
+        refusals.push(Refusal::new("spec.fullInstall", message));
     }
     if !refusals.is_empty() {
         return Err(refusals);
@@ -162,11 +165,11 @@ pub fn build_document(
     merge_into(
         &mut document,
         json!({
-            "clusters": { name.as_str(): { "version": VERSION, "members": members } },
+            "clusters": { name.as_str(): { "version": PLACEHOLDER_VERSION, "members": members } },
         }),
     );
     // Deleting the object approves `onRemoveFlake`.
-    if configuration.is_leaving() {
+    if configuration.is_being_deleted() {
         merge_into(&mut document, json!({ "policy": { "interrupt": true } }));
     }
     convert::validate_document(document, name)
@@ -175,7 +178,7 @@ pub fn build_document(
 /// Builds the current status of a configuration. `has` is the commit or the system that the machine runs.
 pub fn build_status(
     configuration: &NixosConfiguration,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
     has: Option<&str>,
     now: Timestamp,
 ) -> NixosConfigurationStatus {
@@ -187,7 +190,7 @@ pub fn build_status(
         (None, None) => {
             Finding::new("Applied", Truth::Unknown, "NotCheckedYet", "The machine has not been checked yet.")
         }
-        (None, Some(_)) if is_ready && has.is_some() && !configuration.is_leaving() => {
+        (None, Some(_)) if is_ready && has.is_some() && !configuration.is_being_deleted() => {
             Finding::new("Applied", true, "Success", seen.outage.clone().unwrap_or_default())
         }
         (None, Some(plan)) => {
@@ -200,7 +203,7 @@ pub fn build_status(
     };
     let mut after = NixosConfigurationStatus { target_machine: Some(machine.clone()), ..before.clone() };
     if let Some(has) = has.filter(|_| finding.status == Truth::True) {
-        after.has(has, &configuration.spec, now);
+        after.record_applied(has, &configuration.spec, now);
     }
     after.conditions =
         update_conditions(&before.conditions, vec![finding], configuration.metadata.generation, now);

@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::EXEC;
+use super::EXEC_ANNOTATION;
 use super::Kind;
 use super::KubernetesCluster;
 use super::advice;
 use super::annotation;
-use super::claim::Chosen;
+use super::claim::ChosenMachines;
 use super::claim::Claim;
 use super::condition::Finding;
 use super::condition::Truth;
@@ -40,7 +40,7 @@ pub use procedure::PROCEDURE_UNFINISHED;
 
 /// The operator's current knowledge about a cluster.
 #[derive(Debug, Clone, Default)]
-pub struct ClusterSeen {
+pub struct ClusterObservation {
     /// The invalid values in the resources.
     pub refusals: Vec<Refusal>,
     /// The last plan; `None` if there is none yet.
@@ -68,7 +68,7 @@ const LINES_MAX: usize = 20;
 pub fn build_cluster_status(
     cluster: &KubernetesCluster,
     claim: &Claim,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
     now: Timestamp,
 ) -> KubernetesClusterStatus {
     let before = &cluster.status;
@@ -90,7 +90,7 @@ pub fn build_cluster_status(
     // Until the first observation, the previous status is the best that is known.
     if seen.plan.is_some() || before.control_plane.is_none() {
         let [control, data] =
-            [&claim.control_planes, &claim.workers].map(|chosen| count(chosen, &seen.stages));
+            [&claim.control_planes, &claim.workers].map(|chosen| count_ready_machines(chosen, &seen.stages));
         let short = |machines: &Machines| Some(format!("{}/{}", machines.ready, machines.total));
         (status.control_plane_ready, status.data_plane_ready) = (short(&control), short(&data));
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
@@ -103,8 +103,10 @@ pub fn build_cluster_status(
         .map(|plan| summarize_plan(plan, advised))
         .filter(|plan| *plan != PlanStatus::default());
     if let Some(word) = annotation::find_missing_destroy_approval(cluster) {
-        let blocked =
-            vec!["the KubernetesCluster was deleted; destroying the cluster erases its data and needs approval".to_owned()];
+        let blocked = vec![
+            "the KubernetesCluster was deleted; destroying the cluster erases its data and needs approval"
+                .to_owned(),
+        ];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
     }
     status.phase = assess_phase(cluster, &status, seen);
@@ -118,7 +120,7 @@ pub fn format_configuration_name(cluster: &str, machine: &str) -> String {
     format!("{cluster}-{machine}")
 }
 
-fn count(chosen: &Chosen, stages: &BTreeMap<String, Stage>) -> Machines {
+fn count_ready_machines(chosen: &ChosenMachines, stages: &BTreeMap<String, Stage>) -> Machines {
     let is_ready = |name: &&String| stages.get(*name) == Some(&Stage::Ready);
     let ready: Vec<String> = chosen.machines.iter().filter(is_ready).cloned().collect();
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
@@ -134,7 +136,7 @@ pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> P
         }
         lines
     };
-    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
+    let open = plan.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::find_approval_word).collect();
     approve.sort();
     approve.dedup();
@@ -152,32 +154,32 @@ pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> P
     }
 }
 
-fn is_full(machines: Option<&Machines>) -> bool {
+fn are_all_ready(machines: Option<&Machines>) -> bool {
     machines.is_some_and(|machines| machines.ready == machines.total)
 }
 
 /// Whether the last plan has nothing to do and waits for nothing.
-pub(super) fn is_settled(seen: &ClusterSeen) -> bool {
-    let open = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
+pub(super) fn is_settled(seen: &ClusterObservation) -> bool {
+    let open = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
     seen.plan.as_ref().is_some_and(|plan| plan.steps.is_empty() && !open(plan))
 }
 
 fn assess_phase(
     cluster: &KubernetesCluster,
     status: &KubernetesClusterStatus,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
 ) -> Option<Phase> {
     let before = cluster.status.phase;
     let has_given_up = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause == Cause::GivenUp);
-    Some(if cluster.is_leaving() {
+    Some(if cluster.is_being_deleted() {
         Phase::Deleting
     } else if !seen.refusals.is_empty()
         || seen.trouble.is_some()
-        || procedure::find_unfinished(seen).is_some()
+        || procedure::find_unfinished_wait(seen).is_some()
         || seen.plan.as_ref().is_some_and(has_given_up)
     {
         Phase::Failed
-    } else if procedure::find_running(seen).is_some() {
+    } else if procedure::find_running_ticket(seen).is_some() {
         Phase::Updating
     } else if seen.plan.is_none() {
         let is_new = cluster.status.observed_generation != cluster.metadata.generation;
@@ -187,13 +189,13 @@ fn assess_phase(
             before => before.or(Some(Phase::Provisioning)),
         };
     } else if is_settled(seen)
-        && is_full(status.control_plane.as_ref())
-        && is_full(status.data_plane.as_ref())
+        && are_all_ready(status.control_plane.as_ref())
+        && are_all_ready(status.data_plane.as_ref())
     {
         Phase::Ready
     } else if matches!(before, Some(Phase::Ready | Phase::Updating)) {
         Phase::Updating
-    } else if is_full(status.control_plane.as_ref()) {
+    } else if are_all_ready(status.control_plane.as_ref()) {
         Phase::ControlPlaneReady
     } else {
         Phase::Provisioning
@@ -204,11 +206,11 @@ fn list_findings(
     cluster: &KubernetesCluster,
     claim: &Claim,
     status: &KubernetesClusterStatus,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
 ) -> Vec<Finding> {
     let leaves = if annotation::find_missing_destroy_approval(cluster).is_some() {
         ("WaitingForApproval", "The cluster keeps running until taking it down is approved.")
-    } else if cluster.is_leaving() {
+    } else if cluster.is_being_deleted() {
         ("Deleting", "The machines are being released.")
     } else {
         ("NotDeleting", "")
@@ -226,20 +228,20 @@ fn list_findings(
         assess_rollout(seen),
         assess_pause(cluster, seen),
         procedure::assess_procedure(cluster, seen),
-        Finding::new("Deleting", cluster.is_leaving(), leaves.0, leaves.1),
+        Finding::new("Deleting", cluster.is_being_deleted(), leaves.0, leaves.1),
     ];
     all.extend(assess_scaling(claim, seen));
     all
 }
 
-fn assess_pause(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
+fn assess_pause(cluster: &KubernetesCluster, seen: &ClusterObservation) -> Finding {
     if !cluster.spec.paused && !cluster.is_paused() {
         return Finding::new("Paused", false, "NotPaused", "");
     }
     if seen.is_running {
         return Finding::new("Paused", false, "Pausing", "Waiting for the running steps to finish.");
     }
-    let message = match cluster.metadata.annotations.get(EXEC) {
+    let message = match cluster.metadata.annotations.get(EXEC_ANNOTATION) {
         Some(holder) => format!("`nix8s operator exec` is using the cluster's state: {holder}"),
         None => "Nothing is changed until the pause ends.".to_owned(),
     };
@@ -249,7 +251,7 @@ fn assess_pause(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
 fn assess_readiness(
     cluster: &KubernetesCluster,
     status: &KubernetesClusterStatus,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
     roles: [&Finding; 2],
 ) -> Finding {
     let of = |truth: Truth, reason, message: String| Finding::new("Ready", truth, reason, message);
@@ -259,7 +261,7 @@ fn assess_readiness(
         let (reason, message) = describe_progress(plan);
         return of(Truth::False, reason, message);
     }
-    if cluster.is_leaving() {
+    if cluster.is_being_deleted() {
         let blocked = status.plan.as_ref().and_then(|plan| plan.blocked.first());
         let message = match find_obstacle(seen).map(|(_, why)| why).as_ref().or(blocked) {
             Some(why) => format!("The cluster is being taken down: {why}"),
@@ -287,7 +289,7 @@ fn assess_readiness(
 }
 
 /// Returns the reason and the message of a condition if an error blocks the cluster.
-pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
+pub(super) fn find_obstacle(seen: &ClusterObservation) -> Option<(&'static str, String)> {
     if !seen.refusals.is_empty() {
         let all: Vec<String> = seen.refusals.iter().map(ToString::to_string).collect();
         return Some(("ConfigurationInvalid", all.join("; ")));
@@ -298,7 +300,7 @@ pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)
     (!seen.unknown_approvals.is_empty()).then(|| {
         let words = seen.unknown_approvals.join(", ");
         let message =
-            format!("The annotation {} has invalid approvals: {words}", annotation::ANNOTATION);
+            format!("The annotation {} has invalid approvals: {words}", annotation::APPROVE_ANNOTATION);
         ("UnknownApproval", message)
     })
 }
@@ -308,7 +310,7 @@ pub(super) fn describe_progress(plan: &PlanStatus) -> (&'static str, String) {
     if !plan.approve.is_empty() {
         let why = plan.blocked.first().map(|why| format!("Blocked: {why}. ")).unwrap_or_default();
         let words = plan.approve[..plan.approve.len().min(LINES_MAX)].join(",");
-        let message = format!("{why}Approve with the annotation {}: {words}", annotation::ANNOTATION);
+        let message = format!("{why}Approve with the annotation {}: {words}", annotation::APPROVE_ANNOTATION);
         return ("WaitingForApproval", message);
     }
     match (plan.steps.first(), plan.blocked.first()) {
@@ -319,9 +321,9 @@ pub(super) fn describe_progress(plan: &PlanStatus) -> (&'static str, String) {
 
 fn assess_role(
     kind: &'static str,
-    chosen: &Chosen,
+    chosen: &ChosenMachines,
     machines: Option<&Machines>,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
 ) -> Finding {
     if !chosen.lacks.is_empty() {
         return Finding::new(kind, false, "WaitingForMachines", chosen.lacks.join("; "));
@@ -337,7 +339,7 @@ fn assess_role(
 }
 
 /// Computes the condition `Available`: the API can answer if enough control planes for a quorum are ready.
-fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
+fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterObservation) -> Finding {
     let Some(control) = status.control_plane.as_ref().filter(|_| seen.plan.is_some()) else {
         return Finding::new("Available", Truth::Unknown, "NotCheckedYet", "");
     };
@@ -358,7 +360,7 @@ fn assess_availability(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> 
     )
 }
 
-fn assess_up_to_date(seen: &ClusterSeen) -> Finding {
+fn assess_up_to_date(seen: &ClusterObservation) -> Finding {
     let Some(plan) = &seen.plan else { return Finding::new("UpToDate", Truth::Unknown, "NotCheckedYet", "") };
     if is_settled(seen) {
         return match &seen.outage {
@@ -366,13 +368,13 @@ fn assess_up_to_date(seen: &ClusterSeen) -> Finding {
             None => Finding::new("UpToDate", true, "UpToDate", ""),
         };
     }
-    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info).count();
+    let open = plan.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info).count();
     let message = format!("{} steps can be carried out, {open} are blocked", plan.steps.len());
     Finding::new("UpToDate", false, "Changing", message)
 }
 
 /// Computes the condition `RollingOut`: whether members are switching to a new system.
-fn assess_rollout(seen: &ClusterSeen) -> Finding {
+fn assess_rollout(seen: &ClusterObservation) -> Finding {
     let Some(plan) = &seen.plan else {
         return Finding::new("RollingOut", Truth::Unknown, "NotCheckedYet", "");
     };
@@ -388,7 +390,7 @@ fn assess_rollout(seen: &ClusterSeen) -> Finding {
 }
 
 /// Computes the conditions `ScalingUp` and `ScalingDown`: whether machines are joining or leaving.
-fn assess_scaling(claim: &Claim, seen: &ClusterSeen) -> [Finding; 2] {
+fn assess_scaling(claim: &Claim, seen: &ClusterObservation) -> [Finding; 2] {
     if seen.plan.is_none() {
         return ["ScalingUp", "ScalingDown"]
             .map(|kind| Finding::new(kind, Truth::Unknown, "NotCheckedYet", ""));
@@ -429,7 +431,7 @@ mod tests {
         let status = build_cluster_status(
             &KubernetesCluster::default(),
             &Claim::default(),
-            &ClusterSeen::default(),
+            &ClusterObservation::default(),
             at(0),
         );
         assert_eq!(status.phase, Some(Phase::Provisioning));
@@ -452,8 +454,9 @@ mod tests {
     fn a_cluster_is_paused_only_when_its_steps_have_ended() {
         let mut prod = KubernetesCluster::default();
         prod.spec.paused = true;
-        let of =
-            |is_running| assess_pause(&prod, &ClusterSeen { is_running, ..ClusterSeen::default() }).status;
+        let of = |is_running| {
+            assess_pause(&prod, &ClusterObservation { is_running, ..ClusterObservation::default() }).status
+        };
         assert_eq!([of(true), of(false)], [Truth::False, Truth::True]);
     }
 
@@ -464,7 +467,7 @@ mod tests {
         prod.status.phase = Some(Phase::Ready);
         prod.status.control_plane = machines(3);
         prod.status.control_plane_ready = Some("3/3".to_owned());
-        let status = build_cluster_status(&prod, &Claim::default(), &ClusterSeen::default(), at(0));
+        let status = build_cluster_status(&prod, &Claim::default(), &ClusterObservation::default(), at(0));
         assert_eq!((status.phase, status.control_plane_ready.as_deref()), (Some(Phase::Ready), Some("3/3")));
     }
 }

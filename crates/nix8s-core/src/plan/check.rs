@@ -5,6 +5,7 @@
 mod copies;
 mod destroying;
 mod erasing;
+mod etcd;
 mod fitting;
 mod many;
 mod power;
@@ -20,7 +21,6 @@ use super::Plan;
 use super::Step;
 use super::rule::Rule;
 use crate::approval::Approval;
-use crate::approval::Risk;
 use crate::approval::Task;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
@@ -30,11 +30,11 @@ use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::Version;
-use crate::observed::ApiSeen;
 use crate::observed::Cordon;
 use crate::observed::EtcdMember;
-use crate::observed::NodeSeen;
 use crate::observed::Observed;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedNode;
 use crate::observed::Probe;
 
 /// A rule that a plan would break.
@@ -63,7 +63,7 @@ pub fn list_violations(
     }
     let mut down = whole::list_disrupted_machines(&by_machine);
     down.extend(whole::list_changed_by_terraform(plan, seen));
-    let nodes = seen.api.known().into_iter().flat_map(|api| &api.nodes);
+    let nodes = seen.api.as_option().into_iter().flat_map(|api| &api.nodes);
     let mut check = Check {
         cluster,
         seen,
@@ -76,29 +76,29 @@ pub fn list_violations(
         found: Vec::new(),
     };
     if approval.destroy {
-        check.destroying(&plan.steps);
+        check.check_cluster_destruction(&plan.steps);
         return check.found;
     }
-    check.switching_off(&plan.steps);
+    check.check_power_steps(&plan.steps);
     if approval.task == Some(Task::Shutdown) {
         return check.found;
     }
     for step in &plan.steps {
-        check.knowledge(step);
-        check.erasing(step);
-        check.fitting(step);
-        check.destroying_vm(step);
-        check.initialising(step);
-        check.copying(step);
-        check.halting(step);
-        check.order(step);
-        check.leaving(step);
-        check.cordons(step);
+        check.check_facts_are_known(step);
+        check.check_erasure(step);
+        check.check_hardware_fit(step);
+        check.check_vm_destruction(step);
+        check.check_initialisation(step);
+        check.check_copy_before_drain(step);
+        check.check_failed_rollout(step);
+        check.check_update_order(step);
+        check.check_etcd_removal(step);
+        check.check_cordon_owner(step);
     }
-    check.quorum();
-    check.availability();
-    check.copies();
-    check.radius();
+    check.check_quorum();
+    check.check_max_unavailable();
+    check.check_volume_copies();
+    check.check_blast_radius();
     check.found
 }
 
@@ -110,7 +110,7 @@ struct Check<'a> {
     /// Machines whose Kubernetes services this plan stops, for a while or permanently.
     down: BTreeSet<&'a MachineName>,
     /// Facts about the whole cluster that several steps need, computed once.
-    control_planes: Vec<(&'a MachineName, &'a NodeSeen)>,
+    control_planes: Vec<(&'a MachineName, &'a ObservedNode)>,
     etcd: Option<&'a [EtcdMember]>,
     /// The number of machines on which the currently wanted systems failed.
     failed: u32,
@@ -118,7 +118,7 @@ struct Check<'a> {
 }
 
 impl<'a> Check<'a> {
-    fn broken(&mut self, rule: Rule, step: &str, text: String) {
+    fn report_violation(&mut self, rule: Rule, step: &str, text: String) {
         self.found.extend(rule.refuses(Some(Violation { rule, step: step.to_owned(), text })));
     }
 
@@ -126,20 +126,20 @@ impl<'a> Check<'a> {
         self.seen.machines.get(name)?.probe.as_ref()
     }
 
-    fn api(&self) -> Option<&'a ApiSeen> {
-        self.seen.api.known()
+    fn api(&self) -> Option<&'a ObservedApi> {
+        self.seen.api.as_option()
     }
 
-    fn node(&self, name: &MachineName) -> Option<&'a NodeSeen> {
+    fn node(&self, name: &MachineName) -> Option<&'a ObservedNode> {
         self.api()?.nodes.get(name)
     }
 
-    fn has(&self, name: &MachineName, kind: EffectKind) -> bool {
+    fn has_effect(&self, name: &MachineName, kind: EffectKind) -> bool {
         self.by_machine.get(name).is_some_and(|effects| effects.iter().any(|e| e.kind() == kind))
     }
 
     /// Nothing is drained, erased or removed while a relevant fact is unknown (rule 1).
-    fn knowledge(&mut self, step: &Step) {
+    fn check_facts_are_known(&mut self, step: &Step) {
         let Some(name) = step.effect.machine() else { return };
         let lost = self.seen.history.machines.get(name).is_some_and(|p| p.lost);
         let answered = self.probe(name).is_some();
@@ -191,25 +191,33 @@ impl<'a> Check<'a> {
             | EffectKind::RunScript => (true, true),
         };
         if !machine_known {
-            self.broken(Rule::UnknownIsNotAbsent, &step.id, format!("{name} did not answer"));
+            self.report_violation(Rule::UnknownIsNotAbsent, &step.id, format!("{name} did not answer"));
         }
         if !api_known {
-            self.broken(Rule::UnknownIsNotAbsent, &step.id, "the API server did not answer".to_owned());
+            self.report_violation(
+                Rule::UnknownIsNotAbsent,
+                &step.id,
+                "the API server did not answer".to_owned(),
+            );
         }
     }
 
     /// A cluster is initialised once, by the elected first server (rule 3).
-    fn initialising(&mut self, step: &Step) {
+    fn check_initialisation(&mut self, step: &Step) {
         let Effect::Init { machine } = &step.effect else { return };
         if self.seen.history.first_server.as_ref() != Some(machine) {
-            self.broken(
+            self.report_violation(
                 Rule::InitialisedOnce,
                 &step.id,
                 format!("{machine} is not the elected first server"),
             );
         }
         if self.api().is_some() {
-            self.broken(Rule::InitialisedOnce, &step.id, "the cluster's API server answers".to_owned());
+            self.report_violation(
+                Rule::InitialisedOnce,
+                &step.id,
+                "the cluster's API server answers".to_owned(),
+            );
         }
         let joined = self
             .seen
@@ -221,9 +229,15 @@ impl<'a> Check<'a> {
             self.cluster.control_planes().map(|m| &m.name).chain(joined.map(|(name, _)| name)).collect();
         for name in names {
             match self.probe(name) {
-                None => self.broken(Rule::InitialisedOnce, &step.id, format!("{name} was not observed")),
+                None => {
+                    self.report_violation(Rule::InitialisedOnce, &step.id, format!("{name} was not observed"))
+                }
                 Some(probe) if probe.datastore => {
-                    self.broken(Rule::InitialisedOnce, &step.id, format!("{name} holds a datastore"));
+                    self.report_violation(
+                        Rule::InitialisedOnce,
+                        &step.id,
+                        format!("{name} holds a datastore"),
+                    );
                 }
                 Some(_) => {}
             }
@@ -231,57 +245,68 @@ impl<'a> Check<'a> {
         let was_installed =
             self.seen.history.machines.get(machine).is_some_and(|history| history.installs > 0);
         if self.seen.history.initialized.is_none() && was_installed {
-            self.unexplained_members(step, machine);
+            self.check_no_running_members(step, machine);
         }
     }
 
     /// If another machine of this cluster already runs Kubernetes, the cluster exists and must not be initialised (rule 3).
-    fn unexplained_members(&mut self, step: &Step, first: &MachineName) {
+    fn check_no_running_members(&mut self, step: &Step, first: &MachineName) {
         for (name, seen) in self.seen.machines.iter().filter(|(name, _)| *name != first) {
             let Some(probe) = &seen.probe else { continue };
             let is_managed =
                 probe.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster.name.as_str());
             if is_managed && probe.kubelet {
                 let text = format!("{name} runs Kubernetes as a machine of this cluster");
-                self.broken(Rule::InitialisedOnce, &step.id, text);
+                self.report_violation(Rule::InitialisedOnce, &step.id, text);
             }
         }
     }
 
     /// The new system is copied to a machine before the machine is drained (rule 6).
-    fn copying(&mut self, step: &Step) {
+    fn check_copy_before_drain(&mut self, step: &Step) {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
-        let drained = self.has(machine, EffectKind::Cordon) || self.has(machine, EffectKind::Drain);
+        let drained =
+            self.has_effect(machine, EffectKind::Cordon) || self.has_effect(machine, EffectKind::Drain);
         let there = self.probe(machine).is_some_and(|p| p.copied.contains(system));
         if drained && !there {
-            self.broken(Rule::CopyBeforeDrain, &step.id, format!("the new system is not on {machine} yet"));
+            self.report_violation(
+                Rule::CopyBeforeDrain,
+                &step.id,
+                format!("the new system is not on {machine} yet"),
+            );
         }
     }
 
     /// A rollout stops after failures (rule 7), and a system that failed is not activated again (rule 16).
-    fn halting(&mut self, step: &Step) {
+    fn check_failed_rollout(&mut self, step: &Step) {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
         let history = self.seen.history.machines.get(machine);
         if history.is_some_and(|p| p.bad.contains_key(system)) {
-            self.broken(Rule::FailedSystems, &step.id, format!("{system} failed on {machine} before"));
+            self.report_violation(
+                Rule::FailedSystems,
+                &step.id,
+                format!("{system} failed on {machine} before"),
+            );
         }
         if self.failed > self.cluster.upgrade.failure_budget && self.node(machine).is_some() {
-            self.broken(Rule::RollHalts, &step.id, format!("{machine} would follow machines that failed"));
+            self.report_violation(
+                Rule::RollHalts,
+                &step.id,
+                format!("{machine} would follow machines that failed"),
+            );
         }
     }
 
     /// Control planes and workers change in the right order (rule 8).
-    fn order(&mut self, step: &Step) {
+    fn check_update_order(&mut self, step: &Step) {
         if let Effect::Init { machine } | Effect::Join { machine, .. } = &step.effect
             && self.probe(machine).is_some_and(|p| p.pending)
         {
-            let text = format!(
-                "{machine} is rolling back to a system with an unknown Kubernetes version"
-            );
-            self.broken(Rule::Order, &step.id, text);
+            let text = format!("{machine} is rolling back to a system with an unknown Kubernetes version");
+            self.report_violation(Rule::Order, &step.id, text);
         }
         let (machine, wanted) = match &step.effect {
-            Effect::Switch { machine, system, .. } => (machine, self.version_of(machine, system)),
+            Effect::Switch { machine, system, .. } => (machine, self.find_system_version(machine, system)),
             Effect::Join { machine, role: Role::Worker, .. } => {
                 (machine, self.probe(machine).and_then(|p| p.running.as_ref()?.version.as_ref()))
             }
@@ -290,18 +315,22 @@ impl<'a> Check<'a> {
         let Some(node) = self.node(machine) else {
             // A machine outside the cluster may run any version; the version matters when it joins.
             if step.effect.kind() == EffectKind::Join {
-                self.not_newer(step, machine, wanted);
+                self.check_version_skew(step, machine, wanted);
             }
             return;
         };
         let Some(wanted) = wanted else { return };
         if wanted.minor > node.version.minor + 1 {
-            self.broken(Rule::Order, &step.id, format!("{} to {wanted} skips a minor release", node.version));
+            self.report_violation(
+                Rule::Order,
+                &step.id,
+                format!("{} to {wanted} skips a minor release", node.version),
+            );
         }
         if !node.control_plane {
-            self.not_newer(step, machine, Some(wanted));
+            self.check_version_skew(step, machine, Some(wanted));
         } else if *wanted == node.version && self.runs_version(machine, wanted) {
-            self.workers_first(step, machine);
+            self.check_workers_first(step, machine);
         }
     }
 
@@ -310,24 +339,28 @@ impl<'a> Check<'a> {
         running == Some(version)
     }
 
-    fn version_of(&self, machine: &MachineName, path: &crate::model::StorePath) -> Option<&'a Version> {
-        let system = self.seen.wanted.known()?.get(machine)?;
+    fn find_system_version(
+        &self,
+        machine: &MachineName,
+        path: &crate::model::StorePath,
+    ) -> Option<&'a Version> {
+        let system = self.seen.wanted.as_option()?.get(machine)?;
         if system.path == *path { system.version.as_ref() } else { None }
     }
 
-    fn not_newer(&mut self, step: &Step, machine: &MachineName, wanted: Option<&Version>) {
+    fn check_version_skew(&mut self, step: &Step, machine: &MachineName, wanted: Option<&Version>) {
         let rises = self.node(machine).is_none_or(|n| wanted.is_some_and(|w| *w > n.version));
         let mut control_planes = self.control_planes.iter();
-        let back = control_planes.find(|(name, _)| self.has(name, EffectKind::Rollback));
+        let back = control_planes.find(|(name, _)| self.has_effect(name, EffectKind::Rollback));
         if let Some((who, _)) = back.filter(|_| rises) {
             let text = format!("{machine} may be newer than {who}, which rolls back in the same plan");
-            self.broken(Rule::Order, &step.id, text);
+            self.report_violation(Rule::Order, &step.id, text);
         }
         let runs = |name| self.probe(name).and_then(|p| p.running.as_ref()?.version.as_ref());
         let versions = self.control_planes.iter().flat_map(|(name, n)| [Some(&n.version), runs(name)]);
         let Some(lowest) = versions.flatten().min() else { return };
         if wanted.is_some_and(|w| w > lowest) {
-            self.broken(
+            self.report_violation(
                 Rule::Order,
                 &step.id,
                 format!("{machine} would be newer than a control plane ({lowest})"),
@@ -336,13 +369,13 @@ impl<'a> Check<'a> {
     }
 
     /// If the Kubernetes version stays the same, a control plane is updated only after all workers that can be updated.
-    fn workers_first(&mut self, step: &Step, machine: &MachineName) {
+    fn check_workers_first(&mut self, step: &Step, machine: &MachineName) {
         if self.cluster.upgrade.control_planes_first
             || self.node(machine).is_some_and(|n| n.cordon == Cordon::Managed)
         {
             return;
         }
-        let Some(wanted) = self.seen.wanted.known() else { return };
+        let Some(wanted) = self.seen.wanted.as_option() else { return };
         let is_fetched_by_workers = |(name, _): &(&MachineName, _)| {
             let running = self.probe(name).and_then(|probe| probe.running.as_ref());
             running
@@ -377,7 +410,7 @@ impl<'a> Check<'a> {
             let keeps_system = self
                 .probe(&m.name)
                 .zip(wanted.get(&m.name))
-                .is_some_and(|(probe, wanted)| probe.other_layout(wanted, &m.disks).is_some());
+                .is_some_and(|(probe, wanted)| probe.find_layout_change(wanted, &m.disks).is_some());
             m.role == Role::Worker
                 && !m.skip
                 && !keeps_system
@@ -388,74 +421,19 @@ impl<'a> Check<'a> {
                 && self.probe(&m.name).is_some_and(differs)
         });
         if let Some(worker) = earlier {
-            self.broken(Rule::Order, &step.id, format!("{machine} comes before {}", worker.name));
-        }
-    }
-
-    /// A control plane is removed from etcd before it is deleted (rule 9).
-    fn leaving(&mut self, step: &Step) {
-        let (Effect::DeleteNode { machine, .. } | Effect::Clean { machine, .. }) = &step.effect else {
-            return;
-        };
-        let control_plane = self.node(machine).is_some_and(|n| n.control_plane);
-        match self.etcd {
-            Some(members) => {
-                let member = members.iter().any(|m| m.name == machine.as_str());
-                if member && !self.has(machine, EffectKind::LeaveEtcd) {
-                    self.broken(
-                        Rule::LeaveBeforeDelete,
-                        &step.id,
-                        format!("{machine} is still an etcd member"),
-                    );
-                }
-            }
-            None if control_plane => {
-                self.broken(
-                    Rule::LeaveBeforeDelete,
-                    &step.id,
-                    format!("whether {machine} is in etcd is not known"),
-                );
-            }
-            None => {}
+            self.report_violation(Rule::Order, &step.id, format!("{machine} comes before {}", worker.name));
         }
     }
 
     /// Only nodes that nix8s cordoned are uncordoned (rule 14).
-    fn cordons(&mut self, step: &Step) {
+    fn check_cordon_owner(&mut self, step: &Step) {
         let Effect::Uncordon { machine } = &step.effect else { return };
         if self.node(machine).is_some_and(|n| n.cordon == Cordon::Foreign) {
-            self.broken(Rule::CordonOwner, &step.id, format!("{machine} was cordoned by another user"));
-        }
-    }
-
-    /// etcd keeps its quorum (rule 4). Restarting or defragmenting a member briefly removes a vote, but only if the member is a
-    /// healthy voter. A learner has no vote.
-    fn quorum(&mut self) {
-        let Some(members) = self.etcd else { return };
-        let members: Vec<&EtcdMember> = members.iter().filter(|m| !m.learner).collect();
-        let is_member = |n: &MachineName| members.iter().any(|m| m.name == n.as_str());
-        let votes = |n: &MachineName| members.iter().any(|m| m.name == n.as_str() && m.healthy);
-        let down = self.down.iter().copied().filter(|n| is_member(n));
-        let serves = members.len() >= 3 || self.api().is_some();
-        let restarted = self.by_machine.keys().copied().filter(|n| {
-            let defragmented = members.len() >= 3 && self.has(n, EffectKind::Defragment);
-            ((serves && self.has(n, EffectKind::Restart)) || defragmented) && votes(n)
-        });
-        let voters: BTreeSet<&MachineName> = down.chain(restarted).collect();
-        let voters: Vec<&MachineName> = voters.into_iter().collect();
-        let Some(first) = voters.first().copied() else { return };
-        if voters.len() > 1 {
-            self.broken(Rule::EtcdQuorum, first.as_str(), format!("{} control planes at once", voters.len()));
-        }
-        let leaving = self.has(first, EffectKind::LeaveEtcd);
-        let healthy = members.iter().filter(|m| m.healthy && m.name != first.as_str()).count();
-        let needed = members.len() / 2 + 1;
-        if members.len() >= 3 && healthy < needed {
-            let text = format!("without {first} {healthy} of {} etcd members are healthy", members.len());
-            self.broken(Rule::EtcdQuorum, first.as_str(), text);
-        }
-        if members.len() < 3 && !leaving && !self.approval.allows_on(first, Risk::Interrupts) {
-            self.broken(Rule::EtcdQuorum, first.as_str(), "an outage of the API is not approved".to_owned());
+            self.report_violation(
+                Rule::CordonOwner,
+                &step.id,
+                format!("{machine} was cordoned by another user"),
+            );
         }
     }
 }

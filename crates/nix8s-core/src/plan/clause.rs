@@ -97,14 +97,14 @@ impl fmt::Display for DiskSizes {
 
 /// Some machines by name, and the number of others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Several {
+pub struct TruncatedNames {
     /// The names of the first machines.
     pub named: List,
     /// The number of machines that are not named.
     pub more: usize,
 }
 
-impl fmt::Display for Several {
+impl fmt::Display for TruncatedNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.named.is_empty(), self.more) {
             (true, _) => f.write_str("another"),

@@ -11,9 +11,9 @@ use super::Fault;
 use super::MisfitList;
 use super::Purpose;
 use super::Remedy;
-use super::Several;
 use super::Sign;
 use super::Silence;
+use super::TruncatedNames;
 use super::sentence::sentences;
 use super::upkeep_reason::add_upkeep_reasons;
 use crate::effect::Cause;
@@ -328,9 +328,9 @@ add_upkeep_reasons! {
     [Earlier] ObjectsComeAfter { set: String, before: String } "{set} is applied after {before}";
     [Earlier] ObjectsNeedNetwork { network: String } "other charts and manifests are applied once the pod network {network} works";
     [Earlier] ObjectsComeLast "charts and manifests are applied once the available machines have joined";
-    [Unavailable] OthersAreDown { name: MachineName, others: Several, max: u32 }
+    [Unavailable] OthersAreDown { name: MachineName, others: TruncatedNames, max: u32 }
         "{name} waits for {others}: at most {max} may be down at once";
-    [Unavailable] OthersAreDownOrPaused { name: MachineName, others: Several, max: u32, paused: MachineName }
+    [Unavailable] OthersAreDownOrPaused { name: MachineName, others: TruncatedNames, max: u32, paused: MachineName }
         "{name} waits for {others}: at most {max} may be down at once. {paused} is paused until `nix8s node undrain {paused}`";
     [Unavailable] HasLastCopyOfVolume { name: MachineName, volume: String, other: String }
         "{name} has the last up-to-date copy of the volume {volume}, and waits until the one on {other} is up to date";
@@ -433,7 +433,7 @@ add_upkeep_reasons! {
     [FailedSystem] NothingToRollBackTo { name: MachineName, why: String }
         "{name} runs a system that failed its health checks ({why}), and has no previous system. Change the configuration, or run `nix8s \
          node retry {name}`";
-    [Halted] RolloutStops { first: MachineName, on: Several, fault: Fault }
+    [Halted] RolloutStops { first: MachineName, on: TruncatedNames, fault: Fault }
         "the rollout stopped: the new system failed on {on} ({fault}). Change the configuration, or run `nix8s node retry {first}`";
 
     [ChangedElsewhere] ChangedElsewhere { host: String }

@@ -151,18 +151,18 @@ mod mutation {
     use super::Rule;
 
     thread_local! {
-        static TAKEN_OUT: Cell<Option<Rule>> = const { Cell::new(None) };
+        static DISABLED_RULE: Cell<Option<Rule>> = const { Cell::new(None) };
     }
 
     /// Disables one rule for planning and checking on this thread. `None` enables all rules again.
-    pub fn take_out(rule: Option<Rule>) {
-        TAKEN_OUT.set(rule);
+    pub fn disable_rule(rule: Option<Rule>) {
+        DISABLED_RULE.set(rule);
     }
 
     impl Rule {
         /// Returns `fact`, a condition under which this rule forbids an action, or false if the rule is disabled on this thread.
         pub(crate) fn forbids(self, fact: bool) -> bool {
-            fact && TAKEN_OUT.get() != Some(self)
+            fact && DISABLED_RULE.get() != Some(self)
         }
 
         /// Returns `reason`, a refusal that is based on this rule, or `None` if the rule is disabled on this thread.

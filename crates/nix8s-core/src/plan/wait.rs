@@ -61,7 +61,7 @@ impl Wait {
 
 impl Reason {
     /// Creates the reason for work that is blocked only because the policy requires an approval for this risk.
-    pub fn denied(name: &MachineName, risk: Risk) -> Self {
+    pub fn for_missing_approval(name: &MachineName, risk: Risk) -> Self {
         let name = name.clone();
         match risk {
             Risk::None => Self::WorkNeedsApproval { name },

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use super::survey::Present;
 use super::survey::Survey;
+use super::survey::SurveyedMachine;
 use crate::approval::Risk;
 use crate::authority::Goal;
 use crate::effect::Effect;
@@ -63,7 +63,11 @@ struct Check<'c> {
 
 impl Check<'_> {
     /// The machines on which a matching action has to succeed before this step starts.
-    fn find_earlier(&self, step: &Step, matches: impl Fn(&Action) -> bool) -> BTreeSet<&MachineName> {
+    fn find_preceding_machines(
+        &self,
+        step: &Step,
+        matches: impl Fn(&Action) -> bool,
+    ) -> BTreeSet<&MachineName> {
         let (mut pending, mut earlier) = (vec![step], BTreeMap::new());
         while let Some(step) = pending.pop() {
             for before in step.after.iter().filter_map(|id| self.steps.get(id.as_str()).copied()) {
@@ -85,13 +89,13 @@ impl Check<'_> {
             |action: &Action| matches!(action, Action::RenewCertificates(_) | Action::ReloadTokens);
         let find_restarted = |step: &Step| {
             let (machine, _) = read_action(step).filter(|(_, action)| restarts(action))?;
-            self.survey.find(machine).map(Present::name)
+            self.survey.find_control_plane(machine).map(SurveyedMachine::name)
         };
-        let (machine, earlier) = (find_restarted(step)?, self.find_earlier(step, restarts));
+        let (machine, earlier) = (find_restarted(step)?, self.find_preceding_machines(step, restarts));
         self.steps.values().find_map(|other_step| {
             let other =
                 find_restarted(other_step).filter(|other| *other != machine && !earlier.contains(other))?;
-            (!self.find_earlier(other_step, restarts).contains(machine))
+            (!self.find_preceding_machines(other_step, restarts).contains(machine))
                 .then(|| format!("{other} may restart at the same time"))
         })
     }
@@ -100,8 +104,9 @@ impl Check<'_> {
         if !matches!(action, Action::RestoreBackup | Action::ResetEtcd) {
             return None;
         }
-        let stopped = self.find_earlier(step, |action| matches!(action, Action::StopEtcd | Action::SetAside));
-        let may_run = |name: &&MachineName| match self.survey.find(name) {
+        let stopped = self
+            .find_preceding_machines(step, |action| matches!(action, Action::StopEtcd | Action::SetAside));
+        let may_run = |name: &&MachineName| match self.survey.find_control_plane(name) {
             // A learner has data but no log that counts, and cannot continue a cluster.
             Some(other) if *action == Action::ResetEtcd => other.log_end.is_some() && !stopped.contains(name),
             Some(other) => other.probe.datastore && !stopped.contains(name),
@@ -114,18 +119,18 @@ impl Check<'_> {
 
     fn find_early_discard(&self, step: &Step, machine: &MachineName, action: &Action) -> Option<String> {
         if !matches!(action, Action::SetAside | Action::RestoreBackup)
-            || !self.survey.find(machine)?.probe.datastore
+            || !self.survey.find_control_plane(machine)?.probe.datastore
         {
             return None;
         }
         let is_proven = !self
-            .find_earlier(step, |action| matches!(action, Action::TestBackup | Action::ResetEtcd))
+            .find_preceding_machines(step, |action| matches!(action, Action::TestBackup | Action::ResetEtcd))
             .is_empty();
         let committed = self
             .survey
             .find_unfinished(self.cluster)
             .filter(|record| record.stage == ProcedureStage::Committed);
-        let restarted = committed.and_then(|record| self.survey.find(&record.on));
+        let restarted = committed.and_then(|record| self.survey.find_control_plane(&record.on));
         let runs_already =
             restarted.is_some_and(|first| first.name() != machine && first.probe.sees_quorum());
         (!is_proven && !runs_already).then(|| "the replacement data has not been verified".to_owned())
@@ -136,20 +141,20 @@ impl Check<'_> {
         let mut unavailable = self.survey.unavailable.keys();
         let locked_out = match action {
             Action::StageAuthorities(Goal::NewAlone) => {
-                let signer = &self.survey.find(machine)?.trust.as_ref()?.signs;
+                let signer = &self.survey.find_control_plane(machine)?.trust.as_ref()?.signs;
                 let behind = answering()
                     .find(|other| other.trust.as_ref().is_some_and(|trust| trust.signs != *signer));
-                behind.map(Present::name).or_else(|| unavailable.next())
+                behind.map(SurveyedMachine::name).or_else(|| unavailable.next())
             }
             Action::ForgetSecrets(secrets) => {
-                let written = self.find_earlier(step, |action| *action == Action::WriteSecrets);
+                let written = self.find_preceding_machines(step, |action| *action == Action::WriteSecrets);
                 let needs_one = |name: &MachineName| {
                     secrets.iter().any(|secret| {
                         delivery::has_secret(self.cluster, &self.cluster.machines[name], secret)
                     })
                 };
                 answering()
-                    .map(Present::name)
+                    .map(SurveyedMachine::name)
                     .chain(unavailable)
                     .find(|name| !written.contains(name) && needs_one(name))
             }

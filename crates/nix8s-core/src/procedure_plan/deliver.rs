@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use super::refusal::Refusal;
 use super::sequence::ProcedurePlan;
 use super::sequence::Sequence;
-use super::survey::Present;
 use super::survey::Survey;
+use super::survey::SurveyedMachine;
 use crate::model::Cluster;
 use crate::plan::rule::Rule;
 use crate::procedure::Credentials;
@@ -33,8 +33,9 @@ pub fn plan_delivery(
         Ok(record) => record,
         Err(refusal) => return plan_token_repair(cluster, survey, refusal),
     };
-    let holder =
-        record.as_ref().and_then(|record| survey.find(&record.on).or_else(|| survey.members().next()));
+    let holder = record
+        .as_ref()
+        .and_then(|record| survey.find_control_plane(&record.on).or_else(|| survey.members().next()));
     let mut sequence = Sequence::new(cluster, survey, "secrets deliver", record);
     sequence.add_beginning();
     // The replacement is repeated after an interruption, because the secrets file may have yet another token by now.
@@ -46,13 +47,13 @@ pub fn plan_delivery(
     let machines = || survey.control_planes.iter().chain(&survey.workers);
     sequence.add_in_turn(&Action::WriteSecrets, machines());
 
-    let has_new_token = |present: &&Present| {
+    let has_new_token = |present: &&SurveyedMachine| {
         changed
             .iter()
             .any(|secret| !is_key(secret) && delivery::has_secret(cluster, &present.machine, secret))
     };
     // No healthy member restarts while another member is down, so the members that are down come first.
-    let mut restarts: Vec<&Present> = survey.control_planes.iter().collect();
+    let mut restarts: Vec<&SurveyedMachine> = survey.control_planes.iter().collect();
     restarts.sort_by_key(|present| present.is_serving());
     restarts.extend(&survey.workers);
     if holder.is_some() {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::refusal::Refusal;
 use super::sequence::ProcedurePlan;
 use super::sequence::Sequence;
-use super::survey::Present;
 use super::survey::Survey;
+use super::survey::SurveyedMachine;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::observed::list_voters;
@@ -22,9 +22,9 @@ pub fn plan_recovery(
     survey: &Survey,
     chosen: Option<&MachineName>,
 ) -> Result<ProcedurePlan, Refusal> {
-    survey.ensure_silent_are_lost(cluster, None)?;
+    survey.ensure_unreachable_are_lost(cluster, None)?;
     let unfinished = survey.find_unfinished_restart(cluster);
-    let begun_on = unfinished.and_then(|record| survey.find(&record.on));
+    let begun_on = unfinished.and_then(|record| survey.find_control_plane(&record.on));
     match unfinished {
         None => ensure_quorum_is_lost(cluster, survey)?,
         Some(record) if begun_on.is_some_and(has_quorum_with_others) => {
@@ -42,14 +42,14 @@ pub fn plan_recovery(
     // Of several members with the same data, the first member is used.
     let newest = survey.control_planes.iter().rev().max_by_key(|present| present.log_end);
     let continued = begun_on.filter(|present| present.log_end.is_some());
-    let first = chosen.and_then(|name| survey.find(name)).or(continued).or(newest);
+    let first = chosen.and_then(|name| survey.find_control_plane(name)).or(continued).or(newest);
     let first = first.expect("a survey has a control plane that answers");
     let name = &first.machine.name;
     if first.log_end.is_none() {
         return Err(Refusal::NoData(name.clone()));
     }
-    let is_rival = |other: &&Present| other.probe.sees_quorum() || other.log_end > first.log_end;
-    if let Some(other) = survey.others(name).find(is_rival).filter(|_| chosen.is_none()) {
+    let is_rival = |other: &&SurveyedMachine| other.probe.sees_quorum() || other.log_end > first.log_end;
+    if let Some(other) = survey.other_control_planes(name).find(is_rival).filter(|_| chosen.is_none()) {
         return Err(Refusal::Diverged { first: name.clone(), other: other.machine.name.clone() });
     }
 
@@ -60,12 +60,12 @@ pub fn plan_recovery(
         // The other members keep their data until the chosen member has started, because the chosen member's data may be damaged.
         sequence.add_action(
             &ProcedureAction::StopEtcd,
-            survey.others(name).filter(|other| other.log_end.is_some()),
+            survey.other_control_planes(name).filter(|other| other.log_end.is_some()),
         );
         sequence.add_action(&ProcedureAction::ResetEtcd, [first]);
     }
     sequence.add_checkpoint();
-    sequence.add_set_aside(survey.others(name));
+    sequence.add_set_aside(survey.other_control_planes(name));
     sequence.add_node_deletion(first, BTreeSet::new());
     sequence.add_end();
     Ok(sequence.into_plan())
@@ -73,7 +73,7 @@ pub fn plan_recovery(
 
 /// Whether the machine has quorum in an etcd with several voters. That must be the original cluster, because a restarted cluster
 /// has a single member until the procedure has finished.
-fn has_quorum_with_others(present: &Present) -> bool {
+fn has_quorum_with_others(present: &SurveyedMachine) -> bool {
     present.probe.sees_quorum() && list_voters(present.probe.etcd.as_deref().unwrap_or_default()).count() > 1
 }
 
@@ -82,7 +82,8 @@ fn ensure_quorum_is_lost(cluster: &Cluster, survey: &Survey) -> Result<(), Refus
         return Err(Refusal::HasQuorum(present.machine.name.clone()));
     }
     let holders = survey.control_planes.iter().filter(|present| present.probe.datastore).count();
-    let has_expired = |present: &&Present| present.probe.certificates_end.is_some_and(|end| end <= survey.at);
+    let has_expired =
+        |present: &&SurveyedMachine| present.probe.certificates_end.is_some_and(|end| end <= survey.at);
     match survey.control_planes.iter().find(has_expired) {
         Some(present) if holders > cluster.control_planes().count() / 2 => {
             Err(Refusal::CertificatesExpired(present.machine.name.clone()))

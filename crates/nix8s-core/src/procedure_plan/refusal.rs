@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::authority::StillNeeded;
+use crate::authority::OldCaStillNeeded;
 use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::procedure::ProcedureRecord;
@@ -15,15 +15,15 @@ use crate::value::List;
 pub enum Refusal {
     #[error("no control plane answers")]
     NoControlPlane { causes: BTreeMap<MachineName, String> },
-    #[error("{} did not answer and may still be running", List::of(.causes.keys()))]
+    #[error("{} did not answer and may still be running", List::new(.causes.keys()))]
     MayStillRun { causes: BTreeMap<MachineName, String>, command: String },
-    #[error("the procedure cannot run without {}", List::of(.causes.keys()))]
+    #[error("the procedure cannot run without {}", List::new(.causes.keys()))]
     Unavailable { causes: BTreeMap<MachineName, String> },
     #[error("{machine} failed: {cause}")]
     QuestionFailed { machine: MachineName, cause: String },
     #[error("{0} is named as lost, but it answers and has etcd data")]
     LostButAnswers(MachineName),
-    #[error("{} left the configuration and may still be running", List::of(.0))]
+    #[error("{} left the configuration and may still be running", List::new(.0))]
     LeftOut(Vec<MachineName>),
     #[error("a {} of {} is unfinished", .0.noun(), .0.cluster)]
     Unfinished(Box<ProcedureRecord>),
@@ -63,7 +63,7 @@ pub enum Refusal {
     #[error("{0} reports an unhealthy etcd member")]
     Unhealthy(MachineName),
     #[error("the former certificate authorities are still needed: {0}")]
-    StillNeeded(StillNeeded),
+    StillNeeded(OldCaStillNeeded),
     #[error(
         "the rotation cannot be cancelled, because k0s control planes with different certificate authorities cannot work together"
     )]
@@ -88,7 +88,7 @@ impl Refusal {
                 blocks the repair, run the same command with `--cancel`.".to_owned(),
             Self::LostButAnswers(_) => "To let the machine join again, leave out its `--lost`. Otherwise, switch the machine off.".to_owned(),
             Self::LeftOut(machines) => {
-                let commands = List::of(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
+                let commands = List::new(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
                 format!("Remove these machines with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
             }
             Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use super::refusal::Refusal;
 use super::sequence::ProcedurePlan;
 use super::sequence::Sequence;
-use super::survey::Present;
 use super::survey::Survey;
-use super::way_back::WayBack;
+use super::survey::SurveyedMachine;
+use super::way_back::DowngradeSteps;
 use crate::backup;
 use crate::backup::Manifest;
 use crate::history::History;
@@ -39,7 +39,7 @@ pub struct RestoreRequest<'r> {
     /// The control plane that the user has chosen.
     pub chosen: Option<&'r MachineName>,
     /// The steps that return machines to the configured release, if [`returns_to_earlier_release`].
-    pub way_back: WayBack,
+    pub way_back: DowngradeSteps,
 }
 
 /// How the k3s server token in a backup relates to the token in the project's secrets.
@@ -72,10 +72,11 @@ pub fn plan_restore(
     request: RestoreRequest<'_>,
 ) -> Result<ProcedurePlan, Refusal> {
     let backup = BackupSource { name: request.name.to_owned(), at: request.manifest.at };
-    survey.ensure_silent_are_lost(cluster, Some(&backup))?;
+    survey.ensure_unreachable_are_lost(cluster, Some(&backup))?;
     let begun_on = survey.find_unfinished_restart(cluster).map(|record| &record.on);
     let preferred = [request.chosen, begun_on, Some(&cluster.ha.first_server)].into_iter().flatten();
-    let first = preferred.filter_map(|name| survey.find(name)).chain(&survey.control_planes).next();
+    let first =
+        preferred.filter_map(|name| survey.find_control_plane(name)).chain(&survey.control_planes).next();
     let first = first.expect("a control plane answers");
     ensure_backup_fits(cluster, survey, first, &request)?;
     ensure_not_just_restored(cluster, survey, &request)?;
@@ -92,11 +93,11 @@ pub fn plan_restore(
         if !first.probe.sees_quorum() {
             sequence.add_action(
                 &ProcedureAction::StopEtcd,
-                survey.others(first.name()).filter(|other| other.probe.datastore),
+                survey.other_control_planes(first.name()).filter(|other| other.probe.datastore),
             );
             sequence.add_action(&ProcedureAction::ResetEtcd, [first]);
         }
-        sequence.add_set_aside(survey.others(first.name()));
+        sequence.add_set_aside(survey.other_control_planes(first.name()));
     } else {
         sequence.add_group(request.way_back.prepare);
         if Rule::ReplacementWorks.forbids(survey.members().next().is_some()) {
@@ -104,7 +105,7 @@ pub fn plan_restore(
         }
         sequence.add_action(&ProcedureAction::SendBackup, [first]);
         sequence.add_beginning();
-        sequence.add_set_aside(survey.others(first.name()));
+        sequence.add_set_aside(survey.other_control_planes(first.name()));
         if returns_to_earlier_release(cluster, survey) {
             sequence.add_set_aside([first]);
             sequence.add_group(request.way_back.switch);
@@ -133,10 +134,10 @@ pub fn plan_restore(
 /// The first plan gives these CAs to the workers that trust other CAs. The second plan ends the procedure, and runs even if the first
 /// plan fails: a broken worker must not keep the other control planes from joining.
 pub fn plan_restore_end(cluster: &Cluster, survey: &Survey, record: &ProcedureRecord) -> [ProcedurePlan; 2] {
-    let restored = survey.find(&record.on).and_then(|first| first.trust.as_ref());
+    let restored = survey.find_control_plane(&record.on).and_then(|first| first.trust.as_ref());
     let trusts_others =
-        |worker: &&Present| worker.probe.distribution_state && worker.trust.as_ref() != restored;
-    let workers: Vec<&Present> = survey.workers.iter().filter(trusts_others).collect();
+        |worker: &&SurveyedMachine| worker.probe.distribution_state && worker.trust.as_ref() != restored;
+    let workers: Vec<&SurveyedMachine> = survey.workers.iter().filter(trusts_others).collect();
     let mut renewal = Sequence::new(cluster, survey, "restore", None);
     for group in workers.chunks(renewal.workers_at_once()) {
         renewal.add_action(&ProcedureAction::RenewCertificates(record.on.clone()), group.iter().copied());
@@ -149,7 +150,7 @@ pub fn plan_restore_end(cluster: &Cluster, survey: &Survey, record: &ProcedureRe
 fn ensure_backup_fits(
     cluster: &Cluster,
     survey: &Survey,
-    first: &Present,
+    first: &SurveyedMachine,
     request: &RestoreRequest<'_>,
 ) -> Result<(), Refusal> {
     let unfinished = survey.find_unfinished(cluster);
@@ -164,7 +165,7 @@ fn ensure_backup_fits(
     let running = first.probe.running.as_ref().and_then(|system| system.version.as_ref());
     let installed =
         running.filter(|_| !returns_to_earlier_release(cluster, survey)).unwrap_or(&cluster.version);
-    if let Some(why) = backup::check_restorable(request.manifest, cluster, installed) {
+    if let Some(why) = backup::find_restore_obstacle(request.manifest, cluster, installed) {
         return Err(Refusal::UnfitBackup { backup: request.name.to_owned(), why });
     }
     // The user has accepted the backup of a restore that is being continued.
@@ -184,11 +185,12 @@ fn ensure_not_just_restored(
 ) -> Result<(), Refusal> {
     let record =
         survey.find_finished_restore(cluster, request.manifest.at).filter(|_| request.chosen.is_none());
-    let Some(first) = record.and_then(|record| survey.find(&record.on)).filter(|first| first.is_serving())
+    let Some(first) =
+        record.and_then(|record| survey.find_control_plane(&record.on)).filter(|first| first.is_serving())
     else {
         return Ok(());
     };
-    match survey.others(first.name()).find(|other| !other.is_serving()) {
+    match survey.other_control_planes(first.name()).find(|other| !other.is_serving()) {
         Some(other) => {
             Err(Refusal::AlreadyRestored { on: first.name().clone(), missing: other.name().clone() })
         }

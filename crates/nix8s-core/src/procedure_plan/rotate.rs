@@ -3,12 +3,12 @@
 use super::refusal::Refusal;
 use super::sequence::ProcedurePlan;
 use super::sequence::Sequence;
-use super::survey::Present;
 use super::survey::Survey;
+use super::survey::SurveyedMachine;
 use crate::authority;
 use crate::authority::Goal;
 use crate::authority::Rotation;
-use crate::authority::Seen;
+use crate::authority::TrustByMachine;
 use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::plan::rule::Rule;
@@ -17,7 +17,7 @@ use crate::procedure::ProcedureAction as Action;
 use crate::procedure::ProcedureRecord;
 use crate::procedure::ProcedureStage;
 
-const BY: &str = "certs rotate";
+const PLANNER_NAME: &str = "certs rotate";
 
 /// Plans a CA rotation from a survey of the cluster's members. The plan is empty if every machine has reached the goal.
 ///
@@ -38,21 +38,22 @@ pub fn plan_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<P
     survey.ensure_control_planes_answer(cluster)?;
     let members = list_members(survey)?;
     // An interrupted renewal may have stopped Kubernetes after the machine has taken the new CAs.
-    let follows = |present: &&Present| {
+    let follows = |present: &&SurveyedMachine| {
         follow.contains(present.name()) || (continued.is_some() && !present.probe.kubelet)
     };
-    let (behind, ahead): (Vec<&Present>, Vec<&Present>) = members.iter().copied().partition(follows);
-    let workers: Vec<&Present> = survey.workers.iter().filter(follows).collect();
+    let (behind, ahead): (Vec<&SurveyedMachine>, Vec<&SurveyedMachine>) =
+        members.iter().copied().partition(follows);
+    let workers: Vec<&SurveyedMachine> = survey.workers.iter().filter(follows).collect();
     let postponed = survey.unavailable.clone();
     let is_kubeadm = cluster.distribution == Distribution::Kubeadm;
     if continued.is_none() && behind.is_empty() && workers.is_empty() {
-        let mut sequence = Sequence::new(cluster, survey, BY, None);
+        let mut sequence = Sequence::new(cluster, survey, PLANNER_NAME, None);
         sequence.add_action(&Action::PublishAuthorities, is_kubeadm.then_some(members[0]));
         return Ok(ProcedurePlan { postponed, ..sequence.into_plan() });
     }
 
     // CAs that exist already are reused, because a machine may have taken them.
-    let has_staged = |present: &&&Present| {
+    let has_staged = |present: &&&SurveyedMachine| {
         present.staged.as_ref().is_some_and(|staged| staged.former == (goal == Goal::New))
     };
     let source = *ahead.first().or_else(|| members.iter().find(has_staged)).unwrap_or(&members[0]);
@@ -102,11 +103,11 @@ fn plan_k0s_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<P
     let members = list_members(survey)?;
     let source = *members.iter().find(|member| member.staged.is_some()).unwrap_or(&members[0]);
     if continued.is_none() && source.staged.is_none() && goal == Goal::NewAlone {
-        return Ok(Sequence::new(cluster, survey, BY, None).into_plan());
+        return Ok(Sequence::new(cluster, survey, PLANNER_NAME, None).into_plan());
     }
     let mut sequence = begin_rotation(cluster, survey, continued, source, Goal::New);
     let target = source.staged.as_ref().or(source.trust.as_ref().filter(|_| sequence.is_committed()));
-    let is_behind = |present: &&Present| target.is_none() || present.trust.as_ref() != target;
+    let is_behind = |present: &&SurveyedMachine| target.is_none() || present.trust.as_ref() != target;
     if !sequence.is_committed() {
         if Rule::TrustIsKept.forbids(members.iter().all(is_behind) && !survey.unavailable.is_empty()) {
             return Err(Refusal::Unavailable { causes: survey.unavailable.clone() });
@@ -120,7 +121,7 @@ fn plan_k0s_rotation(cluster: &Cluster, survey: &Survey, goal: Goal) -> Result<P
     sequence.add_action(&Action::TakeAuthorities, members.iter().copied().filter(is_behind));
     sequence.add_action(&Action::StartK0s, members.iter().copied());
     sequence.add_action(&Action::FetchKubeconfig, [source]);
-    let workers: Vec<&Present> = survey.workers.iter().filter(is_behind).collect();
+    let workers: Vec<&SurveyedMachine> = survey.workers.iter().filter(is_behind).collect();
     for group in workers.chunks(sequence.workers_at_once()) {
         sequence.add_action(&Action::RenewCertificates(source.name().clone()), group.iter().copied());
     }
@@ -159,21 +160,21 @@ pub fn plan_cancellation(
 }
 
 fn find_remaining_work(survey: &Survey, goal: Goal) -> Result<Rotation, Refusal> {
-    let entry = |present: &Present| (present.name().clone(), present.trust.clone());
+    let entry = |present: &SurveyedMachine| (present.name().clone(), present.trust.clone());
     let unknown = survey
         .unavailable
         .keys()
         .filter(|_| Rule::TrustIsKept.forbids(true))
         .map(|name| (name.clone(), None));
-    let others: Seen = survey.workers.iter().map(entry).chain(unknown).collect();
+    let others: TrustByMachine = survey.workers.iter().map(entry).chain(unknown).collect();
     authority::plan_authority_rotation(goal, &survey.members().map(entry).collect(), &others)
         .map_err(Refusal::StillNeeded)
 }
 
 /// The control planes with a datastore, of which there is at least one. Members that are down come first, because no healthy member
 /// restarts while another member is down.
-fn list_members(survey: &Survey) -> Result<Vec<&Present>, Refusal> {
-    let mut members: Vec<&Present> = survey.members().collect();
+fn list_members(survey: &Survey) -> Result<Vec<&SurveyedMachine>, Refusal> {
+    let mut members: Vec<&SurveyedMachine> = survey.members().collect();
     members.sort_by_key(|member| member.is_serving());
     if members.is_empty() { Err(Refusal::NoCluster) } else { Ok(members) }
 }
@@ -182,11 +183,12 @@ fn begin_rotation<'s>(
     cluster: &'s Cluster,
     survey: &'s Survey,
     continued: Option<&ProcedureRecord>,
-    source: &Present,
+    source: &SurveyedMachine,
     goal: Goal,
 ) -> Sequence<'s> {
     let new = || survey.make_record(cluster, source.name(), Some(Credentials::Authorities(goal)));
-    let mut sequence = Sequence::new(cluster, survey, BY, Some(continued.cloned().unwrap_or_else(new)));
+    let mut sequence =
+        Sequence::new(cluster, survey, PLANNER_NAME, Some(continued.cloned().unwrap_or_else(new)));
     sequence.add_beginning();
     sequence
 }
@@ -195,13 +197,13 @@ fn begin_rotation<'s>(
 /// interrupted run has renewed, and whose health check may be what stopped that run.
 fn add_renewals(
     sequence: &mut Sequence<'_>,
-    leader: &Present,
-    unchecked: &[&Present],
-    [behind, workers]: [&[&Present]; 2],
+    leader: &SurveyedMachine,
+    unchecked: &[&SurveyedMachine],
+    [behind, workers]: [&[&SurveyedMachine]; 2],
 ) {
     let renew = Action::RenewCertificates(leader.name().clone());
     // Members that are down may have no quorum until several of them are renewed.
-    let (serving, down): (Vec<&Present>, Vec<&Present>) =
+    let (serving, down): (Vec<&SurveyedMachine>, Vec<&SurveyedMachine>) =
         behind.iter().copied().partition(|member| member.is_serving());
     sequence.add_in_turn(&renew, down.iter().copied());
     add_health_checks(sequence, &[unchecked, &down].concat());
@@ -211,7 +213,7 @@ fn add_renewals(
     }
 }
 
-fn add_health_checks(sequence: &mut Sequence<'_>, group: &[&Present]) {
+fn add_health_checks(sequence: &mut Sequence<'_>, group: &[&SurveyedMachine]) {
     let checks = group.iter().filter_map(|present| {
         Some(sequence.make_step(&Action::CheckHealth(present.probe.running.as_ref()?.path.clone()), present))
     });

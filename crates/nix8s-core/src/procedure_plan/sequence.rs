@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use super::survey::Present;
 use super::survey::Survey;
+use super::survey::SurveyedMachine;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::model::Cluster;
@@ -74,7 +74,7 @@ impl<'s> Sequence<'s> {
 
     /// How many workers may restart together.
     pub fn workers_at_once(&self) -> usize {
-        self.cluster.upgrade.workers_max().clamp(1, WORKERS_AT_ONCE_MAX) as usize
+        self.cluster.upgrade.max_unavailable_workers().clamp(1, WORKERS_AT_ONCE_MAX) as usize
     }
 
     pub fn add_group(&mut self, mut group: Vec<Step>) {
@@ -88,19 +88,27 @@ impl<'s> Sequence<'s> {
         self.steps.extend(group);
     }
 
-    pub fn make_step(&self, action: &ProcedureAction, on: &Present) -> Step {
+    pub fn make_step(&self, action: &ProcedureAction, on: &SurveyedMachine) -> Step {
         let (purpose, risk) = explain_action(action);
         let effect = Effect::Procedure { machine: on.name().clone(), action: action.clone() };
         Step { id: effect.id(), effect, purpose, by: self.by, risk, after: Vec::new() }
     }
 
     /// Adds an action that these machines carry out at the same time.
-    pub fn add_action<'m>(&mut self, action: &ProcedureAction, on: impl IntoIterator<Item = &'m Present>) {
+    pub fn add_action<'m>(
+        &mut self,
+        action: &ProcedureAction,
+        on: impl IntoIterator<Item = &'m SurveyedMachine>,
+    ) {
         self.add_group(on.into_iter().map(|present| self.make_step(action, present)).collect());
     }
 
     /// Adds an action that these machines carry out one after the other, so that a mistake stops at the first machine.
-    pub fn add_in_turn<'m>(&mut self, action: &ProcedureAction, on: impl IntoIterator<Item = &'m Present>) {
+    pub fn add_in_turn<'m>(
+        &mut self,
+        action: &ProcedureAction,
+        on: impl IntoIterator<Item = &'m SurveyedMachine>,
+    ) {
         on.into_iter().for_each(|present| self.add_action(action, [present]));
     }
 
@@ -122,22 +130,24 @@ impl<'s> Sequence<'s> {
 
     fn add_record(&mut self, stage: ProcedureStage) {
         let Some(record) = self.record.as_ref().map(|record| record.at_stage(stage)) else { return };
-        let needs_record = |present: &&Present| {
+        let needs_record = |present: &&SurveyedMachine| {
             matches!(present.probe.os, Os::NixOs { .. })
                 && present.probe.procedure.as_deref() != Some(&record)
         };
-        let machines: Vec<&Present> = self.survey.control_planes.iter().filter(needs_record).collect();
+        let machines: Vec<&SurveyedMachine> =
+            self.survey.control_planes.iter().filter(needs_record).collect();
         self.add_action(&ProcedureAction::Record(Box::new(record)), machines);
     }
 
-    pub fn add_set_aside<'m>(&mut self, machines: impl IntoIterator<Item = &'m Present>) {
-        let has_state = |present: &&Present| present.probe.datastore || present.probe.distribution_state;
+    pub fn add_set_aside<'m>(&mut self, machines: impl IntoIterator<Item = &'m SurveyedMachine>) {
+        let has_state =
+            |present: &&SurveyedMachine| present.probe.datastore || present.probe.distribution_state;
         self.add_action(&ProcedureAction::SetAside, machines.into_iter().filter(has_state));
     }
 
     /// Deletes the Nodes of the other control planes, and of `more` machines. The restarted control plane has deleted the Nodes
     /// with the control plane label, but k0s sets that label up to a minute after a machine has joined.
-    pub fn add_node_deletion(&mut self, first: &Present, more: BTreeSet<MachineName>) {
+    pub fn add_node_deletion(&mut self, first: &SurveyedMachine, more: BTreeSet<MachineName>) {
         let others =
             self.cluster.control_planes().map(|machine| &machine.name).filter(|name| *name != first.name());
         let nodes: BTreeSet<MachineName> = others.cloned().chain(more).collect();

@@ -25,7 +25,7 @@ use crate::tool::etcd_wal::LogEnd;
 
 /// A machine that answers. A fact that the procedure does not need is `None`.
 #[derive(Debug, Clone)]
-pub struct Present {
+pub struct SurveyedMachine {
     /// The machine, as configured.
     pub machine: Arc<Machine>,
     /// What the machine reports about itself.
@@ -40,7 +40,7 @@ pub struct Present {
     pub has_replaced_token: bool,
 }
 
-impl Present {
+impl SurveyedMachine {
     /// A machine of which only the probe is known.
     pub fn new(machine: Arc<Machine>, probe: Probe) -> Self {
         Self { machine, probe, log_end: None, trust: None, staged: None, has_replaced_token: false }
@@ -65,9 +65,9 @@ pub struct Survey {
     /// When the machines were asked.
     pub at: Timestamp,
     /// The control planes that answer, by name.
-    pub control_planes: Vec<Present>,
+    pub control_planes: Vec<SurveyedMachine>,
     /// The other machines that were asked and answer, by name.
-    pub workers: Vec<Present>,
+    pub workers: Vec<SurveyedMachine>,
     /// The machines that do not answer or must not be changed, each with the cause.
     pub unavailable: BTreeMap<MachineName, String>,
     /// The control planes that the user has named with `--lost`.
@@ -76,17 +76,20 @@ pub struct Survey {
 
 impl Survey {
     /// The control plane with this name, if it answers.
-    pub fn find(&self, name: &MachineName) -> Option<&Present> {
+    pub fn find_control_plane(&self, name: &MachineName) -> Option<&SurveyedMachine> {
         self.control_planes.iter().find(|present| present.name() == name)
     }
 
     /// The control planes that answer, except for this machine.
-    pub fn others<'s>(&'s self, first: &'s MachineName) -> impl Iterator<Item = &'s Present> {
+    pub fn other_control_planes<'s>(
+        &'s self,
+        first: &'s MachineName,
+    ) -> impl Iterator<Item = &'s SurveyedMachine> {
         self.control_planes.iter().filter(move |present| present.name() != first)
     }
 
     /// The control planes that have a datastore.
-    pub fn members(&self) -> impl Iterator<Item = &Present> {
+    pub fn members(&self) -> impl Iterator<Item = &SurveyedMachine> {
         self.control_planes.iter().filter(|present| present.probe.datastore)
     }
 
@@ -121,7 +124,7 @@ impl Survey {
 
     /// Fails unless every unreachable control plane is declared lost. Such a control plane may still run, and would continue the
     /// old cluster next to the restarted cluster.
-    pub(super) fn ensure_silent_are_lost(
+    pub(super) fn ensure_unreachable_are_lost(
         &self,
         cluster: &Cluster,
         backup: Option<&BackupSource>,
@@ -195,7 +198,7 @@ impl Survey {
         backup: Option<BackupSource>,
     ) -> ProcedureRecord {
         let made_at = |backup: &Option<BackupSource>| backup.as_ref().map(|backup| backup.at);
-        let has_data = self.find(on).is_some_and(|first| first.probe.datastore);
+        let has_data = self.find_control_plane(on).is_some_and(|first| first.probe.datastore);
         let continued = self.find_unfinished_restart(cluster).filter(|record| {
             let has_lost_progress = record.stage == ProcedureStage::Committed && !has_data;
             record.on == *on && made_at(&record.backup) == made_at(&backup) && !has_lost_progress

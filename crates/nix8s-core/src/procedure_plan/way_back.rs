@@ -18,7 +18,7 @@ use crate::plan::Step;
 
 /// The steps before the backup is restored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WayBack {
+pub struct DowngradeSteps {
     /// Builds and copies the systems, while the cluster still runs.
     pub prepare: Vec<Step>,
     /// Activates the systems, once Kubernetes is removed from the control planes.
@@ -30,11 +30,15 @@ pub struct WayBack {
 ///
 /// # Errors
 /// If a member cannot get its system.
-pub fn plan_way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> Result<WayBack, Refusal> {
+pub fn plan_downgrade(
+    cluster: &Cluster,
+    seen: &Observed,
+    last: &MachineName,
+) -> Result<DowngradeSteps, Refusal> {
     let mut members: Vec<_> =
         cluster.machines.values().filter(|machine| machine.role != Role::None && !machine.skip).collect();
     members.sort_by_key(|machine| (machine.name == *last, machine.role == Role::ControlPlane));
-    let mut back = WayBack::default();
+    let mut back = DowngradeSteps::default();
     for machine in members {
         let name = &machine.name;
         // A machine that was never a member gets its system before it joins.
@@ -46,7 +50,7 @@ pub fn plan_way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> 
             }
             continue;
         };
-        let Some(system) = seen.wanted.known().and_then(|systems| systems.get(name)) else {
+        let Some(system) = seen.wanted.as_option().and_then(|systems| systems.get(name)) else {
             let why = seen.no_systems.clone().unwrap_or_else(|| "the evaluation failed".to_owned());
             return Err(Refusal::NoEarlierSystem { name: name.clone(), why });
         };

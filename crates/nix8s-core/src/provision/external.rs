@@ -1,6 +1,6 @@
 //! external: the user's own program starts the machine, for example through IPMI, and nixos-anywhere installs it.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -10,13 +10,13 @@ use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::form;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::External,
     name: "external",
     about: "Machines that your own program creates or switches on.",
-    settings: &[ALL, PROGRAM],
+    settings: &[COMMON_SETTINGS, PROGRAM],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Named,
     needs_mac: false,
@@ -29,5 +29,5 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 pub const PROGRAM: &[Key] = &[
     key("run", TEXTS, "The program and its arguments. nix8s appends `create` or `delete`."),
     key("settings", Kind::AnyMap, "Your own settings, which the program gets as JSON in `NIX8S_SETTINGS`."),
-    key_or("timeout", Kind::Text(&form::DURATION), "15m", "How long the program may take."),
+    key_with_default("timeout", Kind::Text(&form::DURATION), "15m", "How long the program may take."),
 ];

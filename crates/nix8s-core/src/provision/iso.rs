@@ -1,12 +1,12 @@
 //! iso: the machine boots an image that nix8s has built, and is installed from it: over SSH by nixos-anywhere, or by a
 //! person at its console.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
@@ -16,7 +16,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Iso,
     name: "iso",
     about: "Machines that boot an image which nix8s builds.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Named,
     needs_mac: false,
@@ -26,7 +26,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key_or("system", Kind::Words(&["full", "minimal"], &[]), "full", "What `setup` installs: the machine's `full` system, or a `minimal` one without Kubernetes, which makes the image smaller."),
+    key_with_default("system", Kind::Words(&["full", "minimal"], &[]), "full", "What `setup` installs: the machine's `full` system, or a `minimal` one without Kubernetes, which makes the image smaller."),
     key("admin", ADMIN, "An additional user who may log in to the installer. root can log in with the machine's authorized keys."),
     key("scripts", INSTALLER_SCRIPTS, "Your own scripts, run before and after `setup`, the command to install a machine from the image."),
     key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image: each key is a path in the image, and each value is a local file."),

@@ -1,6 +1,6 @@
 //! lima: Lima creates virtual machines on this computer, and nixos-anywhere installs them.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -9,13 +9,13 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Lima,
     name: "lima",
     about: "Virtual machines on this computer.",
-    settings: &[ALL, MACHINE, SETTINGS],
+    settings: &[COMMON_SETTINGS, MACHINE, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Usual("/dev/vda"),
     needs_mac: false,
@@ -26,9 +26,9 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 /// The settings of a single Lima machine.
 pub const MACHINE: &[Key] = &[
-    key_or("cpus", Kind::Int(1, 512), "2", "CPUs of the virtual machine."),
-    key_or("memory", Kind::Text(&form::MACHINE_SIZE), "4GiB", "Memory of the virtual machine."),
-    key_or("disk", Kind::Text(&form::MACHINE_SIZE), "30GiB", "The disk size of the virtual machine."),
+    key_with_default("cpus", Kind::Int(1, 512), "2", "CPUs of the virtual machine."),
+    key_with_default("memory", Kind::Text(&form::MACHINE_SIZE), "4GiB", "Memory of the virtual machine."),
+    key_with_default("disk", Kind::Text(&form::MACHINE_SIZE), "30GiB", "The disk size of the virtual machine."),
     key("vmType", Kind::Words(&["qemu", "vz"], &[]), "The hypervisor. By default Lima's choice."),
     key("image", Kind::Text(&form::WORD), "The image to boot before NixOS is installed: a URL or a file. Debian by default."),
 ];

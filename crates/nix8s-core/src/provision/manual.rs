@@ -1,7 +1,7 @@
 //! manual: the user installs NixOS; nix8s waits until the machine answers, and adopts and manages it from
 //! then on.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -10,13 +10,13 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Manual,
     name: "manual",
     about: "Machines that are installed by hand.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::TakenOver,
     disk: SystemDisk::HasSystem,
     needs_mac: false,
@@ -26,7 +26,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key_or("waitForSsh", Kind::Flag, "true", "Wait until the machines answer."),
-    key_or("validateNixos", Kind::Flag, "true", "Check that the machines run NixOS."),
+    key_with_default("waitForSsh", Kind::Flag, "true", "Wait until the machines answer."),
+    key_with_default("validateNixos", Kind::Flag, "true", "Check that the machines run NixOS."),
     key("expectedNixosVersion", Kind::Text(&form::STATE_VERSION), "The release of NixOS that the machines must run."),
 ];

@@ -8,7 +8,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::form;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 // These files are tables with one setting per line, whatever its length.
 #[rustfmt::skip]
@@ -103,19 +103,19 @@ pub enum SystemDisk {
 /// The keys of `ssh` that provisioners have too, as defaults for their machines.
 #[rustfmt::skip]
 pub const SSH_LOGIN: &[Key] = &[
-    key_or("port", Kind::Int(1, 65_535), "22", "The SSH port."),
-    key_or("user", Kind::Text(&form::USER), "root", "The user to log in as."),
-    key_or("sudo", Kind::Words(&["none", "passwordless", "password"], &[]), "none", "How `user` becomes root."),
+    key_with_default("port", Kind::Int(1, 65_535), "22", "The SSH port."),
+    key_with_default("user", Kind::Text(&form::USER), "root", "The user to log in as."),
+    key_with_default("sudo", Kind::Words(&["none", "passwordless", "password"], &[]), "none", "How `user` becomes root."),
     key("keyFile", Kind::Text(&form::FILE), "The private key to log in with."),
     key("passwordFile", Kind::Text(&form::FILE), "The file on this computer with the SSH password, for a machine that accepts no key yet."),
     key("jump", Kind::Text(&form::JUMP), "A jump host to connect through."),
     key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in."),
-    key_or("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`)."),
+    key_with_default("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`)."),
 ];
 
 /// The settings that all provisioners have.
 #[rustfmt::skip]
-pub const ALL: &[Key] = &[
+pub const COMMON_SETTINGS: &[Key] = &[
     key("ssh", Kind::Table(&[SSH_LOGIN]), "How nix8s connects to these machines until NixOS is installed."),
     key("hardwareConfig", Kind::Either(&[Kind::Flag, Kind::Text(&form::INSIDE)]), "The directory with NixOS modules for the hardware of each machine, as `nix8s node hardware` writes them. The default is `hardware`. Set `false` to use no such modules."),
 ];
@@ -150,7 +150,7 @@ impl ProvisionerRow {
 
 impl Provisioner {
     /// The provisioner with this name in the configuration.
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         ROWS.iter().find(|row| row.name == name).map(|row| row.provisioner)
     }
 
@@ -165,17 +165,17 @@ impl Provisioner {
     }
 
     /// Whether nix8s creates the machine, through Terraform or Lima.
-    pub fn creates(self) -> bool {
+    pub fn creates_machines(self) -> bool {
         self.row().creates
     }
 
     /// Whether nixos-anywhere installs the system.
-    pub fn is_by_anywhere(self) -> bool {
+    pub fn uses_nixos_anywhere(self) -> bool {
         self.row().first_system == FirstSystem::Installed
     }
 
     /// Whether the provisioner adopts the running NixOS, and erases nothing.
-    pub fn takes_over(self) -> bool {
+    pub fn adopts_machines(self) -> bool {
         self.row().first_system == FirstSystem::TakenOver
     }
 }
@@ -188,7 +188,7 @@ mod tests {
     fn names_are_those_that_are_stored() {
         for row in ROWS {
             assert_eq!(serde_json::to_value(row.provisioner).unwrap(), row.name);
-            assert_eq!(Provisioner::named(row.name), Some(row.provisioner));
+            assert_eq!(Provisioner::from_name(row.name), Some(row.provisioner));
         }
     }
 }

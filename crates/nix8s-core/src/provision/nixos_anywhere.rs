@@ -1,7 +1,7 @@
 //! nixos-anywhere: installs over SSH, from any system that answers; boots an installer with kexec unless one
 //! is running.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -11,14 +11,14 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::deprecated_key;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::NixosAnywhere,
     name: "nixos-anywhere",
     about: "Install over SSH from any running Linux, with kexec.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Named,
     needs_mac: false,
@@ -29,7 +29,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 const SETTINGS: &[Key] = &[
     key("kexec", Kind::Either(&[Kind::Flag, Kind::Text(&form::FILE), KEXEC]), "The installer that is booted with kexec: a file or a URL. Set `false` if the machines already run an installer."),
-    key_or("copyHostKeys", Kind::Flag, "false", "Keep the SSH host keys of the system that runs before the installation, instead of installing new keys."),
+    key_with_default("copyHostKeys", Kind::Flag, "false", "Keep the SSH host keys of the system that runs before the installation, instead of installing new keys."),
     key("phases", Kind::List(&Kind::Words(&["kexec", "disko", "install", "reboot"], &[])), "The phases of nixos-anywhere to run. `install` must be one of them."),
     key("extraFlags", TEXTS, "Additional arguments of nixos-anywhere, except those that nix8s sets."),
     key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built for an installation. The default is the cluster's `build`."),

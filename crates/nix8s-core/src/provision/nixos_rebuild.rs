@@ -1,6 +1,6 @@
 //! nixos-rebuild: adopts a machine that runs NixOS already; never erases anything.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -8,13 +8,13 @@ use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::NixosRebuild,
     name: "nixos-rebuild",
     about: "Adopt machines that run NixOS, and switch them to their system.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::TakenOver,
     disk: SystemDisk::HasSystem,
     needs_mac: false,
@@ -24,6 +24,6 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key_or("flakeRef", Kind::Text(&form::FLAKE), ".", "The flake that defines the cluster's systems, if the systems are not in the project directory. The flake must use the nix8s module."),
-    key_or("action", Kind::Words(&["switch", "boot", "test"], &[]), "switch", "Activate the system now (`switch`), at the next boot (`boot`), or only until the next boot (`test`)."),
+    key_with_default("flakeRef", Kind::Text(&form::FLAKE), ".", "The flake that defines the cluster's systems, if the systems are not in the project directory. The flake must use the nix8s module."),
+    key_with_default("action", Kind::Words(&["switch", "boot", "test"], &[]), "switch", "Activate the system now (`switch`), at the next boot (`boot`), or only until the next boot (`test`)."),
 ];

@@ -1,6 +1,6 @@
 //! pxe: the machine boots an installer over the network, and nixos-anywhere installs it from there.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -9,7 +9,7 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::ROLE;
 use crate::setting::deprecated_key;
 
@@ -20,7 +20,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Pxe,
     name: "pxe",
     about: "Install by network boot: nix8s answers DHCP, TFTP and HTTP.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Named,
     needs_mac: true,
@@ -36,7 +36,7 @@ const SETTINGS: &[Key] = &[
     key("tftp", TFTP, "The TFTP server, for firmware without HTTP boot."),
     key("http", HTTP, "The HTTP server, for kernels and images."),
     // Servers with a lot of RAM run memory tests for minutes before they boot.
-    key_or("bootTimeout", Kind::Text(&form::MINUTES), "10m", "How long a machine may take to boot before it counts as failed."),
+    key_with_default("bootTimeout", Kind::Text(&form::MINUTES), "10m", "How long a machine may take to boot before it counts as failed."),
     key("discovery", DISCOVERY, "Machines that boot over the network and are not configured."),
 ];
 
@@ -52,32 +52,32 @@ const DHCP: Kind = Kind::Table(&[&[
     key("subnet", Kind::Text(&form::CIDR), "The network of the addresses to assign."),
     key("gateway", Kind::Text(&form::IP), "The gateway that machines get by DHCP."),
     key("dns", Kind::Either(&[Kind::Text(&form::IP), Kind::List(&Kind::Text(&form::IP))]), "The DNS servers that machines get by DHCP."),
-    key_or("lease", Kind::Text(&form::HOURS), "1h", "How long a machine may keep an address."),
+    key_with_default("lease", Kind::Text(&form::HOURS), "1h", "How long a machine may keep an address."),
 ]]);
 
 const TFTP: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Run the TFTP server."),
+    key_with_default("enable", Kind::Flag, "true", "Run the TFTP server."),
 ]]);
 
 const HTTP: Kind = Kind::Table(&[&[
-    key_or("port", PORT, "8080", "The port of the HTTP server."),
-    key_or("tlsPort", PORT, "8443", "The port at which installers report, over HTTPS."),
+    key_with_default("port", PORT, "8080", "The port of the HTTP server."),
+    key_with_default("tlsPort", PORT, "8443", "The port at which installers report, over HTTPS."),
 ]]);
 
 const PORT: Kind = Kind::Int(1, 65_535);
 
 const DISCOVERY: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Record unconfigured machines that boot over the network."),
-    key_or("autoApprove", Kind::Flag, "false", "Add machines to the cluster without approval, if a rule has a template for them."),
-    key_or("ttl", Kind::Text(&form::HOURS), "1h", "How long the running boot server remembers a discovered machine after the machine's last answer."),
+    key_with_default("enable", Kind::Flag, "true", "Record unconfigured machines that boot over the network."),
+    key_with_default("autoApprove", Kind::Flag, "false", "Add machines to the cluster without approval, if a rule has a template for them."),
+    key_with_default("ttl", Kind::Text(&form::HOURS), "1h", "How long the running boot server remembers a discovered machine after the machine's last answer."),
     key("heartbeat", HEARTBEAT, "How the boot server checks that discovered machines are still reachable."),
     key("rules", Kind::List(&RULE), "Rules that choose a template by hardware. The first matching rule is used."),
     key("defaults", DISCOVERED, "Settings for machines that no rule matches."),
 ]]);
 
 const HEARTBEAT: Kind = Kind::Table(&[&[
-    key_or("interval", Kind::Text(&form::DURATION), "1m", "How often the boot server asks each discovered machine for its SSH host key."),
-    key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long after its last answer a machine is reported as gone."),
+    key_with_default("interval", Kind::Text(&form::DURATION), "1m", "How often the boot server asks each discovered machine for its SSH host key."),
+    key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long after its last answer a machine is reported as gone."),
 ]]);
 
 const RULE: Kind = Kind::Table(&[&[

@@ -1,6 +1,6 @@
 //! terraform: Terraform or OpenTofu creates the machine, and nixos-anywhere installs it.
 
-use super::ALL;
+use super::COMMON_SETTINGS;
 use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
@@ -9,13 +9,13 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Terraform,
     name: "terraform",
     about: "Machines that Terraform or OpenTofu creates.",
-    settings: &[ALL, SETTINGS],
+    settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Usual("/dev/sda"),
     needs_mac: false,
@@ -29,7 +29,7 @@ const SETTINGS: &[Key] = &[
     key("provider", Kind::Text(&form::PLAIN), "The cloud provider that nix8s writes Terraform files for: `hcloud`."),
     key("backend", Kind::AnyMap, "The backend for the state of Terraform: `type`, and its settings. By default the state is in the state directory of nix8s."),
     key("defaults", Kind::AnyMap, "Terraform settings for all machines. Put the settings of a single machine under that machine's `terraform` key."),
-    key_or("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
+    key_with_default("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
 ];
 
 /// The environment variable for a credential of a backend. Terraform copies every other source of a credential into its working

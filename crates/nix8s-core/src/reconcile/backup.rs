@@ -15,7 +15,7 @@ use crate::plan::Age;
 use crate::plan::Purpose;
 
 /// How old the newest backup may be before an upgrade or a removal.
-const FRESH: SignedDuration = SignedDuration::from_hours(1);
+const RECENT_BACKUP_AGE_MAX: SignedDuration = SignedDuration::from_hours(1);
 
 /// Plans a backup if the newest one is older than `backup.schedule` allows, or else a check if `backup.check`
 /// asks for one.
@@ -45,7 +45,10 @@ fn plan_scheduled_backup(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Plans a check of the backup when one is due. If this plan makes a backup, the check waits until that backup exists.
 fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(every) = cx.cluster.backup.check else { return };
-    if cx.seen.backup.made.is_none() || out.has(EffectKind::BackUp) || cx.via(None).is_none() {
+    if cx.seen.backup.made.is_none()
+        || out.has_step(EffectKind::BackUp)
+        || cx.find_healthy_control_plane(None).is_none()
+    {
         return;
     }
     let every = SignedDuration::try_from(every).unwrap_or(SignedDuration::MAX);
@@ -54,7 +57,7 @@ fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         Some(last) => Purpose::CheckIsOld { age: Age { seconds: cx.now.duration_since(last).as_secs() } },
         None => Purpose::NoCheck,
     };
-    out.step(Risk::None, Effect::CheckBackup, reason);
+    out.add_step(Risk::None, Effect::CheckBackup, reason);
 }
 
 /// Plans a backup before a control plane leaves, unless the newest backup is recent. Returns whether the removal has to wait. A
@@ -93,13 +96,13 @@ pub(super) fn plan_before_upgrade(cx: &PlanContext<'_>, to: &Version, out: &mut 
 
 /// When the newest backup was made, if that was recently.
 fn find_recent_backup(cx: &PlanContext<'_>) -> Option<Timestamp> {
-    cx.seen.backup.made.filter(|last| cx.now.duration_since(*last) < FRESH)
+    cx.seen.backup.made.filter(|last| cx.now.duration_since(*last) < RECENT_BACKUP_AGE_MAX)
 }
 
 /// Plans a backup, and returns whether there is a control plane to take it from. If a backup failed recently, the steps that need
 /// the backup also wait for the retry.
 fn plan_backup(cx: &PlanContext<'_>, reason: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
-    let Some(via) = cx.via(None) else { return false };
-    out.step(Risk::None, Effect::BackUp { via: via.name.clone() }, reason);
+    let Some(via) = cx.find_healthy_control_plane(None) else { return false };
+    out.add_step(Risk::None, Effect::BackUp { via: via.name.clone() }, reason);
     true
 }

@@ -10,7 +10,7 @@ use super::assessment::context::PlanContext;
 use super::assessment::failure::Refusal;
 use super::assessment::failure::find_blocker;
 use super::assessment::phase;
-use super::assessment::phase::Belongs;
+use super::assessment::phase::StepPhase;
 use crate::approval::Risk;
 use crate::created::ResourceAction;
 use crate::effect::Cause;
@@ -57,7 +57,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 
     /// Sets the reconciler that plans the following steps.
-    pub fn by(&mut self, reconciler: &'static str, phase: Option<&'static str>) {
+    pub fn set_reconciler(&mut self, reconciler: &'static str, phase: Option<&'static str>) {
         (self.by, self.phase) = (reconciler, phase);
     }
 
@@ -67,17 +67,17 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 
     /// Whether a step of this kind is planned for any machine.
-    pub fn has(&self, kind: EffectKind) -> bool {
+    pub fn has_step(&self, kind: EffectKind) -> bool {
         self.steps.iter().any(|s| s.effect.kind() == kind)
     }
 
     /// How many steps of this kind are planned.
-    pub fn count(&self, kind: EffectKind) -> usize {
+    pub fn count_steps(&self, kind: EffectKind) -> usize {
         self.steps.iter().filter(|s| s.effect.kind() == kind).count()
     }
 
     /// Whether a step of this kind is planned for this machine.
-    pub fn plans(&self, kind: EffectKind, machine: &MachineName) -> bool {
+    pub fn has_step_for(&self, kind: EffectKind, machine: &MachineName) -> bool {
         self.steps.iter().any(|s| s.effect.kind() == kind && s.effect.machine() == Some(machine))
     }
 
@@ -85,7 +85,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     pub fn brings_up(&self, machine: &MachineName) -> bool {
         [EffectKind::PowerOn, EffectKind::Unlock, EffectKind::PowerCycle]
             .into_iter()
-            .any(|kind| self.plans(kind, machine))
+            .any(|kind| self.has_step_for(kind, machine))
     }
 
     /// Whether Terraform changes this machine in this plan, and may restart it for that.
@@ -99,54 +99,54 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 
     /// Plans one step, unless it failed recently and has to wait. Returns whether it was planned.
-    pub fn step(&mut self, risk: Risk, effect: Effect, reason: Purpose) -> bool {
-        self.chain(risk, vec![(effect, reason)])
+    pub fn add_step(&mut self, risk: Risk, effect: Effect, reason: Purpose) -> bool {
+        self.add_chain(risk, vec![(effect, reason)])
     }
 
     /// Plans steps that each need the previous one. If any of them has to wait, none is started.
-    pub fn chain(&mut self, risk: Risk, links: Vec<PlannedEffect>) -> bool {
+    pub fn add_chain(&mut self, risk: Risk, links: Vec<PlannedEffect>) -> bool {
         for (effect, _) in &links {
             if let Some(refusal) = find_blocker(self.cx, effect.machine(), effect.kind()) {
-                self.refuse(effect.machine(), refusal);
+                self.add_refusal(effect.machine(), refusal);
                 return false;
             }
         }
-        let risks = links.iter().map(|(effect, _)| (effect.machine(), risk_of(effect, risk, false)));
+        let risks = links.iter().map(|(effect, _)| (effect.machine(), assess_step_risk(effect, risk, false)));
         let denies = |(machine, risk): &(Option<&MachineName>, Risk)| match machine {
             Some(machine) => !self.cx.approval.allows_on(machine, *risk),
             None => !self.cx.approval.allows(*risk),
         };
         if let Some((Some(machine), risk)) = risks.clone().find(denies) {
-            self.wait(Some(machine), Reason::denied(machine, risk));
+            self.add_wait(Some(machine), Reason::for_missing_approval(machine, risk));
             return false;
         }
         // If two reconcilers ask for the same step, it runs once.
         if links.iter().any(|(effect, _)| self.keys.contains(&effect.key())) {
             return false;
         }
-        if !self.is_its_phase(&links) {
+        if !self.admit_to_phase(&links) {
             return false;
         }
-        self.write(risk, hook::add_hooks(self.cx, links), Vec::new());
+        self.push_steps(risk, hook::add_hooks(self.cx, links), Vec::new());
         true
     }
 
     /// Plans scripts in sequence, separately for each machine, and skips scripts that are already planned. Each script also runs
     /// after the steps that are paired with it.
-    pub fn scripts(&mut self, scripts: Vec<(PlannedEffect, Vec<StepId>)>) {
+    pub fn add_scripts(&mut self, scripts: Vec<(PlannedEffect, Vec<StepId>)>) {
         let mut last: BTreeMap<Option<MachineName>, StepId> = BTreeMap::new();
         for (link, mut after) in scripts {
             let (machine, id) = (link.0.machine().cloned(), link.0.id());
             after.extend(
                 last.get(&machine).filter(|id| !after.contains(id)).cloned().into_iter().collect::<Vec<_>>(),
             );
-            self.write(Risk::None, vec![link], after);
+            self.push_steps(Risk::None, vec![link], after);
             last.insert(machine, id);
         }
     }
 
     /// Adds steps, each after the previous one.
-    fn write(&mut self, risk: Risk, links: Vec<PlannedEffect>, mut before: Vec<StepId>) {
+    fn push_steps(&mut self, risk: Risk, links: Vec<PlannedEffect>, mut before: Vec<StepId>) {
         let is_out = links.iter().any(|(effect, _)| effect.kind() == EffectKind::Cordon);
         let mut links = links.into_iter().peekable();
         while let Some((effect, purpose)) = links.next() {
@@ -158,35 +158,35 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
                 continue;
             }
             let mut after = std::mem::take(&mut before);
-            after.extend(self.must_follow(&effect));
+            after.extend(self.find_prerequisite(&effect));
             after.extend(self.find_secret_files(&effect));
             before.extend(links.peek().map(|_| id.clone()));
             let is_script = effect.kind() == EffectKind::RunScript;
             let by = if is_script { "script" } else { self.by };
-            let risk = risk_of(&effect, risk, is_out);
+            let risk = assess_step_risk(&effect, risk, is_out);
             self.steps.push(Step { id, effect, purpose, by, risk, after });
         }
     }
 
     /// Whether a chain may be started in the current phase. Work that was started on a machine continues in
     /// any phase.
-    fn is_its_phase(&mut self, links: &[PlannedEffect]) -> bool {
-        let Belongs::To(phase) = phase::classify_steps(links) else { return true };
+    fn admit_to_phase(&mut self, links: &[PlannedEffect]) -> bool {
+        let StepPhase::To(phase) = phase::classify_steps(links) else { return true };
         let cx = self.cx;
         let machine = links.iter().find_map(|(effect, _)| effect.machine());
         let begun = machine
-            .and_then(|name| cx.of(name))
+            .and_then(|name| cx.find_view(name))
             .is_some_and(|v| v.is_our_cordon() || v.has_unconfirmed_switch());
         // Secrets are generated in the first phase that needs them.
         let needed = links.iter().any(|(effect, _)| effect.kind() == EffectKind::GenerateSecrets);
         let others = |only: &&String| *only != phase && !begun && !(needed && *only == "provisioning");
         if let Some(only) = cx.approval.phase.as_ref().filter(others) {
-            self.other_phase(phase, only);
+            self.report_other_phase(phase, only);
             return false;
         }
         let order = phase::look_up_order(cx, phase);
         if let Some(barrier) = cx.barrier.as_ref().filter(|barrier| order > barrier.order && !begun) {
-            self.wait(machine, barrier.reason(machine, phase));
+            self.add_wait(machine, barrier.reason(machine, phase));
             return false;
         }
         self.phases.insert(order);
@@ -194,7 +194,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 
     /// Reports, once per plan, that some work belongs to a phase other than the selected phase.
-    pub fn other_phase(&mut self, phase: &str, only: &str) {
+    pub fn report_other_phase(&mut self, phase: &str, only: &str) {
         if self.waiting.insert((None, Cause::NotNamed)) {
             let reason = Reason::OtherPhase { phase: phase.to_owned(), only: only.to_owned() };
             self.waits.push(Wait::new(None, reason, None));
@@ -203,7 +203,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 
     /// Whether a wait with this cause belongs in the plan. Work outside the selected phase blocks nothing, and a forecast uses
     /// only the steps.
-    fn is_awaited(&mut self, cause: Cause) -> bool {
+    fn admit_wait(&mut self, cause: Cause) -> bool {
         let cx = self.cx;
         if cx.foresee {
             return false;
@@ -211,10 +211,10 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         let (Some(only), Some(phase)) = (&cx.approval.phase, self.phase) else {
             return true;
         };
-        if only == phase || cause.ends() == ResolvedBy::Info {
+        if only == phase || cause.resolved_by() == ResolvedBy::Info {
             return true;
         }
-        self.other_phase(phase, only);
+        self.report_other_phase(phase, only);
         false
     }
 
@@ -225,7 +225,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 
     /// Finds the planned step that this effect must follow. Secrets must be generated before a machine gets them, and membership
     /// data must be written before the machine joins.
-    fn must_follow(&self, effect: &Effect) -> Option<StepId> {
+    fn find_prerequisite(&self, effect: &Effect) -> Option<StepId> {
         let (kind, machine) = match effect {
             Effect::PlanMachines { .. }
             | Effect::StartMachine { .. }
@@ -253,41 +253,41 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     }
 
     /// Reports why something is not done, if time alone does not resolve it.
-    pub fn wait(&mut self, machine: Option<&MachineName>, reason: Reason) {
-        self.refuse(machine, reason.into());
+    pub fn add_wait(&mut self, machine: Option<&MachineName>, reason: Reason) {
+        self.add_refusal(machine, reason.into());
     }
 
     /// Reports why something is not done, and when planning again can help.
-    pub fn wait_until(&mut self, machine: Option<&MachineName>, reason: Reason, until: Timestamp) {
-        self.refuse(machine, Refusal { reason, until: Some(until) });
+    pub fn add_wait_until(&mut self, machine: Option<&MachineName>, reason: Reason, until: Timestamp) {
+        self.add_refusal(machine, Refusal { reason, until: Some(until) });
     }
 
     /// Reports a wait of the whole cluster, even if another wait has the same cause.
-    pub fn wait_each(&mut self, reason: Reason) {
-        if self.is_awaited(reason.cause()) {
+    pub fn add_cluster_wait(&mut self, reason: Reason) {
+        if self.admit_wait(reason.cause()) {
             self.waits.push(Wait::new(None, reason, None));
         }
     }
 
     /// Reports why something is refused. Each machine has at most one wait for each cause.
-    pub fn refuse(&mut self, machine: Option<&MachineName>, refusal: Refusal) {
-        self.report(machine, refusal.cause(), refusal);
+    pub fn add_refusal(&mut self, machine: Option<&MachineName>, refusal: Refusal) {
+        self.push_wait(machine, refusal.cause(), refusal);
     }
 
     /// Reports the refusal to interrupt a machine, if there is one.
-    pub fn refuse_change(&mut self, machine: &MachineName) {
+    pub fn report_refused_disruption(&mut self, machine: &MachineName) {
         if let Some(refusal) = self.cx.disruptions.refused.get(machine) {
-            self.refuse(Some(machine), refusal.clone());
+            self.add_refusal(Some(machine), refusal.clone());
         }
     }
 
     /// Reports a fact about a machine that `--node` leaves out. The run does not wait for that machine.
-    pub fn mention(&mut self, machine: &MachineName, reason: Reason) {
-        self.report(Some(machine), Cause::NotNamed, reason.into());
+    pub fn add_note(&mut self, machine: &MachineName, reason: Reason) {
+        self.push_wait(Some(machine), Cause::NotNamed, reason.into());
     }
 
-    fn report(&mut self, machine: Option<&MachineName>, cause: Cause, refusal: Refusal) {
-        if self.is_awaited(cause) && self.waiting.insert((machine.cloned(), cause)) {
+    fn push_wait(&mut self, machine: Option<&MachineName>, cause: Cause, refusal: Refusal) {
+        if self.admit_wait(cause) && self.waiting.insert((machine.cloned(), cause)) {
             let Refusal { reason, until } = refusal;
             self.waits.push(Wait { cause, ..Wait::new(machine.cloned(), reason, until) });
         }
@@ -296,7 +296,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 
 /// The risk of one step in a chain: steps that only accompany an interruption have no risk. Activating a system on a
 /// drained node (`is_out`) restarts the pods that are left there.
-fn risk_of(effect: &Effect, chain: Risk, is_out: bool) -> Risk {
+fn assess_step_risk(effect: &Effect, chain: Risk, is_out: bool) -> Risk {
     let interrupts =
         effect.interrupts() || matches!(effect, Effect::Switch { restarts, .. } if is_out || *restarts);
     if interrupts || chain == Risk::Erases { chain } else { Risk::None }

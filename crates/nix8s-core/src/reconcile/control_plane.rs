@@ -22,22 +22,24 @@ use crate::plan::rule::Rule;
 
 /// Plans initialising and joining control planes.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if cx.cluster.control_planes().next().is_none() || cx.is_left_alone() {
+    if cx.cluster.control_planes().next().is_none() || cx.are_all_skipped() {
         return;
     }
     if let Some(reason) = explain_interrupted_destroy(cx) {
-        return out.wait(None, reason);
+        return out.add_wait(None, reason);
     }
     if cx.views.values().any(|view| view.probe.is_some_and(|probe| probe.trusts_former_authority)) {
-        out.wait(None, Reason::FormerAuthorityIsTrusted { cluster: cx.cluster.name.to_string() });
+        out.add_wait(None, Reason::FormerAuthorityIsTrusted { cluster: cx.cluster.name.to_string() });
     }
     match detect_cluster(cx) {
-        Exists::Yes => plan_joins(cx, out),
-        Exists::No => plan_initialisation(cx, out),
-        Exists::LeftOut(first) => out.wait(Some(first), Reason::WouldBegin { name: first.clone() }),
-        Exists::Waiting(reason) => {
+        ClusterExistence::Yes => plan_joins(cx, out),
+        ClusterExistence::No => plan_initialisation(cx, out),
+        ClusterExistence::LeftOut(first) => {
+            out.add_wait(Some(first), Reason::WouldBegin { name: first.clone() })
+        }
+        ClusterExistence::Waiting(reason) => {
             if let Some(reason) = explain_lost_quorum(cx).or_else(|| explain_lost_data(cx)) {
-                return out.wait(None, reason);
+                return out.add_wait(None, reason);
             }
             // Without a kubeconfig, the API server has not been asked yet. It is suspect only if no kubeconfig can be fetched.
             let mut failures =
@@ -47,13 +49,13 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             {
                 plan_restart_of_data_holders(cx, out);
             }
-            out.wait(None, reason);
+            out.add_wait(None, reason);
         }
     }
 }
 
 /// Whether the cluster exists.
-enum Exists<'a> {
+enum ClusterExistence<'a> {
     Yes,
     No,
     /// The cluster probably does not exist, and `--node` leaves out the machine that would initialise it.
@@ -62,9 +64,9 @@ enum Exists<'a> {
 }
 
 /// Decides whether the cluster exists. The answer is `No` only if every control plane has reported that it has no cluster data.
-fn detect_cluster<'a>(cx: &Machines<'a>) -> Exists<'a> {
+fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
     if cx.api.is_some() {
-        return Exists::Yes;
+        return ClusterExistence::Yes;
     }
     let history = &cx.seen.history;
     let mut holders = Vec::new();
@@ -86,37 +88,37 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> Exists<'a> {
         }
     }
     if Rule::InitialisedOnce.forbids(!holders.is_empty()) {
-        let holders = List::of(holders);
-        return Exists::Waiting(match cx.seen.kubeconfig {
+        let holders = List::new(holders);
+        return ClusterExistence::Waiting(match cx.seen.kubeconfig {
             Known::Known(KubeconfigSeen::Missing) => Reason::NoKubeconfig { holders },
             _ => Reason::ApiIsSilent { holders },
         });
     }
     let first = choose_first_server(cx);
-    if !cx.is_named(first) && history.initialized.is_none() {
-        return Exists::LeftOut(first);
+    if !cx.is_selected(first) && history.initialized.is_none() {
+        return ClusterExistence::LeftOut(first);
     }
     let was_begun = history.initialized.is_some() && !members.is_empty();
     if Rule::InitialisedOnce.forbids(!unknown.is_empty()) {
-        let silent = List::of(unknown);
-        return Exists::Waiting(match was_begun {
+        let silent = List::new(unknown);
+        return ClusterExistence::Waiting(match was_begun {
             true => Reason::HoldersAreSilent { silent },
             false => Reason::NotAllWereSeen { silent },
         });
     }
     if Rule::InitialisedOnce.forbids(was_begun) {
-        let (members, cluster) = (List::of(members), cx.cluster.name.to_string());
-        return Exists::Waiting(Reason::DataIsGone { members, cluster });
+        let (members, cluster) = (List::new(members), cx.cluster.name.to_string());
+        return ClusterExistence::Waiting(Reason::DataIsGone { members, cluster });
     }
     if Rule::InitialisedOnce.forbids(history.has_had_data) {
-        return Exists::Waiting(Reason::NoDataIsLeft { cluster: cx.cluster.name.to_string() });
+        return ClusterExistence::Waiting(Reason::NoDataIsLeft { cluster: cx.cluster.name.to_string() });
     }
     let members = list_members_of_unknown_origin(cx, first);
     if Rule::InitialisedOnce.forbids(!members.is_empty()) {
-        let (members, cluster) = (List::of(members), cx.cluster.name.to_string());
-        return Exists::Waiting(Reason::MembersOfUnknownBeginning { members, cluster });
+        let (members, cluster) = (List::new(members), cx.cluster.name.to_string());
+        return ClusterExistence::Waiting(Reason::MembersOfUnknownBeginning { members, cluster });
     }
-    if cx.is_named(first) { Exists::No } else { Exists::LeftOut(first) }
+    if cx.is_selected(first) { ClusterExistence::No } else { ClusterExistence::LeftOut(first) }
 }
 
 /// Lists the machines that run Kubernetes although the history records no initialisation: the cluster's control planes may be
@@ -130,7 +132,7 @@ fn list_members_of_unknown_origin<'a>(cx: &Machines<'a>, first: &MachineName) ->
         has_kubernetes && view.is_provisioned(cx.cluster) && history.first_server.as_ref() != Some(view.name)
     };
     let was_there = |view: &MachineView<'_>| view.history.installs == 0 && view.is_provisioned(cx.cluster);
-    if history.initialized.is_some() || cx.of(first).is_some_and(was_there) {
+    if history.initialized.is_some() || cx.find_view(first).is_some_and(was_there) {
         return Vec::new();
     }
     cx.views.values().filter(is_member).map(|view| view.name).collect()
@@ -145,7 +147,7 @@ fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
     if !began || cx.api.is_some() || left.is_empty() {
         return None;
     }
-    Some(Reason::IsHalfDestroyed { cluster: cx.cluster.name.to_string(), left: List::of(left) })
+    Some(Reason::IsHalfDestroyed { cluster: cx.cluster.name.to_string(), left: List::new(left) })
 }
 
 /// Returns a reason to wait if the user has declared so many etcd members lost that the quorum is gone. The remaining members do
@@ -161,7 +163,7 @@ fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
     Some(Reason::MajorityIsLost {
         left: left.len(),
         all,
-        gone: List::of(lost.iter().map(|view| view.name)),
+        gone: List::new(lost.iter().map(|view| view.name)),
         cluster: cx.cluster.name.to_string(),
         flags: lost.iter().map(|view| format!(" --lost {}", view.name)).collect(),
         holder: holder.name.clone(),
@@ -179,7 +181,7 @@ fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
     (has_holder && empty.len() >= left.len()).then(|| Reason::MajorityHasNoData {
         left: left.len(),
         all: empty.len() + left.len(),
-        empty: List::of(empty.iter().map(|view| view.name)),
+        empty: List::new(empty.iter().map(|view| view.name)),
         cluster: cx.cluster.name.to_string(),
     })
 }
@@ -188,11 +190,11 @@ fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
 fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);
-        if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_named(view.name) {
+        if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_selected(view.name) {
             continue;
         }
-        if super::assessment::waiting::find_lost_majority(view, cx).is_some() {
-            out.wait(Some(view.name), Reason::AwaitsQuorum { name: view.name.clone() });
+        if super::assessment::waiting::find_lost_quorum(view, cx).is_some() {
+            out.add_wait(Some(view.name), Reason::AwaitsQuorum { name: view.name.clone() });
             continue;
         }
         let since = cx.seen.history.api_silent_since.unwrap_or(cx.now);
@@ -203,22 +205,22 @@ fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
 /// The machine that would initialise a cluster that does not exist yet, if `--node` leaves it out.
 pub(super) fn find_excluded_first_server<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
     match detect_cluster(cx) {
-        Exists::LeftOut(first) => Some(first),
-        Exists::Yes | Exists::No | Exists::Waiting(..) => None,
+        ClusterExistence::LeftOut(first) => Some(first),
+        ClusterExistence::Yes | ClusterExistence::No | ClusterExistence::Waiting(..) => None,
     }
 }
 
 fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let first = choose_first_server(cx);
     if cx.seen.history.first_server.as_ref() != Some(first) {
-        out.step(Risk::None, Effect::ElectFirstServer { machine: first.clone() }, Purpose::OneBegins);
+        out.add_step(Risk::None, Effect::ElectFirstServer { machine: first.clone() }, Purpose::OneBegins);
         return;
     }
-    let Some(view) = cx.of(first) else { return };
+    let Some(view) = cx.find_view(first) else { return };
     let ready = view.is_provisioned(cx.cluster)
         && matches!(view.situation, Situation::Unknown | Situation::Join | Situation::Orphan);
     if !ready {
-        return out.wait(None, Reason::FirstIsNotInstalled { name: first.clone() });
+        return out.add_wait(None, Reason::FirstIsNotInstalled { name: first.clone() });
     }
     if !joining::is_ready_to_join(view) || joining::awaits_secret_files(cx, view) {
         return;
@@ -227,10 +229,10 @@ fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let leftovers = view.probe.is_some_and(|p| p.distribution_state || p.kubelet);
     if leftovers && !cx.cluster.distribution.row().is_one_program {
         let effect = Effect::Clean { machine: first.clone(), orphan: true };
-        out.step(Risk::Interrupts, effect, Purpose::LeftoversOfInit);
+        out.add_step(Risk::Interrupts, effect, Purpose::LeftoversOfInit);
         return;
     }
-    out.step(Risk::None, Effect::Init { machine: first.clone() }, Purpose::NoDatastore);
+    out.add_step(Risk::None, Effect::Init { machine: first.clone() }, Purpose::NoDatastore);
 }
 
 /// The previously elected first server, as long as it is configured as a control plane; else the configured first server.
@@ -250,12 +252,13 @@ fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     // An update of a control plane that has started finishes first.
     let by_terraform = cx.views.keys().filter(|name| out.is_changed_by_terraform(name));
     let changing = cx.disruptions.granted.keys().chain(by_terraform).copied().find(|name| {
-        cx.member(name).is_some() || cx.of(name).is_some_and(|v| v.role_now() == Some(Role::ControlPlane))
+        cx.find_etcd_member(name).is_some()
+            || cx.find_view(name).is_some_and(|v| v.current_role() == Some(Role::ControlPlane))
     });
     let next = joining::find_next_join(cx).filter(|_| !Rule::EtcdQuorum.forbids(changing.is_some()));
     for view in waiting {
-        if !cx.is_named(view.name) {
-            out.wait(Some(view.name), Reason::WouldJoin { name: view.name.clone() });
+        if !cx.is_selected(view.name) {
+            out.add_wait(Some(view.name), Reason::WouldJoin { name: view.name.clone() });
             continue;
         }
         if let Some((joining, via)) = &next
@@ -263,12 +266,14 @@ fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         {
             let reason = Purpose::ControlPlaneJoins { via: via.name.clone() };
             let (machine, via) = (view.name.clone(), via.name.clone());
-            out.step(Risk::None, Effect::Join { machine, role: Role::ControlPlane, via }, reason);
+            out.add_step(Risk::None, Effect::Join { machine, role: Role::ControlPlane, via }, reason);
             continue;
         }
         match find_blocker(cx, Some(view.name), EffectKind::Join) {
-            Some(refusal) => out.refuse(Some(view.name), refusal),
-            None => out.wait(Some(view.name), explain_blocked_join(cx, view, next.map(|(j, _)| j), changing)),
+            Some(refusal) => out.add_refusal(Some(view.name), refusal),
+            None => {
+                out.add_wait(Some(view.name), explain_blocked_join(cx, view, next.map(|(j, _)| j), changing))
+            }
         }
     }
 }
@@ -280,7 +285,7 @@ fn explain_blocked_join(
     changing: Option<&MachineName>,
 ) -> Reason {
     let name = view.name.clone();
-    if let Some(why) = view.why_bad() {
+    if let Some(why) = view.health_check_error() {
         return Reason::FailedBeforeJoining { name, why: why.to_owned() };
     }
     if let Some(reason) =
@@ -294,7 +299,7 @@ fn explain_blocked_join(
     if let Some(other) = changing {
         return Reason::JoinsAfterChange { name, other: other.clone() };
     }
-    if cx.joins_via(view.name).is_none() {
+    if cx.find_join_target(view.name).is_none() {
         return Reason::NoControlPlaneToJoin { name };
     }
     if let Some(only) = cx.views.values().find(|v| cx.is_without_etcd(v)) {
@@ -303,7 +308,7 @@ fn explain_blocked_join(
     match cx.etcd {
         None => Reason::EtcdIsUnknown { name },
         Some(members) => {
-            let ill = List::of(joining::list_blocking_members(members, view.name).map(|m| m.name.as_str()));
+            let ill = List::new(joining::list_blocking_members(members, view.name).map(|m| m.name.as_str()));
             Reason::MembersAreIll { name, ill }
         }
     }

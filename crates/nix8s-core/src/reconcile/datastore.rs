@@ -15,7 +15,7 @@ use crate::plan::Reason;
 use crate::tool::etcd;
 
 /// The least unused space that justifies a defragmentation, during which the member does not answer.
-const WORTH_IT_BYTES: u64 = 200 << 20;
+const RECLAIMABLE_MIN_BYTES: u64 = 200 << 20;
 
 /// Plans defragmenting one member at a time.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -32,15 +32,15 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let mut disks =
             view.probe.iter().flat_map(|probe| &probe.space).filter(|space| space.is_for_kubernetes());
         let has_room = disks.next_back().is_none_or(|space| space.free > used);
-        let pays_off = cx.api.is_some() && unused >= WORTH_IT_BYTES && unused >= size / 2 && has_room;
+        let pays_off = cx.api.is_some() && unused >= RECLAIMABLE_MIN_BYTES && unused >= size / 2 && has_room;
         // A full database may be the reason why the API does not answer.
-        if !(is_full || pays_off) || out.plans(EffectKind::Restart, view.name) {
+        if !(is_full || pays_off) || out.has_step_for(EffectKind::Restart, view.name) {
             continue;
         }
         if let Some(why) = restarts::check_etcd_quorum(cx, view) {
             if is_full {
                 let is_degraded = matches!(why, Reason::VoteIsNeeded { voters: 3.., .. });
-                out.wait(
+                out.add_wait(
                     Some(view.name),
                     if is_degraded { Reason::FullMemberIsNeeded { name: view.name.clone() } } else { why },
                 );
@@ -55,7 +55,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             true => Purpose::EtcdIsFull { size: size_mb },
             false => Purpose::WastesDisk { size: size_mb, used: used_mb },
         };
-        out.step(Risk::None, effect, purpose);
+        out.add_step(Risk::None, effect, purpose);
         return;
     }
 }

@@ -12,7 +12,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::observed::Os;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::Plan;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -78,16 +78,19 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     let may_be_member =
         !view.history.removed && (view.was_provisioned() || cx.seen.history.first_server.is_none());
     match view.reach {
-        Reach::Answered => {}
+        SshReachability::Answered => {}
         _ if !may_be_member => return None,
-        Reach::WrongKey { fingerprint } | Reach::UnknownKey { fingerprint } => {
+        SshReachability::WrongKey { fingerprint } | SshReachability::UnknownKey { fingerprint } => {
             return Some(Reason::HostKeyInDestroy { name, fingerprint: fingerprint.clone(), cluster });
         }
-        Reach::Denied { .. } => {
+        SshReachability::Denied { .. } => {
             return super::assessment::waiting::find_login_error(view)
                 .map(|(message, advice)| Reason::IsDenied { name, reported: message, advice });
         }
-        Reach::Unknown | Reach::Refused | Reach::Locked | Reach::TimedOut => {
+        SshReachability::Unknown
+        | SshReachability::Refused
+        | SshReachability::Locked
+        | SshReachability::TimedOut => {
             return Some(Reason::IsSilentInDestroy { name, cluster });
         }
     }

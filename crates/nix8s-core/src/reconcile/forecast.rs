@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::assessment::context::PlanContext;
 use super::assessment::facts::Facts;
-use super::assessment::facts::When;
+use super::assessment::facts::PlanMode;
 use crate::approval::Approval;
 use crate::created::CreatedMachine;
 use crate::created::ResourceAction;
@@ -27,18 +27,18 @@ use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
-use crate::observed::ApiSeen;
 use crate::observed::Cordon;
 use crate::observed::EtcdMember;
+use crate::observed::IdentityMark;
 use crate::observed::Known;
 use crate::observed::KubeconfigSeen;
-use crate::observed::MachineSeen;
-use crate::observed::Mark;
-use crate::observed::NodeSeen;
 use crate::observed::Observed;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedMachine;
+use crate::observed::ObservedNode;
 use crate::observed::Os;
 use crate::observed::Probe;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::observed::System;
 use crate::plan::Plan;
 use crate::plan::Reason;
@@ -59,7 +59,7 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
     let mut seen_steps: BTreeSet<StepKey> = BTreeSet::new();
     for wait in &plan.waits {
         if let Some(Reason::FirstStart { name }) = &wait.reason {
-            has_booted(cluster, &mut seen, name);
+            assume_first_boot(cluster, &mut seen, name);
         }
     }
     for round in 0..ROUNDS_MAX {
@@ -72,8 +72,8 @@ pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approv
         if approval.task.is_none() && seen.history.hold.is_none() && assume_next_version(cluster, &mut seen) {
             seen_steps.clear();
         }
-        let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);
-        let mut next = super::plan_in(&PlanContext::new(facts)).steps;
+        let facts = Facts::new(cluster, &seen, now, approval, PlanMode::Foreseen);
+        let mut next = super::run_reconcilers(&PlanContext::new(facts)).steps;
         // A step that was forecast already for this version and is still wanted would not succeed by being repeated.
         next.retain(|step| !seen_steps.contains(&step.effect.key()));
         if next.is_empty() {
@@ -104,7 +104,7 @@ fn assume_next_version(cluster: &Cluster, seen: &mut Observed) -> bool {
 }
 
 fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestamp) {
-    seen.history.expect(effect, now);
+    seen.history.assume_success(effect, now);
     // The run's limit on affected machines was applied before; the forecast shows what happens after
     // approval.
     seen.history.affected.clear();
@@ -153,14 +153,14 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
             change_probe(seen, machine, |probe| probe.mark = Some(mark));
         }
         Effect::WriteMembership { machine, digest, server } => {
-            let server = server.as_ref().and_then(|server| cluster.machines.get(server)?.api());
+            let server = server.as_ref().and_then(|server| cluster.machines.get(server)?.api_url());
             change_probe(seen, machine, |probe| {
                 probe.membership = Some(digest.clone());
                 probe.role = server.map(|server| format!("server: {server}")).or(probe.role.take());
             });
         }
         Effect::Init { machine } => {
-            seen.api = Known::Known(ApiSeen::default());
+            seen.api = Known::Known(ObservedApi::default());
             assume_joined(cluster, seen, machine, Role::ControlPlane);
         }
         Effect::Join { machine, role, .. } => assume_joined(cluster, seen, machine, *role),
@@ -245,7 +245,8 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
             (probe.boot_id, probe.needs_reboot) = (Some(format!("after-{boot}")), false);
         }),
         Effect::PowerOff { machine } => {
-            seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::TimedOut, probe: None });
+            seen.machines
+                .insert(machine.clone(), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
         }
         Effect::Defragment { machine } => change_probe(seen, machine, |probe| probe.etcd_data = None),
         Effect::BackUp { .. } => (seen.backup.made, seen.backup.is_incomplete) = (Some(now), false),
@@ -276,12 +277,13 @@ fn assume_vm_started(seen: &mut Observed, machine: &MachineName) {
         .machines
         .insert(machine.clone(), CreatedMachine { ip, is_managed: true, ..CreatedMachine::default() });
     let hardware = Hardware { uuid: format!("foreseen-{machine}"), macs: Vec::new(), disks: Vec::new() };
-    let probe = Probe::bare(Os::Foreign("the system of its image".to_owned()), hardware);
-    seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) });
+    let probe = Probe::new(Os::Foreign("the system of its image".to_owned()), hardware);
+    seen.machines
+        .insert(machine.clone(), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) });
 }
 
-fn build_mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> Mark {
-    Mark {
+fn build_mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> IdentityMark {
+    IdentityMark {
         cluster: cluster.name.to_string(),
         machine: machine.to_string(),
         installation: installation.to_owned(),
@@ -303,7 +305,7 @@ fn change_probe(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(
     }
 }
 
-fn change_node(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(&mut NodeSeen)) {
+fn change_node(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(&mut ObservedNode)) {
     if let Known::Known(api) = &mut seen.api
         && let Some(node) = api.nodes.get_mut(machine)
     {
@@ -312,11 +314,11 @@ fn change_node(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(&
 }
 
 fn find_wanted_system(seen: &Observed, machine: &MachineName) -> Option<System> {
-    seen.wanted.known()?.get(machine).cloned()
+    seen.wanted.as_option()?.get(machine).cloned()
 }
 
 /// Assumes that a machine that was installed before the plan has finished its first boot.
-fn has_booted(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
+fn assume_first_boot(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
     let history = seen.history.machines.get(machine).and_then(|history| history.provisioned.clone());
     let Some(Provisioned { installation, uuid, at: _ }) = history else { return };
     let macs = cluster.machines.get(machine).and_then(|machine| machine.mac).into_iter().collect();
@@ -344,9 +346,10 @@ fn assume_running(
         mark: Some(build_mark(cluster, machine, installation)),
         copied: system.iter().map(|s| s.path.clone()).collect(),
         running: system,
-        ..Probe::bare(Os::NixOs { release: cluster.version.to_string() }, hardware)
+        ..Probe::new(Os::NixOs { release: cluster.version.to_string() }, hardware)
     };
-    seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) });
+    seen.machines
+        .insert(machine.clone(), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) });
 }
 
 fn assume_joined(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, role: Role) {
@@ -354,10 +357,10 @@ fn assume_joined(cluster: &Cluster, seen: &mut Observed, machine: &MachineName, 
         find_wanted_system(seen, machine).and_then(|s| s.version).unwrap_or_else(|| cluster.version.clone());
     // A node is not Ready before its pod network is installed.
     let lacks_network = cluster.network.cni_set.as_ref().is_some_and(|set| {
-        let is_there = |api: &ApiSeen| api.objects.get(set).is_some_and(|seen| seen.settled);
-        !seen.api.known().is_some_and(is_there)
+        let is_there = |api: &ObservedApi| api.objects.get(set).is_some_and(|seen| seen.settled);
+        !seen.api.as_option().is_some_and(is_there)
     });
-    let node = NodeSeen {
+    let node = ObservedNode {
         uid: format!("foreseen-{machine}"),
         ready: !lacks_network,
         ip: cluster.machines.get(machine).and_then(|machine| machine.ip),
@@ -412,7 +415,7 @@ fn assume_left_etcd(seen: &mut Observed, machine: &MachineName) {
     }
 }
 
-fn apply_metadata_patch(node: &mut NodeSeen, patch: &MetadataPatch) {
+fn apply_metadata_patch(node: &mut ObservedNode, patch: &MetadataPatch) {
     let MetadataPatch { labels, annotations, add_taints, remove_taints } = patch;
     for (map, changes) in [(&mut node.labels, labels), (&mut node.annotations, annotations)] {
         for (key, value) in changes {

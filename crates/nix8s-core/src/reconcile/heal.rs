@@ -13,14 +13,14 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
-use crate::observed::Space;
+use crate::observed::DiskSpace;
 use crate::observed::is_healthy_voter;
 use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
 /// How long a new node may be not Ready without that being a problem: its pod network has to start first.
-const FIRST_READY: SignedDuration = SignedDuration::from_mins(1);
+const NEW_NODE_GRACE: SignedDuration = SignedDuration::from_mins(1);
 
 /// What to do about a node that is not Ready.
 enum Heal {
@@ -39,7 +39,8 @@ pub fn find_busy_control_plane<'c>(
     out: &PlanBuilder<'_, '_>,
 ) -> Option<&'c MachineName> {
     let has_datastore = |name: &MachineName| {
-        cx.member(name).is_some() || cx.of(name).is_some_and(|v| v.probe.is_some_and(|p| p.datastore))
+        cx.find_etcd_member(name).is_some()
+            || cx.find_view(name).is_some_and(|v| v.probe.is_some_and(|p| p.datastore))
     };
     if !has_datastore(view.name) {
         return None;
@@ -49,10 +50,10 @@ pub fn find_busy_control_plane<'c>(
     let members =
         restarts::find_reported_members(view).filter(|members| is_healthy_voter(members, view.name));
     let recovers = |name: &MachineName| {
-        let other = cx.of(name);
+        let other = cx.find_view(name);
         let away = members.is_some_and(|members| !is_healthy_voter(members, name));
         let restarts = other.and_then(|v| v.history.restarts.as_ref());
-        let restarted = restarts.is_some_and(|r| away || cx.now < r.last + restarts::SETTLE);
+        let restarted = restarts.is_some_and(|r| away || cx.now < r.last + restarts::RESTART_SETTLE_TIME);
         // The Node's status may be from before the restart; etcd's report about the vote is current.
         restarted && (away || !other.and_then(|other| other.node_seen()).is_some_and(|n| n.ready))
     };
@@ -60,19 +61,19 @@ pub fn find_busy_control_plane<'c>(
         cx.disruptions.granted.contains_key(*name)
             || out.is_changed_by_terraform(name)
             || recovers(name)
-            || out.plans(EffectKind::Restart, name)
-            || out.plans(EffectKind::Defragment, name)
-            || out.plans(EffectKind::Join, name)
+            || out.has_step_for(EffectKind::Restart, name)
+            || out.has_step_for(EffectKind::Defragment, name)
+            || out.has_step_for(EffectKind::Join, name)
     };
     cx.views.keys().copied().filter(|name| *name != view.name && has_datastore(name)).find(busy)
 }
 
 /// A disk with less free space counts as full: the next writes of etcd or the kubelet would fill it.
-const FULL_BYTES: u64 = 8 << 20;
+const FREE_SPACE_MIN_BYTES: u64 = 8 << 20;
 
 /// Why Kubernetes cannot work on a machine, if the disk with its data is full.
 pub fn check_disk_space(view: &MachineView<'_>) -> Option<Reason> {
-    let is_full = |space: &&Space| space.is_for_kubernetes() && space.free < FULL_BYTES;
+    let is_full = |space: &&DiskSpace| space.is_for_kubernetes() && space.free < FREE_SPACE_MIN_BYTES;
     let path = view.probe?.space.iter().find(is_full)?.path.clone();
     Some(Reason::DiskIsFull { name: view.name.clone(), path })
 }
@@ -87,36 +88,36 @@ pub fn plan(
 ) {
     let name = view.name;
     if let Some(reason) = check_disk_space(view) {
-        return out.wait(Some(name), reason);
+        return out.add_wait(Some(name), reason);
     }
     match decide_healing(view, since, cx.now) {
         Heal::Restart => {
             if let Some(reason) = restarts::check_etcd_quorum(cx, view) {
-                out.wait(Some(name), reason);
+                out.add_wait(Some(name), reason);
             } else if let Some(other) = find_busy_control_plane(cx, view, out) {
-                out.wait(Some(name), Reason::RestartsAfter { name: name.clone(), other: other.clone() });
+                out.add_wait(Some(name), Reason::RestartsAfter { name: name.clone(), other: other.clone() });
             } else {
                 let voted = restarts::find_reported_members(view)
                     .is_some_and(|members| is_healthy_voter(members, name));
                 let renew = upkeep::is_renewal_due(cx, view);
-                out.step(Risk::None, Effect::Restart { machine: name.clone(), voted, renew }, why);
+                out.add_step(Risk::None, Effect::Restart { machine: name.clone(), voted, renew }, why);
             }
         }
         Heal::Until(until) => {
             // The node may recover earlier.
-            let until = until.min(cx.next_observation());
+            let until = until.min(cx.next_observation_time());
             let has_just_joined =
-                view.history.joined.as_ref().is_some_and(|joined| cx.now < joined.at + FIRST_READY);
+                view.history.joined.as_ref().is_some_and(|joined| cx.now < joined.at + NEW_NODE_GRACE);
             let reason = match why {
                 Purpose::NotReady if has_just_joined && view.history.restarts.is_none() => {
                     Reason::NodeStarts { name: name.clone() }
                 }
                 why => Reason::MayRecover { name: name.clone(), why },
             };
-            out.wait_until(Some(name), reason, until);
+            out.add_wait_until(Some(name), reason, until);
         }
         Heal::Exhausted => {
-            out.wait(Some(name), Reason::RestartsDidNotHelp { name: name.clone(), why });
+            out.add_wait(Some(name), Reason::RestartsDidNotHelp { name: name.clone(), why });
         }
     }
 }
@@ -124,12 +125,12 @@ pub fn plan(
 /// What to do now about a machine that has not been Ready since `since`.
 fn decide_healing(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
     let next = match &view.history.restarts {
-        None => since.checked_add(restarts::GRACE).unwrap_or(now),
-        Some(restarts) => restarts.last + restarts::SETTLE,
+        None => since.checked_add(restarts::NOT_READY_GRACE).unwrap_or(now),
+        Some(restarts) => restarts.last + restarts::RESTART_SETTLE_TIME,
     };
     if now < next {
         Heal::Until(next)
-    } else if restarts::is_exhausted(view) {
+    } else if restarts::has_reached_restart_limit(view) {
         Heal::Exhausted
     } else {
         Heal::Restart
@@ -141,13 +142,13 @@ pub fn report_abandoned_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out
     if (upkeep::is_renewal_due(cx, view) || upkeep::has_failed_units(view))
         && let Some(reason) = upkeep::find_give_up_reason(cx, view)
     {
-        out.wait(Some(view.name), reason);
+        out.add_wait(Some(view.name), reason);
     }
 }
 
 /// Plans the upkeep, followed by the health checks.
 pub fn plan_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let Some(running) = view.running() else { return };
+    let Some(running) = view.running_system() else { return };
     let machine = view.name.clone();
     let link = match upkeep::plan_unfinished_upgrade(cx, view) {
         Some(link) => link,
@@ -163,5 +164,5 @@ pub fn plan_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanB
         }
     };
     let gates = Effect::CheckGates { machine, system: running.path.clone() };
-    out.chain(Risk::Interrupts, vec![link, (gates, Purpose::HealthChecks)]);
+    out.add_chain(Risk::Interrupts, vec![link, (gates, Purpose::HealthChecks)]);
 }

@@ -17,20 +17,20 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         Known::Known(KubeconfigSeen::Away(_)) => Purpose::KubeconfigNamesSilent,
         Known::Known(KubeconfigSeen::Works) => return,
         Known::Unknown => {
-            if cx.via(None).is_some() {
-                out.wait(None, Reason::KubeconfigIsUnchecked);
+            if cx.find_healthy_control_plane(None).is_some() {
+                out.add_wait(None, Reason::KubeconfigIsUnchecked);
             }
             return;
         }
     };
     let via = match &cx.seen.kubeconfig {
         // A new kubeconfig from the same control plane would point to that control plane again.
-        Known::Known(KubeconfigSeen::Away(names)) => cx.via(Some(names)),
+        Known::Known(KubeconfigSeen::Away(names)) => cx.find_healthy_control_plane(Some(names)),
         // Without a working kubeconfig, nix8s cannot ask the API server which nodes are Ready. Any machine with the cluster's data
         // can supply a kubeconfig.
-        _ => cx.via(None).or_else(|| cx.holder()),
+        _ => cx.find_healthy_control_plane(None).or_else(|| cx.find_data_holder()),
     };
     if let Some(via) = via {
-        out.step(Risk::None, Effect::FetchKubeconfig { via: via.name.clone() }, reason);
+        out.add_step(Risk::None, Effect::FetchKubeconfig { via: via.name.clone() }, reason);
     }
 }

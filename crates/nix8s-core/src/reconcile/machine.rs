@@ -38,7 +38,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             // The control-plane reconciler reports about the first server itself.
             if view.name != first {
                 let reason = Reason::JoinsWhatOtherBegins { name: view.name.clone(), first: first.clone() };
-                out.wait(Some(view.name), reason);
+                out.add_wait(Some(view.name), reason);
             }
             continue;
         }
@@ -46,25 +46,25 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             continue;
         }
         if let Some(reason) = super::assessment::waiting::find_wait_reason(view, cx) {
-            match cx.is_named(view.name) {
-                true => out.wait(Some(view.name), reason),
-                false => out.mention(view.name, reason),
+            match cx.is_selected(view.name) {
+                true => out.add_wait(Some(view.name), reason),
+                false => out.add_note(view.name, reason),
             }
             // The user should learn what is wrong with a new machine before deciding to erase it.
             let is_new = view.situation == Situation::NeedsErase && !view.was_provisioned();
             if is_new
-                && cx.is_named(view.name)
+                && cx.is_selected(view.name)
                 && view.wanted.is_some()
                 && let Some(reason) = find_install_block(cx, view)
             {
-                out.wait(Some(view.name), reason);
+                out.add_wait(Some(view.name), reason);
             }
             continue;
         }
         let Some(machine) = view.machine else { continue };
         let lacks = |secret: &Secret| secret.machine().is_none_or(|owner| owner == view.name);
         if missing.iter().any(lacks) && matches!(view.situation, Situation::Provision(_) | Situation::Adopt) {
-            out.wait(Some(view.name), Reason::LacksSecrets { name: view.name.clone() });
+            out.add_wait(Some(view.name), Reason::LacksSecrets { name: view.name.clone() });
             continue;
         }
         match view.situation {
@@ -84,22 +84,22 @@ fn plan_installation(
 ) {
     let name = view.name;
     if let Some(reason) = find_installation_obstacle(cx, view, machine) {
-        return out.wait(Some(name), reason);
+        return out.add_wait(Some(name), reason);
     }
     let (Some(wanted), Some(probe)) = (view.wanted, view.probe) else {
         // If there can be no systems at all, that is reported once for the cluster.
         if cx.seen.no_systems.is_none() && cx.other_cluster.is_none() {
-            out.wait(Some(name), Reason::IsNotEvaluated { name: name.clone() });
+            out.add_wait(Some(name), Reason::IsNotEvaluated { name: name.clone() });
         } else if let Some(error) = cx.seen.no_systems.clone()
             && cx.approval.phase.as_deref() == Some(phase_name::PROVISIONING)
         {
             // The reconciler that reports this belongs to a later phase.
-            out.wait(None, Reason::CannotBeEvaluated { error });
+            out.add_wait(None, Reason::CannotBeEvaluated { error });
         }
         return;
     };
     if let Some(reason) = find_install_block(cx, view) {
-        return out.wait(Some(name), reason);
+        return out.add_wait(Some(name), reason);
     }
     let kexec = probe.os != Os::Installer;
     let again = view.is_half_installed(cx.cluster);
@@ -107,7 +107,7 @@ fn plan_installation(
     let is_new = super::assessment::situation::is_new(view, cx);
     let erases = existed || (scope != EraseScope::System && !is_new);
     let risk = if erases { Risk::Erases } else { Risk::None };
-    let os = view.os();
+    let os = view.describe_os();
     let reason = match (existed, scope) {
         (true, _) => Purpose::EraseIsNamed { os },
         (false, EraseScope::System) if again => Purpose::InstallationWasBrokenOff { os },
@@ -132,7 +132,7 @@ fn plan_installation(
         kexec,
         needs: wanted.needs.clone().filter(|_| kexec),
     };
-    out.step(risk, effect, reason);
+    out.add_step(risk, effect, reason);
 }
 
 /// Why a machine cannot be installed, regardless of what is on its disks.
@@ -146,9 +146,9 @@ fn find_installation_obstacle(
         return Some(Reason::IsInstalledByHand { name });
     }
     let is_installer = view.probe.is_some_and(|probe| probe.os == Os::Installer);
-    let by_anywhere = machine.provisioner.is_by_anywhere();
-    if by_anywhere && !is_installer && !cx.cluster.anywhere.has(InstallPhase::Kexec) {
-        return Some(Reason::NeedsInstaller { name, os: view.os() });
+    let by_anywhere = machine.provisioner.uses_nixos_anywhere();
+    if by_anywhere && !is_installer && !cx.cluster.anywhere.has_phase(InstallPhase::Kexec) {
+        return Some(Reason::NeedsInstaller { name, os: view.describe_os() });
     }
     // The images of nix8s accept the same keys for root.
     let accepts_root = is_installer && matches!(machine.provisioner, Provisioner::Iso | Provisioner::Pxe);
@@ -161,13 +161,13 @@ fn find_installation_obstacle(
     if is_installer && let Some(reason) = check_required_disks(cx, view) {
         return Some(reason);
     }
-    (!cx.is_named(view.name)).then_some(Reason::WouldBeInstalled { name })
+    (!cx.is_selected(view.name)).then_some(Reason::WouldBeInstalled { name })
 }
 
 fn plan_adoption(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
-    if !cx.is_named(name) {
-        return out.wait(Some(name), Reason::WouldBeTakenOver { name: name.clone() });
+    if !cx.is_selected(name) {
+        return out.add_wait(Some(name), Reason::WouldBeTakenOver { name: name.clone() });
     }
     let Some(probe) = view.probe else { return };
     let installation = match &view.history.provisioned {
@@ -175,11 +175,11 @@ fn plan_adoption(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBui
         None => derive_installation_id(cx, view),
     };
     let effect = Effect::Adopt { machine: name.clone(), installation, hardware: probe.hardware.clone() };
-    out.step(Risk::None, effect, Purpose::IsNixOs { os: view.os() });
+    out.add_step(Risk::None, effect, Purpose::IsNixOs { os: view.describe_os() });
 }
 
 /// The id of an installation: unique for every installation of every machine, without a random number.
 fn derive_installation_id(cx: &PlanContext<'_>, view: &MachineView<'_>) -> String {
     let text = format!("{}/{}/{}/{}", cx.cluster.name, view.name, view.history.installs, cx.now);
-    digest::of(text.as_bytes())
+    digest::short_sha256(text.as_bytes())
 }

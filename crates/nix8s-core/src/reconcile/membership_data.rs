@@ -38,20 +38,21 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             _ => false,
         };
         let Some(probe) = view.probe.filter(|_| keeps && view.is_provisioned(cx.cluster)) else { continue };
-        if !cx.is_named(view.name) {
+        if !cx.is_selected(view.name) {
             continue;
         }
         // No reconciler runs while the latest procedure is unfinished, so this machine has only missed the end. If the machine became
         // the last survivor, its record would send the user into a second restore.
         if let Some(stale) = find_unfinished(&cx.cluster.name, probe.procedure.as_deref()) {
             let action = ProcedureAction::Record(Box::new(stale.at_stage(ProcedureStage::Finished)));
-            out.step(
+            out.add_step(
                 Risk::None,
                 Effect::Procedure { machine: view.name.clone(), action },
                 Purpose::ProgressIsShared,
             );
         }
-        let digest = wanted.get_or_insert_with(|| crate::membership::render(cx.cluster, cx.api).digest);
+        let digest =
+            wanted.get_or_insert_with(|| crate::membership::render_membership(cx.cluster, cx.api).digest);
         let server = find_new_join_target(cx, view);
         let reason = match (&probe.membership, server) {
             (None, _) => Purpose::NoMembershipData,
@@ -62,7 +63,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             (Some(_), None) => continue,
         };
         let (machine, server) = (view.name.clone(), server.map(|server| server.name.clone()));
-        out.step(Risk::None, Effect::WriteMembership { machine, digest: digest.clone(), server }, reason);
+        out.add_step(Risk::None, Effect::WriteMembership { machine, digest: digest.clone(), server }, reason);
     }
 }
 
@@ -70,7 +71,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// when it has no data. The first server's file says to initialise a cluster, and the other files name the server that was used
 /// for joining, which may have left since.
 fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machine> {
-    let votes = |view: &MachineView<'_>| cx.member(view.name).is_some_and(|member| !member.learner);
+    let votes = |view: &MachineView<'_>| cx.find_etcd_member(view.name).is_some_and(|member| !member.learner);
     let probe = view.probe.filter(|_| cx.cluster.distribution == Distribution::K3s && votes(view))?;
     // Writing the file would start a k3s that is not running.
     let role = probe.role.as_deref().filter(|_| probe.kubelet)?;
@@ -83,15 +84,19 @@ fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Opt
         |other: &MachineView<'_>| matches!(other.situation, Situation::Leave | Situation::LeaveToErase);
     // etcd may have promoted a learner between the probe and the reading of its Node.
     let has_joined = |other: &MachineView<'_>| {
-        votes(other) || (cx.member(other.name).is_some() && other.node_seen().is_some_and(|node| node.ready))
+        votes(other)
+            || (cx.find_etcd_member(other.name).is_some() && other.node_seen().is_some_and(|node| node.ready))
     };
     // A machine does not answer at its configured address if its Node has a different address.
     let stays = |other: &&MachineView<'a>| {
-        other.name != view.name && !leaves(other) && has_joined(other) && other.moves().is_none()
+        other.name != view.name
+            && !leaves(other)
+            && has_joined(other)
+            && other.find_address_change().is_none()
     };
     let others = cx.views.values().filter(stays).filter_map(|other| other.machine);
     let others: Vec<&Machine> =
-        others.filter(|other| other.role == Role::ControlPlane && other.api().is_some()).collect();
-    let is_named = others.iter().any(|other| other.api().as_deref() == named);
+        others.filter(|other| other.role == Role::ControlPlane && other.api_url().is_some()).collect();
+    let is_named = others.iter().any(|other| other.api_url().as_deref() == named);
     others.first().copied().filter(|_| !is_named)
 }

@@ -14,14 +14,14 @@ use crate::model::List;
 use crate::model::NodeMeta;
 use crate::model::Role;
 use crate::observed::MANAGED_ANNOTATION;
-use crate::observed::Managed;
-use crate::observed::NodeSeen;
+use crate::observed::ManagedMetadata;
+use crate::observed::ObservedNode;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
 /// Load balancers leave out Nodes with this label. kubeadm gives it to every control plane; without workers, no Node would
 /// answer for the addresses of Services.
-const NOT_BALANCED: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+const EXCLUDE_FROM_LOAD_BALANCERS_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
 /// Plans changes of metadata.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -46,26 +46,26 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         };
         let mut patch = compute_patch(&machine.node, &note, node);
         if !has_workers
-            && node.labels.contains_key(NOT_BALANCED)
-            && !machine.node.labels.contains_key(NOT_BALANCED)
+            && node.labels.contains_key(EXCLUDE_FROM_LOAD_BALANCERS_LABEL)
+            && !machine.node.labels.contains_key(EXCLUDE_FROM_LOAD_BALANCERS_LABEL)
         {
-            patch.get_or_insert_default().labels.insert(NOT_BALANCED.to_owned(), None);
+            patch.get_or_insert_default().labels.insert(EXCLUDE_FROM_LOAD_BALANCERS_LABEL.to_owned(), None);
         }
         last = Some((&machine.node, note));
         if let Some(patch) = patch {
-            if !cx.is_named(view.name) {
-                out.wait(Some(view.name), Reason::HasSomethingToDo { name: view.name.clone() });
+            if !cx.is_selected(view.name) {
+                out.add_wait(Some(view.name), Reason::HasSomethingToDo { name: view.name.clone() });
                 continue;
             }
             let reason = describe_patch(&patch);
-            out.step(Risk::None, Effect::SetMetadata { machine: view.name.clone(), patch }, reason);
+            out.add_step(Risk::None, Effect::SetMetadata { machine: view.name.clone(), patch }, reason);
         }
     }
 }
 
 /// The value of the annotation that lists the labels, annotations and taints that nix8s manages on a Node.
 fn format_managed_annotation(wanted: &NodeMeta) -> String {
-    let managed = Managed {
+    let managed = ManagedMetadata {
         labels: wanted.labels.keys().cloned().collect(),
         annotations: wanted.annotations.keys().cloned().collect(),
         taints: wanted.taints.clone(),
@@ -74,7 +74,7 @@ fn format_managed_annotation(wanted: &NodeMeta) -> String {
 }
 
 /// The changes that a Node needs, if any. `note` is the new value of the annotation that lists the managed metadata.
-fn compute_patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<MetadataPatch> {
+fn compute_patch(wanted: &NodeMeta, note: &str, node: &ObservedNode) -> Option<MetadataPatch> {
     let is_noted = node.annotations.get(MANAGED_ANNOTATION).is_some_and(|there| there == note);
     let has = |wanted: &BTreeMap<String, String>, there: &BTreeMap<String, String>| {
         wanted.iter().all(|(key, value)| there.get(key) == Some(value))
@@ -86,7 +86,7 @@ fn compute_patch(wanted: &NodeMeta, note: &str, node: &NodeSeen) -> Option<Metad
     {
         return None;
     }
-    let before = Managed::of(&node.annotations);
+    let before = ManagedMetadata::from_annotations(&node.annotations);
     let mut patch = MetadataPatch {
         labels: diff_map(&wanted.labels, &node.labels, &before.labels),
         annotations: diff_map(&wanted.annotations, &node.annotations, &before.annotations),
@@ -121,6 +121,6 @@ fn diff_map(
 fn describe_patch(patch: &MetadataPatch) -> Purpose {
     let keys = patch.labels.keys().chain(patch.annotations.keys()).filter(|k| *k != MANAGED_ANNOTATION);
     let taints = patch.add_taints.iter().chain(&patch.remove_taints);
-    let keys = List::of(keys.chain(taints));
+    let keys = List::new(keys.chain(taints));
     if keys.is_empty() { Purpose::NodeMetadataIsNoted } else { Purpose::NodeMetadata { keys } }
 }

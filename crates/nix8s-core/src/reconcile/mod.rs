@@ -47,7 +47,7 @@ use crate::procedure::find_unfinished;
 pub use assessment::change::list_differences;
 use assessment::context::PlanContext;
 use assessment::facts::Facts;
-use assessment::facts::When;
+use assessment::facts::PlanMode;
 pub use assessment::release::choose_next_version;
 use builder::PlanBuilder;
 pub use forecast::forecast_steps;
@@ -253,7 +253,7 @@ pub const RECONCILERS: &[Reconciler] = &[
 
 /// Plans the steps that can start now.
 pub fn plan(cluster: &Cluster, seen: &Observed, now: Timestamp, approval: &Approval) -> Plan {
-    plan_in(&build_context(cluster, seen, now, approval))
+    run_reconcilers(&build_context(cluster, seen, now, approval))
 }
 
 /// How many machines a plan would interrupt or remove, if that exceeds the limit of approval and policy (rule
@@ -274,10 +274,10 @@ pub(crate) fn build_context<'a>(
     now: Timestamp,
     approval: &'a Approval,
 ) -> PlanContext<'a> {
-    PlanContext::new(Facts::new(cluster, seen, now, approval, When::Now))
+    PlanContext::new(Facts::new(cluster, seen, now, approval, PlanMode::Now))
 }
 
-fn plan_in(cx: &PlanContext<'_>) -> Plan {
+fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
     if cx.approval.destroy {
         return destroy::plan(cx);
     }
@@ -290,7 +290,7 @@ fn plan_in(cx: &PlanContext<'_>) -> Plan {
     }
     let mut out = PlanBuilder::new(cx);
     if cx.seen.history.is_shut_down || cx.approval.task == Some(Task::Shutdown) {
-        out.by("power", None);
+        out.set_reconciler("power", None);
         power::plan_shutdown(cx, &mut out);
     } else {
         let is_needed = |reconciler: &&Reconciler| {
@@ -298,7 +298,7 @@ fn plan_in(cx: &PlanContext<'_>) -> Plan {
                 || matches!(reconciler.writes, Kind::Power | Kind::Systems | Kind::Kubeconfig)
         };
         for reconciler in RECONCILERS.iter().filter(is_needed) {
-            out.by(reconciler.name, reconciler.phase);
+            out.set_reconciler(reconciler.name, reconciler.phase);
             (reconciler.plan)(cx, &mut out);
         }
     }

@@ -25,8 +25,8 @@ use crate::objects::ObjectAction;
 use crate::objects::ObjectChange;
 use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
-use crate::objects::SetSeen;
-use crate::observed::ApiSeen;
+use crate::objects::ObservedObjectSet;
+use crate::observed::ObservedApi;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
@@ -34,7 +34,7 @@ use crate::plan::Reason;
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     // Objects that are configured for another cluster, such as its pod network, must not be applied to this cluster.
     let Some(api) = cx.api.filter(|_| cx.other_cluster.is_none()) else { return };
-    let unseen = SetSeen::default();
+    let unseen = ObservedObjectSet::default();
     let pending: Vec<_> =
         cx.cluster.objects.iter().filter_map(|set| assess_set(cx, api, set, &unseen, out)).collect();
     let order = Order::for_applying(&pending, cx.cluster.network.cni_set.as_deref());
@@ -51,7 +51,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if is_needed || (seen.method == ApplyMethod::Foundation && first.is_none() && !is_blocked(seen)) {
             all.extend(plan_foundation(set, seen));
         } else if let Some(first) = first {
-            out.wait_each(Reason::ObjectsComeAfter { set: set.name.clone(), before: first.to_owned() });
+            out.add_cluster_wait(Reason::ObjectsComeAfter {
+                set: set.name.clone(),
+                before: first.to_owned(),
+            });
         } else if !is_blocked(seen) {
             all.push(plan_changes(cx, api, set, seen));
         }
@@ -66,54 +69,54 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         return;
     }
     if cx.approval.nodes.is_some() {
-        return out.wait_each(Reason::ObjectsAreNotNamed);
+        return out.add_cluster_wait(Reason::ObjectsAreNotNamed);
     }
-    if is_too_early(cx, api, out) {
-        return out.wait_each(Reason::ObjectsComeLast);
+    if must_wait_for_machines(cx, api, out) {
+        return out.add_cluster_wait(Reason::ObjectsComeLast);
     }
     if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| lacks_pod_network(api)) {
         let count = all.len();
         all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, method, .. } if order.depends_on(network, set) || *method == ApplyMethod::Foundation));
         if all.len() < count {
-            out.wait_each(Reason::ObjectsNeedNetwork { network: cx.cluster.network.cni.clone() });
+            out.add_cluster_wait(Reason::ObjectsNeedNetwork { network: cx.cluster.network.cni.clone() });
         }
     }
     for (risk, effect, purpose) in all {
         match check_earlier_failures(cx, &effect).or_else(|| require_approval(cx, risk, &effect)) {
-            Some(Refusal { reason, until: None }) => out.wait_each(reason),
-            Some(refusal) => out.refuse(None, refusal),
+            Some(Refusal { reason, until: None }) => out.add_cluster_wait(reason),
+            Some(refusal) => out.add_refusal(None, refusal),
             None => {
-                out.step(risk, effect, purpose);
+                out.add_step(risk, effect, purpose);
             }
         }
     }
 }
 
-type Planned = (Risk, Effect, Purpose);
+type PlannedObjectStep = (Risk, Effect, Purpose);
 
 /// Reports what blocks a configured set. Returns `None` if the set is up to date or has not been observed.
 fn assess_set<'s>(
     cx: &PlanContext<'_>,
-    api: &'s ApiSeen,
+    api: &'s ObservedApi,
     set: &'s ObjectSet,
-    unseen: &'s SetSeen,
+    unseen: &'s ObservedObjectSet,
     out: &mut PlanBuilder<'_, '_>,
 ) -> Option<PendingSet<'s>> {
     let name = &set.name;
     let Some(seen) = api.objects.get(name).or(cx.foresee.then_some(unseen)) else {
-        out.wait_each(Reason::ObjectsAreUnseen { set: name.clone() });
+        out.add_cluster_wait(Reason::ObjectsAreUnseen { set: name.clone() });
         return None;
     };
     for problem in &seen.problems {
-        out.wait_each(Reason::ObjectsAreRefused { set: name.clone(), why: problem.clone() });
+        out.add_cluster_wait(Reason::ObjectsAreRefused { set: name.clone(), why: problem.clone() });
     }
     for lack in &seen.lacks {
-        out.wait_each(Reason::ObjectsNeed { set: name.clone(), what: lack.clone() });
+        out.add_cluster_wait(Reason::ObjectsNeed { set: name.clone(), what: lack.clone() });
     }
     // Cozystack defines the kinds of nix8s's own sets while it starts.
     let awaits_platform = cx.cluster.platform.is_some() && !name.contains('.');
     for ObjectKind { api_version: api, kind } in seen.missing_kinds.iter().cloned() {
-        out.wait_each(match awaits_platform {
+        out.add_cluster_wait(match awaits_platform {
             true => Reason::ObjectsNeed {
                 set: name.clone(),
                 what: format!("the API server has no {kind} of {api} yet"),
@@ -130,7 +133,7 @@ fn assess_set<'s>(
     Some(PendingSet { set, seen, is_stuck: needs_user || check_earlier_failures(cx, &effect).is_some() })
 }
 
-fn is_blocked(seen: &SetSeen) -> bool {
+fn is_blocked(seen: &ObservedObjectSet) -> bool {
     !(seen.problems.is_empty() && seen.lacks.is_empty() && seen.missing_kinds.is_empty())
 }
 
@@ -139,9 +142,9 @@ fn is_kept(change: &ObjectChange) -> bool {
 }
 
 /// Plans the CRDs and namespaces of a set. They need no pods, so they break every cycle between sets.
-fn plan_foundation(set: &ObjectSet, seen: &SetSeen) -> Option<Planned> {
+fn plan_foundation(set: &ObjectSet, seen: &ObservedObjectSet) -> Option<PlannedObjectStep> {
     let changes: Vec<_> =
-        seen.changes.iter().filter(|change| change.object.kind.is_foundation()).cloned().collect();
+        seen.changes.iter().filter(|change| change.object.kind.is_prerequisite()).cloned().collect();
     let digest = seen.digest.clone().filter(|_| seen.problems.is_empty() && !changes.is_empty())?;
     let effect = Effect::ApplyObjects {
         set: set.name.clone(),
@@ -153,7 +156,12 @@ fn plan_foundation(set: &ObjectSet, seen: &SetSeen) -> Option<Planned> {
     Some((Risk::None, effect, Purpose::FoundationComesFirst))
 }
 
-fn plan_changes(cx: &PlanContext<'_>, api: &ApiSeen, set: &ObjectSet, seen: &SetSeen) -> Planned {
+fn plan_changes(
+    cx: &PlanContext<'_>,
+    api: &ObservedApi,
+    set: &ObjectSet,
+    seen: &ObservedObjectSet,
+) -> PlannedObjectStep {
     let mut method = seen.method.clone();
     if let ApplyMethod::Upgrade { deletes, .. } = &mut method {
         *deletes = split_leftovers(seen).0;
@@ -174,7 +182,7 @@ fn plan_changes(cx: &PlanContext<'_>, api: &ApiSeen, set: &ObjectSet, seen: &Set
         ApplyMethod::Direct => Purpose::ObjectsDiffer,
     };
     let restarts =
-        if seen.changes.iter().any(ObjectChange::interrupts) { Risk::Interrupts } else { Risk::None };
+        if seen.changes.iter().any(ObjectChange::stops_pods) { Risk::Interrupts } else { Risk::None };
     let risk = restarts.max(rate_deletions(method.list_deletions()));
     let effect = Effect::ApplyObjects {
         set: set.name.clone(),
@@ -188,12 +196,12 @@ fn plan_changes(cx: &PlanContext<'_>, api: &ApiSeen, set: &ObjectSet, seen: &Set
 }
 
 /// Changes an observation as a successful step would, for the forecast.
-pub(super) fn assume_applied(api: &mut ApiSeen, set: &str, digest: &str, method: &ApplyMethod) {
+pub(super) fn assume_applied(api: &mut ObservedApi, set: &str, digest: &str, method: &ApplyMethod) {
     api.objects.values_mut().for_each(|other| other.needs.retain(|needed| needed != set));
     let seen = api.objects.entry(set.to_owned()).or_default();
     seen.digest = Some(digest.to_owned());
     seen.settled = *method != ApplyMethod::Foundation;
-    seen.changes.retain(|change| !seen.settled && !change.object.kind.is_foundation());
+    seen.changes.retain(|change| !seen.settled && !change.object.kind.is_prerequisite());
     seen.gone.retain(|id| !method.list_deletions().contains(id));
     if seen.method == ApplyMethod::Foundation {
         seen.method = ApplyMethod::Direct;
@@ -201,8 +209,11 @@ pub(super) fn assume_applied(api: &mut ApiSeen, set: &str, digest: &str, method:
 }
 
 /// Splits the objects that have left a set into the objects to delete and the objects that stay.
-fn split_leftovers(seen: &SetSeen) -> (Vec<ObjectId>, Vec<ObjectId>) {
-    seen.gone.iter().cloned().partition(|id| seen.prune && !id.is_precious() && !seen.kept.contains(id))
+fn split_leftovers(seen: &ObservedObjectSet) -> (Vec<ObjectId>, Vec<ObjectId>) {
+    seen.gone
+        .iter()
+        .cloned()
+        .partition(|id| seen.prune && !id.is_deletion_protected() && !seen.kept.contains(id))
 }
 
 fn rate_deletions(objects: &[ObjectId]) -> Risk {
@@ -211,7 +222,7 @@ fn rate_deletions(objects: &[ObjectId]) -> Risk {
 }
 
 /// Plans deleting objects of a set that was applied before.
-fn plan_deletions(name: &str, seen: &SetSeen, is_configured: bool) -> Option<Planned> {
+fn plan_deletions(name: &str, seen: &ObservedObjectSet, is_configured: bool) -> Option<PlannedObjectStep> {
     let is_there = seen.settled && seen.changes.iter().all(is_kept) && !seen.gone.is_empty();
     // If the set is no longer configured, its inventory is deleted, too.
     if !seen.problems.is_empty() || (is_configured && !is_there) {
@@ -237,11 +248,11 @@ fn require_approval(cx: &PlanContext<'_>, risk: Risk, effect: &Effect) -> Option
 
 /// Whether objects have to wait for machines. Machines may in turn be waiting for a pod network, which is
 /// among the objects.
-fn is_too_early(cx: &PlanContext<'_>, api: &ApiSeen, out: &PlanBuilder<'_, '_>) -> bool {
+fn must_wait_for_machines(cx: &PlanContext<'_>, api: &ObservedApi, out: &PlanBuilder<'_, '_>) -> bool {
     let lacks_network = api.nodes.values().any(|node| node.lacks_network);
     let is_ready = api.nodes.values().any(|node| node.ready);
-    let joins = out.has(EffectKind::Join)
-        || out.has(EffectKind::Init)
+    let joins = out.has_step(EffectKind::Join)
+        || out.has_step(EffectKind::Init)
         || cx.views.values().any(|view| is_about_to_join(cx, view));
     // A platform's host firewall could cut off a control plane in the middle of its join.
     let mut control_planes = cx
@@ -253,7 +264,7 @@ fn is_too_early(cx: &PlanContext<'_>, api: &ApiSeen, out: &PlanBuilder<'_, '_>) 
 }
 
 /// Whether only the pods of the pod network itself can run yet.
-fn lacks_pod_network(api: &ApiSeen) -> bool {
+fn lacks_pod_network(api: &ObservedApi) -> bool {
     api.nodes.values().any(|node| node.lacks_network) && !api.nodes.values().any(|node| node.ready)
 }
 
@@ -264,7 +275,7 @@ fn is_about_to_join(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
         find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
     };
     is_node
-        && view.node_absent()
+        && view.is_node_absent()
         && !matches!(view.situation, Situation::Skip | Situation::Away | Situation::Leave)
         && view.is_provisioned(cx.cluster)
         && ![EffectKind::WriteMembership, EffectKind::Join].into_iter().any(is_given_up)

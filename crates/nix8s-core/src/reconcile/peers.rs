@@ -50,13 +50,14 @@ pub(super) fn assign_peers(cx: &PlanContext<'_>, steps: &mut [Step]) {
 /// Begins the tree of each group with a machine that has its new system already.
 fn find_roots<'a>(cx: &PlanContext<'a>) -> BTreeMap<Group<'a>, Vec<&'a MachineName>> {
     let mut holders = Vec::new();
-    for view in cx.views.values().filter(|view| view.situation != Situation::Paused && cx.is_named(view.name))
+    for view in
+        cx.views.values().filter(|view| view.situation != Situation::Paused && cx.is_selected(view.name))
     {
         let (Some(machine), Some(probe), Some(wanted)) = (view.machine, view.probe, view.wanted) else {
             continue;
         };
         if machine.ip.is_some() && !machine.skip && probe.copied.contains(&wanted.path) {
-            let is_current = view.running().is_some_and(|running| running.path == wanted.path);
+            let is_current = view.running_system().is_some_and(|running| running.path == wanted.path);
             holders.push((cx.disruptions.granted.contains_key(view.name), is_current, machine));
         }
     }

@@ -16,29 +16,29 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let running = api.platforms.get(&wanted.name);
     if running == Some(&wanted.version) {
         if let Some(why) = api.unready_packages.clone() {
-            out.wait_each(Reason::PlatformIsNotReady { platform: wanted.name.clone(), why });
+            out.add_cluster_wait(Reason::PlatformIsNotReady { platform: wanted.name.clone(), why });
         }
         return;
     }
     if let Some(runs) = running.filter(|runs| is_later(runs, &wanted.version)).cloned() {
         let (platform, wanted) = (wanted.name.clone(), wanted.version.clone());
-        return out.wait_each(Reason::PlatformGoesBack { platform, runs, wanted });
+        return out.add_cluster_wait(Reason::PlatformGoesBack { platform, runs, wanted });
     }
-    let joins = out.has(EffectKind::Join) || out.has(EffectKind::Init);
+    let joins = out.has_step(EffectKind::Join) || out.has_step(EffectKind::Init);
     // The platform installs the pod network, and machines become Ready only with one.
     let is_awaited = api.nodes.values().any(|node| node.lacks_network);
     if !is_awaited && (joins || !api.nodes.values().any(|n| n.ready)) {
-        return out.wait(None, Reason::PlatformComesLast { platform: wanted.name.clone() });
+        return out.add_wait(None, Reason::PlatformComesLast { platform: wanted.name.clone() });
     }
     // An upgrade migrates the installed packages.
     if let (Some(_), Some(why)) = (running, &api.unready_packages) {
         let (platform, why) = (wanted.name.clone(), why.clone());
-        return out.wait(None, Reason::PackagesAreNotReady { platform, why });
+        return out.add_wait(None, Reason::PackagesAreNotReady { platform, why });
     }
     let reason = match running {
         None => Purpose::NotInstalled,
         Some(version) => Purpose::ReleaseRuns { version: version.to_string() },
     };
     let effect = Effect::InstallPlatform { platform: wanted.name.clone(), version: wanted.version.clone() };
-    out.step(Risk::None, effect, reason);
+    out.add_step(Risk::None, effect, reason);
 }

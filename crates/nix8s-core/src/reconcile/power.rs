@@ -18,7 +18,7 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 
 /// How long the first nodes stay cordoned after a start while other nodes are missing. Most servers boot within this time.
-const START_TOGETHER: SignedDuration = SignedDuration::from_mins(10);
+const START_CORDON_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// Plans the power steps for a cluster that is not shut down.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -30,16 +30,16 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let is_missing = |view: &&MachineView<'_>| view.situation == Situation::NotThereYet;
         for view in cx.views.values().filter(is_missing) {
             let has_turn_later =
-                out.has(EffectKind::PowerOn) && view.machine.is_some_and(|it| it.power.is_some());
+                out.has_step(EffectKind::PowerOn) && view.machine.is_some_and(|it| it.power.is_some());
             if !has_turn_later {
-                out.wait(Some(view.name), Reason::MayBeSwitchedOff { name: view.name.clone() });
+                out.add_wait(Some(view.name), Reason::MayBeSwitchedOff { name: view.name.clone() });
             }
         }
     }
     // The `machine` reconciler, which usually reports these machines, does not run during a task.
-    for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
+    for view in list_installed(cx).filter(|view| cx.is_selected(view.name)) {
         if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !out.brings_up(view.name)) {
-            out.wait(Some(view.name), reason);
+            out.add_wait(Some(view.name), reason);
         }
     }
 }
@@ -48,17 +48,17 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// a user who has just switched the machines on.
 pub(super) fn plan_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     match cx.approval.task {
-        Some(Task::Shutdown) if cx.seen.history.is_shut_down => switch_off(cx, out),
-        Some(Task::Shutdown) => begin_shutdown(cx, out),
-        Some(Task::Start) => drop(out.step(Risk::None, Effect::EndShutdown, Purpose::StartWasRequested)),
+        Some(Task::Shutdown) if cx.seen.history.is_shut_down => plan_power_off(cx, out),
+        Some(Task::Shutdown) => plan_shutdown_start(cx, out),
+        Some(Task::Start) => drop(out.add_step(Risk::None, Effect::EndShutdown, Purpose::StartWasRequested)),
         _ => {
             let cluster = cx.cluster.name.to_string();
-            let machines = List::of(list_running(cx).map(|view| view.name));
+            let machines = List::new(list_running(cx).map(|view| view.name));
             let reason = match machines.is_empty() {
                 true => Reason::ClusterIsShutDown { cluster },
                 false => Reason::ShutDownClusterRuns { cluster, machines },
             };
-            out.wait(None, reason);
+            out.add_wait(None, reason);
         }
     }
 }
@@ -70,7 +70,7 @@ pub(super) fn await_other_nodes(
     view: &MachineView<'_>,
     out: &mut PlanBuilder<'_, '_>,
 ) -> bool {
-    let until = cx.seen.history.started_at.map(|at| at + START_TOGETHER);
+    let until = cx.seen.history.started_at.map(|at| at + START_CORDON_TIMEOUT);
     let Some(until) = until.filter(|until| cx.now < *until && !cx.foresee) else { return false };
     // The API server shows the status from before the shutdown for another 40 seconds.
     let is_starting = |other: &&MachineView<'_>| {
@@ -83,19 +83,19 @@ pub(super) fn await_other_nodes(
         true => Reason::NodeStarts { name: view.name.clone() },
         false => Reason::AwaitsOtherNodes { name: view.name.clone(), other: other.name.clone() },
     };
-    out.wait_until(Some(view.name), reason, until.min(cx.next_observation()));
+    out.add_wait_until(Some(view.name), reason, until.min(cx.next_observation_time()));
     true
 }
 
-fn begin_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_shutdown_start(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if !super::backup::plan_before_shutdown(cx, out) {
-        out.step(Risk::None, Effect::BeginShutdown, Purpose::ShutdownWasRequested);
+        out.add_step(Risk::None, Effect::BeginShutdown, Purpose::ShutdownWasRequested);
     }
 }
 
-fn switch_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in list_installed(cx).filter(|view| view.probe.is_none() && !view.history.is_powered_off) {
-        out.wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
+        out.add_wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
     }
     // Pods of the first workers must not move to machines that are about to stop. A failed cordon is not worth a delay.
     let needs_cordon = |view: &&MachineView<'_>| {
@@ -103,18 +103,18 @@ fn switch_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             && !view.history.failures.contains_key(&EffectKind::Cordon)
     };
     for view in list_running(cx).filter(needs_cordon) {
-        out.step(
+        out.add_step(
             Risk::Interrupts,
             Effect::Cordon { machine: view.name.clone() },
             Purpose::ShutdownWasRequested,
         );
     }
-    if out.has(EffectKind::Cordon) {
+    if out.has_step(EffectKind::Cordon) {
         return;
     }
     let first = list_running(cx).map(rank_for_shutdown).min();
     for view in list_running(cx).filter(|view| Some(rank_for_shutdown(view)) == first) {
-        out.step(
+        out.add_step(
             Risk::Interrupts,
             Effect::PowerOff { machine: view.name.clone() },
             Purpose::ShutdownWasRequested,
@@ -125,7 +125,7 @@ fn switch_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Machines outside Kubernetes stop last, because they may provide storage or the network.
 fn rank_for_shutdown(view: &MachineView<'_>) -> u8 {
     let has_datastore = view.probe.is_some_and(|probe| probe.datastore);
-    match view.role_now().or(view.machine.map(|machine| machine.role)) {
+    match view.current_role().or(view.machine.map(|machine| machine.role)) {
         Some(Role::Worker) if !has_datastore => 0,
         Some(Role::Worker | Role::ControlPlane) => 1,
         Some(Role::None) | None => 2,

@@ -12,35 +12,35 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Provisioner;
 use crate::model::Role;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::observed::is_healthy_voter;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::rule::Rule;
 
 /// After this time, silence is no longer blamed on a trial boot that no run has followed up.
-const TRIAL_EXPIRES: SignedDuration = SignedDuration::from_hours(24);
+const TRIAL_BOOT_EXPIRY: SignedDuration = SignedDuration::from_hours(24);
 
 /// Plans unlocking, powering on and power-cycling the machines that do not answer.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let is_expected = |view: &&MachineView<'_>| {
         matches!(view.situation, Situation::Silent | Situation::NotThereYet)
-            && cx.is_named(view.name)
+            && cx.is_selected(view.name)
             && !view.history.lost
             && !view.is_paused()
     };
     let silent: Vec<&MachineView<'_>> = cx.views.values().filter(is_expected).collect();
-    for view in silent.iter().filter(|view| *view.reach == Reach::Locked) {
-        out.step(Risk::None, Effect::Unlock { machine: view.name.clone() }, Purpose::WaitsForDiskKey);
+    for view in silent.iter().filter(|view| *view.reach == SshReachability::Locked) {
+        out.add_step(Risk::None, Effect::Unlock { machine: view.name.clone() }, Purpose::WaitsForDiskKey);
     }
     // Workers need the control planes, so their turn comes in the next plan.
     for is_worker in [false, true] {
         let is_in_turn =
             |view: &&&MachineView<'_>| view.machine.is_some_and(|it| (it.role == Role::Worker) == is_worker);
-        for (effect, purpose) in silent.iter().filter(is_in_turn).filter_map(|view| switch_on(cx, view)) {
-            out.step(Risk::None, effect, purpose);
+        for (effect, purpose) in silent.iter().filter(is_in_turn).filter_map(|view| plan_power_on(cx, view)) {
+            out.add_step(Risk::None, effect, purpose);
         }
-        if out.has(EffectKind::PowerOn) {
+        if out.has_step(EffectKind::PowerOn) {
             return;
         }
     }
@@ -48,13 +48,13 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if cx.approval.task == Some(Task::Start) {
         return;
     }
-    for (effect, purpose) in silent.iter().filter_map(|view| cycle_power(cx, view, silent.len())) {
-        out.step(Risk::Interrupts, effect, purpose);
+    for (effect, purpose) in silent.iter().filter_map(|view| plan_power_cycle(cx, view, silent.len())) {
+        out.add_step(Risk::Interrupts, effect, purpose);
     }
 }
 
 /// Plans powering a machine on. A machine that someone else has switched off stays off until the user runs `nix8s start`.
-fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
+fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let machine = view.machine.filter(|machine| machine.power.is_some())?;
     let is_start = cx.approval.task == Some(Task::Start);
     // A power cycle does nothing to a machine that is switched off.
@@ -81,7 +81,7 @@ pub(super) fn is_started_without_state(cx: &PlanContext<'_>) -> bool {
 
 /// Plans a power cycle of a hung machine. `silent` is the number of machines that do not answer: if there are several, the network
 /// is the more likely cause.
-fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> Option<PlannedEffect> {
+fn plan_power_cycle(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> Option<PlannedEffect> {
     let machine = view.machine?;
     let limit = SignedDuration::try_from(machine.bmc()?.boot_timeout).ok()?;
     let mut members = cx.views.values().filter_map(|other| other.probe?.etcd.as_ref());
@@ -99,8 +99,11 @@ fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> O
     {
         return None;
     }
-    let trial =
-        view.history.trial_boot.as_ref().filter(|(_, since)| cx.now.duration_since(*since) < TRIAL_EXPIRES);
+    let trial = view
+        .history
+        .trial_boot
+        .as_ref()
+        .filter(|(_, since)| cx.now.duration_since(*since) < TRIAL_BOOT_EXPIRY);
     let is_allowed = cx.cluster.policy.power_cycle && silent == 1 && cx.api.is_some();
     let since = trial.map(|(_, since)| *since).or(view.history.silent_since.filter(|_| is_allowed))?;
     let minutes = Some(cx.now.duration_since(since)).filter(|silence| *silence >= limit)?.as_mins();
@@ -115,7 +118,7 @@ fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> O
 
 /// Whether no SSH connection could be made. A machine that only denies the login is running.
 fn is_unreachable(view: &MachineView<'_>) -> bool {
-    matches!(view.reach, Reach::Refused | Reach::TimedOut)
+    matches!(view.reach, SshReachability::Refused | SshReachability::TimedOut)
 }
 
 /// The machine's hardware UUID, unless another machine shares it. Some boards all have the same UUID, which then cannot identify a

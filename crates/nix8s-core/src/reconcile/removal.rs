@@ -11,7 +11,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::model::Role;
 use crate::observed::Os;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -27,17 +27,17 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         } else if view.situation == Situation::WithoutData && !cx.disruptions.refused.contains_key(view.name)
         {
             let reason = Reason::MayRecover { name: view.name.clone(), why: Purpose::EtcdDataIsGone };
-            let until = restarts::compute_recovery_deadline(view, cx.now).min(cx.next_observation());
-            out.wait_until(Some(view.name), reason, until);
+            let until = restarts::compute_recovery_deadline(view, cx.now).min(cx.next_observation_time());
+            out.add_wait_until(Some(view.name), reason, until);
         } else if matches!(view.situation, Situation::LeaveToErase | Situation::WithoutData)
             || view.changes_role()
         {
-            out.refuse_change(view.name);
+            out.report_refused_disruption(view.name);
         }
     }
     for name in cx.api.into_iter().flat_map(|api| api.nodes.keys()) {
-        if cx.of(name).is_none() {
-            out.wait(Some(name), Reason::IsUnmanaged { name: name.clone() });
+        if cx.find_view(name).is_none() {
+            out.add_wait(Some(name), Reason::IsUnmanaged { name: name.clone() });
         }
     }
 }
@@ -45,13 +45,13 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     if let Some(reason) = find_removal_obstacle(cx, view) {
-        return out.wait(Some(name), reason);
+        return out.add_wait(Some(name), reason);
     }
     if view.has_unconfirmed_switch() {
-        return super::system::await_rollback(cx, view, out);
+        return super::system::report_pending_rollback(cx, view, out);
     }
     if Rule::UnknownIsNotAbsent.forbids(!cx.disruptions.granted.contains_key(name)) {
-        return out.refuse_change(view.name);
+        return out.report_refused_disruption(view.name);
     }
     let tombstone = view.machine.is_some();
     let why = match tombstone {
@@ -66,15 +66,15 @@ fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     }
     let risk = if links.is_empty() && cx.is_data_gone() { Risk::None } else { Risk::Removes };
     links.push((Effect::Forget { machine: name.clone(), tombstone }, Purpose::HasLeft));
-    out.chain(risk, links);
+    out.add_chain(risk, links);
 }
 
 /// Why a machine cannot be removed in the regular way.
 fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
-    let answers = matches!(view.reach, Reach::Answered);
+    let answers = matches!(view.reach, SshReachability::Answered);
     // Nothing is changed on a lost machine, even if a different machine now answers at its address.
-    if let Reach::WrongKey { .. } | Reach::UnknownKey { .. } = view.reach
+    if let SshReachability::WrongKey { .. } | SshReachability::UnknownKey { .. } = view.reach
         && !view.history.lost
     {
         return Some(Reason::LeavesWithOtherKey { name });
@@ -105,7 +105,7 @@ fn plan_temporary_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mu
         _ => (Purpose::IsErasedAfterwards, Risk::Removes),
     };
     if let Some(links) = list_removal_steps(cx, view, why, out).filter(|links| !links.is_empty()) {
-        out.chain(risk, links);
+        out.add_chain(risk, links);
     }
 }
 
@@ -131,22 +131,25 @@ fn list_removal_steps(
     {
         if node.ready {
             links.extend(super::rollout::plan_drain(cx, view, why.clone()));
-        } else if !runs_installer && !cx.seen.has_lost_data(name) && !restarts::is_exhausted(view) {
+        } else if !runs_installer
+            && !cx.seen.has_lost_data(name)
+            && !restarts::has_reached_restart_limit(view)
+        {
             // Without a working kubelet, the node's pods cannot be evicted within their disruption budgets.
             let since = view.history.not_ready_since.unwrap_or(cx.now);
             super::heal::plan(cx, view, since, Purpose::NotReadyAndLeaves, out);
             return None;
         }
     }
-    let control_plane = view.role_now() == Some(Role::ControlPlane);
+    let control_plane = view.current_role() == Some(Role::ControlPlane);
     let is_unknown = control_plane && cx.etcd.is_none() && cx.api.is_some();
     if Rule::LeaveBeforeDelete.forbids(is_unknown) {
-        out.wait(Some(name), Reason::LeavesWhenEtcdIsKnown { name: name.clone() });
+        out.add_wait(Some(name), Reason::LeavesWhenEtcdIsKnown { name: name.clone() });
         return None;
     }
-    if Rule::LeaveBeforeDelete.forbids(cx.member(name).is_some()) {
-        let Some(via) = cx.via(Some(name)) else {
-            out.wait(Some(name), Reason::NoControlPlaneToRemoveIt { name: name.clone() });
+    if Rule::LeaveBeforeDelete.forbids(cx.find_etcd_member(name).is_some()) {
+        let Some(via) = cx.find_healthy_control_plane(Some(name)) else {
+            out.add_wait(Some(name), Reason::NoControlPlaneToRemoveIt { name: name.clone() });
             return None;
         };
         let effect = Effect::LeaveEtcd { machine: machine(), via: via.name.clone(), there: !gone };

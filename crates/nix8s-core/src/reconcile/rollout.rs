@@ -1,6 +1,6 @@
 //! The steps that update or reboot one machine during a rollout.
 
-use super::assessment::change::Class;
+use super::assessment::change::ChangeClass;
 use super::assessment::change::list_differences;
 use super::assessment::change::needs_reboot;
 use super::assessment::context::PlanContext;
@@ -19,7 +19,7 @@ use crate::plan::Purpose;
 
 /// What differs between the running system and the wanted system.
 pub(super) fn describe_changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
-    let Some(running) = view.running() else {
+    let Some(running) = view.running_system() else {
         return Purpose::ShouldRun { system: wanted.path.short().to_owned() };
     };
     let parts = list_differences(running, wanted);
@@ -60,29 +60,29 @@ pub(super) fn plan_update(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
     wanted: &System,
-    class: Class,
+    class: ChangeClass,
     out: &mut PlanBuilder<'_, '_>,
 ) {
     let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
-    let drains = class == Class::Drain;
+    let drains = class == ChangeClass::Drain;
     if drains {
-        links.extend(take_out_of_service(cx, view, describe_changes(view, wanted)));
+        links.extend(plan_drain_if_possible(cx, view, describe_changes(view, wanted)));
     }
     links.extend(super::assessment::release::plan_component_upgrade(cx, view, wanted));
     links.push((build_switch_effect(cx, view, wanted), describe_changes(view, wanted)));
     links.extend(plan_health_checks(view, wanted));
-    links.extend(uncordon(view).filter(|_| drains));
-    out.chain(Risk::Interrupts, links);
+    links.extend(plan_uncordon(view).filter(|_| drains));
+    out.add_chain(Risk::Interrupts, links);
 }
 
 /// Reboots one machine: drains the node, reboots, runs the health checks, and uncordons the node.
 pub(super) fn plan_reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let (Some(boot), Some(running)) = (view.find_boot_to_end(), view.running()) else { return };
+    let (Some(boot), Some(running)) = (view.find_boot_to_end(), view.running_system()) else { return };
     let machine = view.name.clone();
     let system = view.probe.and_then(|probe| probe.boots.as_ref()).unwrap_or(&running.path).clone();
     let mut links = Vec::from_iter(unlock::prepare_reboot(view, &system));
     if view.node_seen().is_some() {
-        links.extend(take_out_of_service(cx, view, Purpose::RebootWasRequested));
+        links.extend(plan_drain_if_possible(cx, view, Purpose::RebootWasRequested));
     }
     // The kubelet of a node that is not Ready would never confirm that an evicted pod has ended.
     if !view.node_seen().is_some_and(|node| node.ready) {
@@ -93,11 +93,11 @@ pub(super) fn plan_reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mu
         Purpose::RebootWasRequested,
     ));
     links.push((Effect::CheckGates { machine, system }, Purpose::HealthChecks));
-    links.extend(uncordon(view));
-    out.chain(Risk::Interrupts, links);
+    links.extend(plan_uncordon(view));
+    out.add_chain(Risk::Interrupts, links);
 }
 
-fn take_out_of_service(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
+fn plan_drain_if_possible(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
     let mut links = plan_drain(cx, view, why);
     // A drain that cannot succeed would only use up its time limit.
     if !has_room_elsewhere(cx, view) {
@@ -106,7 +106,7 @@ fn take_out_of_service(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpos
     links
 }
 
-fn uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
+fn plan_uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
     view.node_seen().filter(|node| node.cordon != Cordon::Foreign)?;
     Some((Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
 }

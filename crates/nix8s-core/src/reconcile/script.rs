@@ -5,7 +5,7 @@
 use super::assessment::bootstrap;
 use super::assessment::bootstrap::find_failure;
 use super::assessment::bootstrap::hook;
-use super::assessment::bootstrap::hook::Due;
+use super::assessment::bootstrap::hook::DueHook;
 use super::assessment::context::PlanContext;
 use super::assessment::failure::find_blocker;
 use super::assessment::machines::Machines;
@@ -17,13 +17,13 @@ use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
 use crate::history::ScriptFailed;
 use crate::model::MachineName;
-use crate::model::Moment;
 use crate::model::Repeat;
 use crate::model::Scope;
 use crate::model::Script;
+use crate::model::ScriptTrigger;
 use crate::model::Transition;
 use crate::model::phase_name;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 use crate::plan::StepId;
@@ -41,10 +41,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 fn plan_standalone_hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let mut due = hook::list_overdue_hooks(cx, view);
-        due.extend(find_creation(cx, view, out));
-        due.retain(|due| is_its_phase(cx, &due.script.when));
+        due.extend(find_creation_hook(cx, view, out));
+        due.retain(|due| is_in_selected_phase(cx, &due.script.when));
         due.extend(list_error_hooks(cx, view, out));
-        out.scripts(
+        out.add_scripts(
             due.into_iter()
                 .map(|due| (bootstrap::plan_script(due.script, due.machine, &due.key), Vec::new()))
                 .collect(),
@@ -59,13 +59,16 @@ fn plan_standalone_hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut links = Vec::new();
     for script in cx.cluster.bootstrap.scripts.iter().filter(|script| script.scope == Scope::Cluster) {
         let happened = match script.when {
-            Moment::After(transition)
-                if is_its_phase(cx, &script.when) && !is_going_on(cx, transition, out) =>
+            ScriptTrigger::After(transition)
+                if is_in_selected_phase(cx, &script.when) && !is_transition_pending(cx, transition, out) =>
             {
                 hook::find_last_transition_time(cx, script, transition)
             }
-            Moment::OnError => cx.seen.history.errors.map(|errors| errors.last),
-            Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::Phase { .. } => None,
+            ScriptTrigger::OnError => cx.seen.history.errors.map(|errors| errors.last),
+            ScriptTrigger::Before(_)
+            | ScriptTrigger::After(_)
+            | ScriptTrigger::Absent
+            | ScriptTrigger::Phase { .. } => None,
         };
         let Some(at) = happened.filter(|at| hook::was_configured_at(cx, script, *at)) else { continue };
         let history = cx.seen.history.script(&script.name, None);
@@ -77,26 +80,27 @@ fn plan_standalone_hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             links.push((bootstrap::plan_script(script, None, &key), Vec::new()));
         }
     }
-    out.scripts(links);
+    out.add_scripts(links);
 }
 
 /// Whether a hook after a transition belongs to the selected phase, if one is selected.
-fn is_its_phase(cx: &PlanContext<'_>, when: &Moment) -> bool {
+fn is_in_selected_phase(cx: &PlanContext<'_>, when: &ScriptTrigger) -> bool {
     let phase = match when {
-        Moment::Absent | Moment::After(Transition::Provision) => phase_name::PROVISIONING,
-        Moment::Before(_) | Moment::After(_) | Moment::OnError | Moment::Phase { .. } => {
-            phase_name::KUBERNETES
-        }
+        ScriptTrigger::Absent | ScriptTrigger::After(Transition::Provision) => phase_name::PROVISIONING,
+        ScriptTrigger::Before(_)
+        | ScriptTrigger::After(_)
+        | ScriptTrigger::OnError
+        | ScriptTrigger::Phase { .. } => phase_name::KUBERNETES,
     };
     cx.approval.phase.as_ref().is_none_or(|only| only == phase)
 }
 
 /// The moments whose failed hooks block a machine now. Hooks around an interruption count only while the machine is about to be
 /// interrupted.
-fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
-    use Moment::After;
-    use Moment::Before;
-    const ALL: &[Moment] = &[
+fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [ScriptTrigger] {
+    use ScriptTrigger::After;
+    use ScriptTrigger::Before;
+    const ALL: &[ScriptTrigger] = &[
         After(Transition::Provision),
         After(Transition::Join),
         After(Transition::Update),
@@ -111,35 +115,36 @@ fn list_blocking_moments(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'stat
 
 /// Finds the due hook that makes an external provisioner start a new machine. The hook never runs for an installed machine that is
 /// silent.
-fn find_creation<'a>(
+fn find_creation_hook<'a>(
     cx: &PlanContext<'a>,
     view: &MachineView<'a>,
     out: &mut PlanBuilder<'_, '_>,
-) -> Option<Due<'a>> {
+) -> Option<DueHook<'a>> {
     let may_be_member = view.node_seen().is_some() || view.history.installing.is_some();
     if view.situation != Situation::NotThereYet
         || may_be_member
-        || !matches!(view.reach, Reach::Refused | Reach::TimedOut)
+        || !matches!(view.reach, SshReachability::Refused | SshReachability::TimedOut)
     {
         return None;
     }
-    let script = hook::list_hooks(cx, Moment::Absent).find(|script| bootstrap::can_run(cx, script, view))?;
+    let script =
+        hook::list_hooks(cx, ScriptTrigger::Absent).find(|script| bootstrap::can_run(cx, script, view))?;
     let history = cx.seen.history.script(&script.name, Some(view.name));
-    let key = format!("{} {}", view.history.happened(Transition::Delete), script.digest);
+    let key = format!("{} {}", view.history.count_transitions(Transition::Delete), script.digest);
     if let Some(failed) = find_failure(history, script, &key) {
         report_failure(cx, script, Some(view.name), failed, out);
         return None;
     }
-    if bootstrap::is_done(history, &key) {
+    if bootstrap::has_script_run(history, &key) {
         return None;
     }
     // To a computer without state, a running cluster behind a broken VPN looks like a new cluster.
     let knows_members = cx.api.is_some() || cx.seen.history.machines.values().any(|it| it.installs > 0);
-    if !knows_members && !cx.approval.erase_all_new && cx.erase_scope(view.name).is_none() {
-        out.wait(Some(view.name), Reason::MayBeRunning { name: view.name.clone() });
+    if !knows_members && !cx.approval.erase_all_new && cx.approved_erase_scope(view.name).is_none() {
+        out.add_wait(Some(view.name), Reason::MayBeRunning { name: view.name.clone() });
         return None;
     }
-    Some(Due { script, machine: Some(view.name), key })
+    Some(DueHook { script, machine: Some(view.name), key })
 }
 
 /// Lists the error hooks that are due because a step failed on a machine, and reports the error hooks that have failed themselves.
@@ -147,23 +152,23 @@ fn list_error_hooks<'a>(
     cx: &PlanContext<'a>,
     view: &MachineView<'a>,
     out: &mut PlanBuilder<'_, '_>,
-) -> Vec<Due<'a>> {
+) -> Vec<DueHook<'a>> {
     let Some(errors) = view.history.errors else { return Vec::new() };
     let key = errors.count.to_string();
-    let mine = hook::list_hooks(cx, Moment::OnError).filter(|script| script.scope == Scope::Node);
+    let mine = hook::list_hooks(cx, ScriptTrigger::OnError).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
         let history = cx.seen.history.script(&script.name, Some(view.name));
         let failed = find_failure(history, script, &key);
         failed.into_iter().for_each(|failed| report_failure(cx, script, Some(view.name), failed, out));
-        let open = !bootstrap::is_done(history, &key) && failed.is_none();
+        let open = !bootstrap::has_script_run(history, &key) && failed.is_none();
         open && hook::was_configured_at(cx, script, errors.last) && bootstrap::can_run(cx, script, view)
     });
     let due: Vec<&Script> = due.collect();
-    due.into_iter().map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
+    due.into_iter().map(|script| DueHook { script, machine: Some(view.name), key: key.clone() }).collect()
 }
 
 /// Whether more transitions of this kind are planned or waiting. A cluster hook runs only after the last transition.
-fn is_going_on(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'_, '_>) -> bool {
+fn is_transition_pending(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'_, '_>) -> bool {
     let planned = match transition {
         Transition::Provision => &[EffectKind::Install, EffectKind::Adopt][..],
         Transition::Join => &[EffectKind::Init, EffectKind::Join],
@@ -177,30 +182,30 @@ fn is_going_on(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'
             phase_name::KUBERNETES
         }
     };
-    planned.iter().any(|kind| out.has(*kind)) || has_pending_work(cx, phase::look_up_order(cx, order))
+    planned.iter().any(|kind| out.has_step(*kind)) || has_pending_work(cx, phase::look_up_order(cx, order))
 }
 
 /// Plans the scripts of the first unfinished phase, once everything else in it is done.
 fn plan_phase_scripts(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for script in &cx.cluster.bootstrap.scripts {
-        if let (Moment::Phase { .. }, Scope::Cluster, Some(on)) =
+        if let (ScriptTrigger::Phase { .. }, Scope::Cluster, Some(on)) =
             (&script.when, script.scope, bootstrap::find_skipped_host(cx, script))
         {
-            out.wait_each(Reason::ScriptIsOnSkipped { script: script.name.clone(), name: on.clone() });
+            out.add_cluster_wait(Reason::ScriptIsOnSkipped { script: script.name.clone(), name: on.clone() });
         }
     }
     let mut tasks = phase::list_tasks(cx);
     if let Some(only) = &cx.approval.phase {
         // Scripts that run with each `apply` are never finished.
         let is_left = |task: &&phase::Task<'_>| {
-            task.phase != only && task.script.repeat == Repeat::Never && !phase::is_over(cx, task)
+            task.phase != only && task.script.repeat == Repeat::Never && !phase::has_task_run(cx, task)
         };
         if let Some(other) = tasks.iter().find(is_left) {
-            out.other_phase(other.phase, only);
+            out.report_other_phase(other.phase, only);
         }
         tasks.retain(|task| task.phase == only);
     }
-    let Some(first) = tasks.iter().find(|task| !phase::is_over(cx, task)) else { return };
+    let Some(first) = tasks.iter().find(|task| !phase::has_task_run(cx, task)) else { return };
     let (at, phase) = (first.order, first.phase);
     let busy = match &cx.approval.phase {
         Some(_) => out.has_phase(at..=at),
@@ -209,7 +214,7 @@ fn plan_phase_scripts(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut links: Vec<(PlannedEffect, Vec<StepId>)> = Vec::new();
     let mut planned: Vec<(&str, StepId)> = Vec::new();
     let mut stopped = std::collections::BTreeSet::new();
-    for task in tasks.iter().filter(|task| task.order == at && !phase::is_over(cx, task)) {
+    for task in tasks.iter().filter(|task| task.order == at && !phase::has_task_run(cx, task)) {
         let history = cx.seen.history.script(&task.script.name, task.machine);
         if let Some(failed) = find_failure(history, task.script, &task.key) {
             report_failure(cx, task.script, task.machine, failed, out);
@@ -221,7 +226,7 @@ fn plan_phase_scripts(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             *view == task.machine || view.is_none() || task.script.deps.contains(*name)
         };
         let here = task.machine.is_none_or(|name| {
-            cx.of(name).is_some_and(|view| phase::is_ready_for(cx, task.script, at, view))
+            cx.find_view(name).is_some_and(|view| phase::is_ready_for(cx, task.script, at, view))
         });
         if !busy && here && !stopped.iter().any(after_failed) {
             let link = bootstrap::plan_script(task.script, task.machine, &task.key);
@@ -233,9 +238,9 @@ fn plan_phase_scripts(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     if busy && stopped.is_empty() {
         let (script, phase) = (first.script.name.clone(), phase.to_owned());
-        out.wait_each(Reason::ScriptComesLast { script, phase });
+        out.add_cluster_wait(Reason::ScriptComesLast { script, phase });
     }
-    out.scripts(links);
+    out.add_scripts(links);
 }
 
 /// Whether nix8s itself still has work in the phases up to this order, now or later.
@@ -244,7 +249,7 @@ fn has_pending_work(cx: &PlanContext<'_>, at: u32) -> bool {
         return true;
     }
     let rolls = |view: &MachineView<'_>| match cx.disruptions.refused.get(view.name) {
-        Some(refusal) => refusal.cause().ends() == ResolvedBy::Time,
+        Some(refusal) => refusal.cause().resolved_by() == ResolvedBy::Time,
         None => cx.disruptions.granted.contains_key(view.name),
     };
     if at >= phase::look_up_order(cx, phase_name::KUBERNETES)
@@ -257,23 +262,24 @@ fn has_pending_work(cx: &PlanContext<'_>, at: u32) -> bool {
     platform.is_some_and(|wanted| {
         let differs = cx.api.is_some_and(|api| api.platforms.get(&wanted.name) != Some(&wanted.version));
         let blocked = find_blocker(cx, None, EffectKind::InstallPlatform);
-        differs && blocked.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
+        differs && blocked.is_none_or(|refusal| refusal.cause().resolved_by() == ResolvedBy::Time)
     })
 }
 
 /// Whether a member is about to become Ready, or to pass the health checks of its running system. A new member has done neither.
 fn is_settling(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    let (Some(node), Some(running)) = (view.node_seen(), view.running()) else { return false };
-    if view.machine.is_none_or(|machine| machine.skip) || !cx.is_named(view.name) {
+    let (Some(node), Some(running)) = (view.node_seen(), view.running_system()) else { return false };
+    if view.machine.is_none_or(|machine| machine.skip) || !cx.is_selected(view.name) {
         return false;
     }
     if !node.ready {
-        return view.situation == Situation::NotReady && !super::assessment::restarts::is_exhausted(view);
+        return view.situation == Situation::NotReady
+            && !super::assessment::restarts::has_reached_restart_limit(view);
     }
     let asks =
         !view.history.bad.contains_key(&running.path) && view.history.good.as_ref() != Some(&running.path);
     let gates = find_blocker(cx, Some(view.name), EffectKind::CheckGates);
-    asks && gates.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
+    asks && gates.is_none_or(|refusal| refusal.cause().resolved_by() == ResolvedBy::Time)
 }
 
 /// Reports that a script failed and what to do about it.
@@ -286,7 +292,7 @@ fn report_failure(
 ) {
     let reason = bootstrap::explain_failure(cx, script, machine, failed);
     match machine {
-        Some(_) => out.wait(machine, reason),
-        None => out.wait_each(reason),
+        Some(_) => out.add_wait(machine, reason),
+        None => out.add_cluster_wait(reason),
     }
 }

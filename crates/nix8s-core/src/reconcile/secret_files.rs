@@ -14,7 +14,7 @@ use crate::secret::user_files::digest_machine;
 
 /// Plans writing the secret files to the machines on which they are out of date.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    for view in cx.views.values().filter(|view| cx.other_cluster.is_none() && cx.is_named(view.name)) {
+    for view in cx.views.values().filter(|view| cx.other_cluster.is_none() && cx.is_selected(view.name)) {
         let stays = matches!(
             view.situation,
             Situation::Orphan
@@ -30,17 +30,17 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             continue;
         };
         match digest_machine(cx.cluster, view.name, &cx.seen.secret_files) {
-            Err(file) => out.wait(None, Reason::SecretOfFileIsMissing { path: file.path.clone() }),
+            Err(file) => out.add_wait(None, Reason::SecretOfFileIsMissing { path: file.path.clone() }),
             Ok(digest) if digest != probe.secret_files => {
-                out.step(
+                out.add_step(
                     Risk::None,
                     Effect::WriteSecretFiles { machine: view.name.clone(), digest },
                     Purpose::SecretFilesDiffer,
                 );
             }
             Ok(_) if machine.role == Role::None && !probe.kubelet && !probe.datastore => {
-                if let Some((effect, purpose)) = upkeep::restart_stale_units(cx, view) {
-                    out.step(Risk::None, effect, purpose);
+                if let Some((effect, purpose)) = upkeep::plan_stale_unit_restart(cx, view) {
+                    out.add_step(Risk::None, effect, purpose);
                 }
             }
             Ok(_) => {}

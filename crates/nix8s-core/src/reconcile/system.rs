@@ -3,13 +3,13 @@
 
 use jiff::SignedDuration;
 
-use super::assessment::change::Class;
+use super::assessment::change::ChangeClass;
 use super::assessment::context::PlanContext;
 use super::assessment::disruption::Disruption;
 use super::assessment::joining;
 use super::assessment::machines::Machines;
 use super::assessment::situation::Situation;
-use super::assessment::unattended::await_console;
+use super::assessment::unattended::check_console_need;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use super::rollout::build_switch_effect;
@@ -32,7 +32,7 @@ use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
 /// How often volume replicas are checked while they resynchronise, which takes from seconds to hours.
-const SYNC_CHECK: SignedDuration = SignedDuration::from_secs(15);
+const VOLUME_SYNC_INTERVAL: SignedDuration = SignedDuration::from_secs(15);
 
 /// Plans the system updates that keep the Kubernetes version.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -40,61 +40,64 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         matches!(view.situation, Situation::Join | Situation::Update | Situation::Same | Situation::NotReady)
     };
     if let Some(reason) = &cx.other_cluster {
-        out.wait(None, reason.clone());
+        out.add_wait(None, reason.clone());
     } else if let Some(error) = &cx.seen.no_systems {
-        out.wait(None, Reason::CannotBeEvaluated { error: error.clone() });
-    } else if cx.seen.wanted.known().is_none() && cx.approval.task.is_none() && cx.views.values().any(runs) {
-        out.wait(None, Reason::SystemsAreUnknown);
+        out.add_wait(None, Reason::CannotBeEvaluated { error: error.clone() });
+    } else if cx.seen.wanted.as_option().is_none()
+        && cx.approval.task.is_none()
+        && cx.views.values().any(runs)
+    {
+        out.add_wait(None, Reason::SystemsAreUnknown);
     }
     if let Some(hold) = &cx.seen.history.hold {
-        out.wait(
+        out.add_wait(
             None,
             Reason::IsHeld { cluster: cx.cluster.name.to_string(), run: hold.run, date: Day(hold.at) },
         );
     }
     for (&name, &volume) in &cx.disruptions.behind {
         let reason = Reason::IsBehindOnVolume { name: name.clone(), volume: volume.to_owned() };
-        out.wait_until(Some(name), reason, cx.now + SYNC_CHECK);
+        out.add_wait_until(Some(name), reason, cx.now + VOLUME_SYNC_INTERVAL);
     }
     for view in cx.views.values() {
         let Some(machine) = view.machine.filter(|_| view.situation != Situation::Paused) else { continue };
         if view.has_unconfirmed_switch() {
-            match unconfirmed(cx, view) {
+            match find_system_to_confirm(cx, view) {
                 Some(system) => {
                     let effect = Effect::Confirm { machine: view.name.clone(), system: system.path.clone() };
-                    out.step(Risk::None, effect, Purpose::WasNotConfirmed);
+                    out.add_step(Risk::None, effect, Purpose::WasNotConfirmed);
                 }
-                None => await_rollback(cx, view, out),
+                None => report_pending_rollback(cx, view, out),
             }
             continue;
         }
-        if cx.erase_scope(view.name).is_some()
+        if cx.approved_erase_scope(view.name).is_some()
             && view.history.reinstall.is_none()
             && view.node_seen().is_some()
         {
-            out.wait(Some(view.name), Reason::NothingToErase { name: view.name.clone() });
+            out.add_wait(Some(view.name), Reason::NothingToErase { name: view.name.clone() });
         }
-        for reason in [laid_out_otherwise(view), moves(cx, view)].into_iter().flatten() {
-            out.wait(Some(view.name), reason);
+        for reason in [explain_layout_change(view), explain_address_change(cx, view)].into_iter().flatten() {
+            out.add_wait(Some(view.name), reason);
         }
-        as_asked(view, out);
-        unlock::finish_enrolment(cx, view, out);
+        report_pending_activation(view, out);
+        unlock::plan_enrolment_finish(cx, view, out);
         match view.situation {
             Situation::Join | Situation::Orphan | Situation::Unknown if view.node_seen().is_none() => {
-                before_joining(cx, view, out);
+                plan_update_before_join(cx, view, out);
             }
             Situation::Update | Situation::Same | Situation::NotReady if machine.role == Role::None => {
-                outside(cx, view, out);
+                plan_standalone_machine(cx, view, out);
             }
-            Situation::Update | Situation::Same | Situation::NotReady => member(cx, view, out),
+            Situation::Update | Situation::Same | Situation::NotReady => plan_member(cx, view, out),
             _ => {}
         }
     }
 }
 
 /// Explains that a machine keeps its system because the wanted system needs a different disk layout or disk.
-fn laid_out_otherwise(view: &MachineView<'_>) -> Option<Reason> {
-    let other = view.other_layout()?;
+fn explain_layout_change(view: &MachineView<'_>) -> Option<Reason> {
+    let other = view.find_layout_change()?;
     Some(Reason::IsLaidOutOtherwise {
         name: view.name.clone(),
         key: other.key.to_owned(),
@@ -104,8 +107,8 @@ fn laid_out_otherwise(view: &MachineView<'_>) -> Option<Reason> {
 }
 
 /// Explains that a control plane keeps its address, because etcd identifies the member by that address.
-fn moves(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
-    let (is, wanted) = view.moves().filter(|_| view.is_control_plane_node())?;
+fn explain_address_change(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let (is, wanted) = view.find_address_change().filter(|_| view.is_control_plane_node())?;
     let name = view.name.clone();
     Some(match cx.control_planes().count() {
         1 => Reason::OnlyControlPlaneMoves { name, is, wanted },
@@ -114,22 +117,22 @@ fn moves(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
 }
 
 /// Reports what the next reboot will change: a pending kernel, or a system that the user activated with `boot` or `test`.
-fn as_asked(view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let (Some(wanted), Some(running)) = (view.wanted, view.running()) else { return };
+fn report_pending_activation(view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let (Some(wanted), Some(running)) = (view.wanted, view.running_system()) else { return };
     let name = view.name.clone();
     let Some(action) = view.held else {
         if running.path == wanted.path && view.probe.is_some_and(|probe| probe.needs_reboot) {
-            out.wait(Some(view.name), Reason::RunsPreviousKernel { name });
+            out.add_wait(Some(view.name), Reason::RunsPreviousKernel { name });
         }
         return;
     };
     let (system, runs) = (wanted.path.short().to_owned(), running.path == wanted.path);
     let boots = view.probe.and_then(|probe| probe.boots.as_ref());
-    if view.starts_later()
+    if view.is_staged_for_next_boot()
         && !joining::may_register(view)
         && view.machine.is_some_and(|m| m.role != Role::None)
     {
-        return out.wait(Some(view.name), Reason::JoinsAfterRestart { name, system });
+        return out.add_wait(Some(view.name), Reason::JoinsAfterRestart { name, system });
     }
     let reason = match (action, runs) {
         (Action::Boot, false) => Reason::StartsLater { name, system },
@@ -140,13 +143,13 @@ fn as_asked(view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
         (Action::Test, false) => Reason::TestIsOver { name, system },
         (Action::Switch | Action::Boot | Action::Test, _) => return,
     };
-    out.wait(Some(view.name), reason);
+    out.add_wait(Some(view.name), reason);
 }
 
 /// Finds the system that a machine has booted as intended, and would roll back only because the confirmation is missing. By now a
 /// different system may be wanted, such as the next step of an upgrade over several releases.
-fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a System> {
-    let runs = view.running().filter(|_| view.probe.is_some_and(|probe| probe.unconfirmed))?;
+fn find_system_to_confirm<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a System> {
+    let runs = view.running_system().filter(|_| view.probe.is_some_and(|probe| probe.unconfirmed))?;
     let is_wanted = view.wanted.is_some_and(|wanted| wanted.path == runs.path);
     let stays = matches!(
         view.situation,
@@ -158,7 +161,7 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
             | Situation::NotReady
     );
     let may = stays
-        && cx.is_named(view.name)
+        && cx.is_selected(view.name)
         && view.action.is_switch()
         && !view.history.bad.contains_key(&runs.path);
     (may && (is_wanted || view.history.updating.as_ref() == Some(&runs.path))).then_some(runs)
@@ -166,43 +169,56 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
 
 /// Reports that a machine is rolling back, because an earlier run ended between a switch and its confirmation. The rollback is
 /// automatic, and until then the running system proves nothing.
-pub(super) fn await_rollback(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    out.wait_until(Some(view.name), Reason::IsRollingBack { name: view.name.clone() }, cx.next_observation());
+pub(super) fn report_pending_rollback(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    out: &mut PlanBuilder<'_, '_>,
+) {
+    out.add_wait_until(
+        Some(view.name),
+        Reason::IsRollingBack { name: view.name.clone() },
+        cx.next_observation_time(),
+    );
 }
 
 /// Plans the update of a machine that has not joined yet. The machine is switched at once, because it runs no pods.
-fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_update_before_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(wanted) = view.wanted else { return };
     // A machine with a running kubelet may be a member, or become a member at any moment, so it is updated as a member. A machine
     // whose version is too old or too new to join needs a different version first.
     let too_old = view.is_configured_as_control_plane() && joining::check_version_too_old(cx, view).is_some();
     let cannot_join = too_old || joining::is_newer_than_cluster(cx, view);
-    let may_run = (joining::may_register(view) && !(cannot_join && cx.member(view.name).is_none()))
+    let may_run = (joining::may_register(view) && !(cannot_join && cx.find_etcd_member(view.name).is_none()))
         || (matches!(view.situation, Situation::Unknown) && view.history.joined.is_some());
-    if view.starts_later() {
+    if view.is_staged_for_next_boot() {
         return;
     }
     if may_run
         || (joining::is_ready_to_join(view) && !cannot_join)
-        || view.wanted_is_bad()
-        || !cx.is_named(view.name)
+        || view.has_wanted_system_failed()
+        || !cx.is_selected(view.name)
     {
         return;
     }
-    if let Some(reason) = may_join_ahead(cx, view, wanted).or_else(|| await_console(cx, view, true)) {
-        return out.wait(Some(view.name), reason);
+    if let Some(reason) =
+        check_pending_join_skew(cx, view, wanted).or_else(|| check_console_need(cx, view, true))
+    {
+        return out.add_wait(Some(view.name), reason);
     }
     if plan_copy_if_missing(cx, view, wanted, out) {
         let switch = (build_switch_effect(cx, view, wanted), Purpose::NotAMemberYet);
-        out.chain(Risk::None, unlock::prepare_update(cx, view, wanted).into_iter().chain([switch]).collect());
+        out.add_chain(
+            Risk::None,
+            unlock::prepare_update(cx, view, wanted).into_iter().chain([switch]).collect(),
+        );
     }
 }
 
 /// Returns why a worker may not get its new system yet: its join was started and never confirmed, so the worker may become a Node
 /// at any moment, and would be newer than a control plane.
-fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) -> Option<Reason> {
+fn check_pending_join_skew(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) -> Option<Reason> {
     let is_worker = view.machine.is_some_and(|m| m.role == Role::Worker);
-    let lowest = cx.lowest_control_plane().filter(|_| is_worker && view.history.joining)?;
+    let lowest = cx.lowest_control_plane_version().filter(|_| is_worker && view.history.joining)?;
     let wanted = wanted.version.as_ref()?;
     Rule::Order.forbids(wanted > lowest).then(|| Reason::MayJoinAhead {
         name: view.name.clone(),
@@ -212,9 +228,9 @@ fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) ->
 }
 
 /// Plans the update or reboot of a machine that is not a Kubernetes node.
-fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if !cx.is_named(view.name) {
-        return out.refuse_change(view.name);
+fn plan_standalone_machine(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    if !cx.is_selected(view.name) {
+        return out.report_refused_disruption(view.name);
     }
     if view.changes_role() || (view.wanted.is_none() && cx.approval.task.is_none()) {
         return;
@@ -222,28 +238,28 @@ fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'
     if cx.disruptions.granted.get(view.name) == Some(&Disruption::Reboot) {
         return plan_reboot(cx, view, out);
     }
-    let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same) else {
-        out.refuse_change(view.name);
-        return settle(cx, view, out);
+    let Some(wanted) = view.wanted.filter(|_| view.class != ChangeClass::Same) else {
+        out.report_refused_disruption(view.name);
+        return plan_unfinished_work(cx, view, out);
     };
     let there = plan_copy_if_missing(cx, view, wanted, out);
     if !cx.disruptions.granted.contains_key(view.name) {
-        return out.refuse_change(view.name);
+        return out.report_refused_disruption(view.name);
     }
     if there {
         let reason = describe_changes(view, wanted);
         let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
         links.push((build_switch_effect(cx, view, wanted), reason));
         links.extend(plan_health_checks(view, wanted));
-        out.chain(Risk::Interrupts, links);
+        out.add_chain(Risk::Interrupts, links);
     }
 }
 
-fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    heal(cx, view, out);
+fn plan_member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    plan_healing(cx, view, out);
     super::heal::report_abandoned_upkeep(cx, view, out);
-    if !cx.is_named(view.name) {
-        return out.refuse_change(view.name);
+    if !cx.is_selected(view.name) {
+        return out.report_refused_disruption(view.name);
     }
     if view.changes_role() {
         return;
@@ -257,8 +273,8 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
         (Some(Disruption::Renew | Disruption::Components), _) => super::heal::plan_upkeep(cx, view, out),
         (Some(Disruption::Reboot), _) => plan_reboot(cx, view, out),
         (Some(Disruption::Units), _) => {
-            if let Some((effect, purpose)) = super::assessment::upkeep::restart_stale_units(cx, view) {
-                out.step(Risk::Interrupts, effect, purpose);
+            if let Some((effect, purpose)) = super::assessment::upkeep::plan_stale_unit_restart(cx, view) {
+                out.add_step(Risk::Interrupts, effect, purpose);
             }
         }
         (Some(Disruption::Version | Disruption::Leave), _) => {}
@@ -269,11 +285,11 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
                     Cause::VersionSkew | Cause::NeedsApproval | Cause::NotNamed | Cause::FailedSystem
                 )
             });
-            if let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same && !pointless) {
+            if let Some(wanted) = view.wanted.filter(|_| view.class != ChangeClass::Same && !pointless) {
                 plan_copy_if_missing(cx, view, wanted, out);
             }
-            out.refuse_change(view.name);
-            settle(cx, view, out);
+            out.report_refused_disruption(view.name);
+            plan_unfinished_work(cx, view, out);
         }
     }
 }
@@ -297,7 +313,7 @@ pub(super) fn plan_copy_if_missing(
         .as_ref()
         .is_some_and(|hold| hold.machines.get(view.name).is_some_and(|held| held.system == *wanted))
     {
-        out.wait(
+        out.add_wait(
             Some(view.name),
             Reason::HeldSystemIsGone { name: view.name.clone(), cluster: cx.cluster.name.to_string() },
         );
@@ -313,21 +329,21 @@ pub(super) fn plan_copy_if_missing(
     if !remote {
         links.push((Effect::Copy { machine, system: wanted.path.clone(), peer: None }, Purpose::CopiedFirst));
     }
-    out.chain(Risk::None, links);
+    out.add_chain(Risk::None, links);
     cx.foresee
 }
 
 /// Restarts nodes that are not Ready, a limited number of times.
-fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+fn plan_healing(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     // The node of a control plane may be Ready although its etcd has stopped.
     if view.is_control_plane_node()
         && let Some(reason) = super::heal::check_disk_space(view)
     {
-        return out.wait(Some(view.name), reason);
+        return out.add_wait(Some(view.name), reason);
     }
     let is_mended =
         matches!(cx.disruptions.granted.get(view.name), Some(Disruption::Components | Disruption::Reboot));
-    if view.situation != Situation::NotReady || is_mended || !cx.is_named(view.name) {
+    if view.situation != Situation::NotReady || is_mended || !cx.is_selected(view.name) {
         return;
     }
     // If the distribution includes a pod network, installing it takes a moment.
@@ -338,10 +354,10 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
             Some(_) => Reason::PodNetworkStarts { name, cni: network.cni.clone() },
             None => Reason::LacksPodNetwork { name, pods: network.pod_cidr },
         };
-        return out.wait(Some(view.name), reason);
+        return out.add_wait(Some(view.name), reason);
     }
     // If another system is wanted and restarts did not help, the update is tried next.
-    if view.class != Class::Same && super::assessment::restarts::is_exhausted(view) {
+    if view.class != ChangeClass::Same && super::assessment::restarts::has_reached_restart_limit(view) {
         return;
     }
     let since = view.history.not_ready_since.unwrap_or(cx.now);
@@ -350,15 +366,15 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
 
 /// Plans the health checks, rollback or uncordon that an interrupted or failed run has left undone, on a machine that is not being
 /// updated. The machine ends up Ready and schedulable, on a system that has passed its health checks.
-fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let Some(running) = view.running() else { return };
+fn plan_unfinished_work(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let Some(running) = view.running_system() else { return };
     let name = view.name;
     if view.history.bad.contains_key(&running.path) {
-        return roll_back(cx, view, running, out);
+        return plan_rollback(cx, view, running, out);
     }
     let ready =
         view.machine.is_some_and(|m| m.role == Role::None) || view.node_seen().is_some_and(|n| n.ready);
-    let exhausted = super::assessment::restarts::is_exhausted(view);
+    let exhausted = super::assessment::restarts::has_reached_restart_limit(view);
     let good = view.history.good.as_ref() == Some(&running.path) && !view.has_unchecked_reboot();
     let uncordon = view.is_down() && Rule::CordonOwner.allows(view.is_our_cordon());
     let mut links: Vec<PlannedEffect> = Vec::new();
@@ -370,20 +386,25 @@ fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
         links.push((Effect::Uncordon { machine: name.clone() }, Purpose::IsReadyAgain));
     }
     if !links.is_empty() {
-        out.chain(Risk::None, links);
+        out.add_chain(Risk::None, links);
     }
 }
 
 /// Plans a rollback to the last good system, if that system is still on the machine and rollbacks are enabled.
-fn roll_back(cx: &PlanContext<'_>, view: &MachineView<'_>, running: &System, out: &mut PlanBuilder<'_, '_>) {
+fn plan_rollback(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    running: &System,
+    out: &mut PlanBuilder<'_, '_>,
+) {
     let name = view.name;
     let why = view.history.bad.get(&running.path).cloned().unwrap_or_default();
     let good = view.history.good.as_ref().filter(|path| view.probe.is_some_and(|p| p.copied.contains(path)));
     match good {
         Some(to) if cx.cluster.upgrade.rollback && *to != running.path => {
             let effect = Effect::Rollback { machine: name.clone(), to: to.clone() };
-            out.step(Risk::None, effect, Purpose::SystemFailed { why });
+            out.add_step(Risk::None, effect, Purpose::SystemFailed { why });
         }
-        _ => out.wait(Some(name), Reason::NothingToRollBackTo { name: name.clone(), why }),
+        _ => out.add_wait(Some(name), Reason::NothingToRollBackTo { name: name.clone(), why }),
     }
 }

@@ -1,6 +1,6 @@
 //! version: Kubernetes upgrades, one minor release at a time, control planes first.
 
-use super::assessment::change::Class;
+use super::assessment::change::ChangeClass;
 use super::assessment::context::PlanContext;
 use super::assessment::disruption::Disruption;
 use super::assessment::machines::Machines;
@@ -11,7 +11,7 @@ use crate::plan::rule::Rule;
 /// Plans upgrades of the machines that may be interrupted now.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if let Some(reason) = check_downgrade(cx) {
-        out.wait(None, reason);
+        out.add_wait(None, reason);
     }
     report_intermediate_versions(cx, out);
     for view in cx.views.values() {
@@ -25,7 +25,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             {
                 continue;
             }
-            super::rollout::plan_update(cx, view, wanted, Class::Drain, out);
+            super::rollout::plan_update(cx, view, wanted, ChangeClass::Drain, out);
         }
     }
 }
@@ -36,7 +36,7 @@ fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
     if step == end || cx.seen.history.hold.is_some() {
         return;
     }
-    for view in cx.views.values().filter(|v| v.class == Class::Same && v.machine.is_some()) {
+    for view in cx.views.values().filter(|v| v.class == ChangeClass::Same && v.machine.is_some()) {
         let Some(node) = view.node_seen() else { continue };
         let (name, runs, step) = (view.name.clone(), node.version.clone(), step.clone());
         let reason = if !end.is_met_by(&runs) {
@@ -46,17 +46,21 @@ fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
         } else {
             continue;
         };
-        out.wait(Some(view.name), reason);
+        out.add_wait(Some(view.name), reason);
     }
 }
 
 /// Refuses a downgrade to an earlier minor release, because etcd's data cannot be downgraded.
 fn check_downgrade(cx: &Machines<'_>) -> Option<Reason> {
-    let members =
-        cx.cluster.machines.keys().filter_map(|name| cx.of(name)).filter(|view| view.node_seen().is_some());
+    let members = cx
+        .cluster
+        .machines
+        .keys()
+        .filter_map(|name| cx.find_view(name))
+        .filter(|view| view.node_seen().is_some());
     // kubeadm upgrades the components before the kubelet.
     let newest = members
-        .flat_map(|view| [view.kubelet(), view.probe.and_then(|probe| probe.components.as_ref())])
+        .flat_map(|view| [view.kubelet_version(), view.probe.and_then(|probe| probe.components.as_ref())])
         .flatten()
         .max()?;
     (cx.cluster.version.minor < newest.minor).then(|| Reason::ClusterGoesBack {

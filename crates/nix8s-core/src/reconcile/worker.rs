@@ -20,8 +20,8 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let Some(machine) = view.machine else { continue };
         match view.situation {
-            Situation::Orphan if cx.is_named(view.name) => plan_cleanup(cx, view, out),
-            Situation::Emptied if cx.is_named(view.name) => plan_node_deletion(cx, view, out),
+            Situation::Orphan if cx.is_selected(view.name) => plan_cleanup(cx, view, out),
+            Situation::Emptied if cx.is_selected(view.name) => plan_node_deletion(cx, view, out),
             Situation::Join if machine.role == Role::Worker => plan_join(cx, view, out),
             _ => {}
         }
@@ -34,30 +34,30 @@ fn plan_node_deletion(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut Pl
     let (name, Some(node)) = (view.name, view.node_seen()) else { return };
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
     if node.ready && !holds_data {
-        return out.wait_until(
+        return out.add_wait_until(
             Some(name),
             Reason::NodeIsStillReady { name: name.clone() },
-            cx.next_observation(),
+            cx.next_observation_time(),
         );
     }
     let reason = match holds_data {
         true => Purpose::EtcdWentOnWithoutIt,
         false => Purpose::KubernetesIsGone,
     };
-    out.step(Risk::None, Effect::DeleteNode { machine: name.clone(), uid: node.uid.clone() }, reason);
+    out.add_step(Risk::None, Effect::DeleteNode { machine: name.clone(), uid: node.uid.clone() }, reason);
 }
 
 /// Removes leftovers of an earlier membership, unless they are the cluster's own data.
 fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     let Some(probe) = view.probe else { return };
-    if cx.member(name).is_some() {
+    if cx.find_etcd_member(name).is_some() {
         // It is unknown how long the member has been without a Node, so there is no grace period.
         super::heal::plan(cx, view, jiff::Timestamp::MIN, Purpose::EtcdMemberWithoutNode, out);
         return;
     }
     if probe.datastore && cx.etcd.is_none() {
-        return out.wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
+        return out.add_wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
     }
     // A working machine that nix8s never joined belongs to a cluster that the user created. A member that missed a recovery also
     // works and has no Node, but its etcd has no quorum.
@@ -69,20 +69,21 @@ fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     let is_known = view.history.joined.is_some() || view.history.joining || has_joined_before;
     // The members of the user's own flake are guessed, and may include a worker or a stopped server of another cluster.
     if (probe.kubelet && probe.datastore || cx.cluster.has_own_kubernetes()) && !is_known {
-        return out.wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
+        return out.add_wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.
     if let Some(refusal) = find_blocker(cx, Some(name), EffectKind::Join) {
-        return out.refuse(Some(name), refusal);
+        return out.add_refusal(Some(name), refusal);
     }
     let affected = &cx.seen.history.affected;
-    let cleaned = out.count(EffectKind::Clean) + affected.len() + usize::from(!affected.contains(name));
+    let cleaned = out.count_steps(EffectKind::Clean) + affected.len() + usize::from(!affected.contains(name));
     let max = cx.approval.affected_max(cx.cluster) as usize;
     if Rule::BlastRadius.forbids(cleaned > max) {
-        return out.wait(Some(name), Reason::TooManyAreCleaned { name: name.clone(), count: cleaned, max });
+        return out
+            .add_wait(Some(name), Reason::TooManyAreCleaned { name: name.clone(), count: cleaned, max });
     }
     let effect = Effect::Clean { machine: name.clone(), orphan: true };
-    out.step(Risk::Interrupts, effect, Purpose::LeftoversOfMembership);
+    out.add_step(Risk::Interrupts, effect, Purpose::LeftoversOfMembership);
 }
 
 fn plan_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -90,19 +91,19 @@ fn plan_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder
     if !joining::is_ready_to_join(view) || joining::awaits_secret_files(cx, view) {
         return;
     }
-    if !cx.is_named(name) {
-        return out.wait(Some(name), Reason::WouldJoin { name: name.clone() });
+    if !cx.is_selected(name) {
+        return out.add_wait(Some(name), Reason::WouldJoin { name: name.clone() });
     }
-    let Some(via) = cx.joins_via(name) else {
-        return out.wait(Some(name), Reason::NoControlPlaneToJoin { name: name.clone() });
+    let Some(via) = cx.find_join_target(name) else {
+        return out.add_wait(Some(name), Reason::NoControlPlaneToJoin { name: name.clone() });
     };
-    let in_doubt = Rule::Order.refuses(cx.control_plane_in_doubt());
+    let in_doubt = Rule::Order.refuses(cx.find_possible_rollback());
     let doubt =
         in_doubt.map(|who| Reason::JoinsWhenVersionIsCertain { name: name.clone(), other: who.clone() });
     if let Some(reason) = joining::check_version_too_new(cx, view).or(doubt) {
-        return out.wait(Some(name), reason);
+        return out.add_wait(Some(name), reason);
     }
     let reason = Purpose::WorkerJoins { via: via.name.clone() };
     let (machine, via) = (name.clone(), via.name.clone());
-    out.step(Risk::None, Effect::Join { machine, role: Role::Worker, via }, reason);
+    out.add_step(Risk::None, Effect::Join { machine, role: Role::Worker, via }, reason);
 }

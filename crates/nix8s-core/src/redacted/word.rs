@@ -1,10 +1,11 @@
 //! Recognises names whose values are secrets: of variables, of chart values, of keys in settings.
 
 /// Substrings that mark a name as secret, in lower case without punctuation.
-const PARTS: &[&str] = &["password", "passwd", "passphrase", "apikey", "privatekey", "credential"];
+const SECRET_SUBSTRINGS: &[&str] =
+    &["password", "passwd", "passphrase", "apikey", "privatekey", "credential"];
 
 /// Suffixes that mark a name as secret.
-const ENDS: &[&str] = &["token", "secret"];
+const SECRET_SUFFIXES: &[&str] = &["token", "secret"];
 
 /// Suffixes of names whose value is the credential itself, in lower case without punctuation.
 const CREDENTIAL_ENDS: &[&str] = &[
@@ -44,8 +45,8 @@ fn strip_punctuation(name: &str) -> String {
 /// Whether a value with this name may be a secret or contain secrets: `adminPassword`, `DB_TOKEN`, `passwords`.
 pub fn is_secret(name: &str) -> bool {
     let letters = strip_punctuation(name);
-    PARTS.iter().any(|part| letters.contains(part))
-        || ENDS.iter().any(|end| letters.ends_with(end))
+    SECRET_SUBSTRINGS.iter().any(|part| letters.contains(part))
+        || SECRET_SUFFIXES.iter().any(|end| letters.ends_with(end))
         || is_credential(name)
 }
 

@@ -78,7 +78,7 @@ pub fn find_differences(
         );
     }
     for (name, digest) in sources.iter().flat_map(|sources| &sources.applied) {
-        let set = seen.api.known().and_then(|api| api.objects.get(name));
+        let set = seen.api.as_option().and_then(|api| api.objects.get(name));
         let overwrites =
             |change: &ObjectChange| matches!(change.does, ObjectAction::Change | ObjectAction::Replace);
         let would_overwrite = set.is_some_and(|set| set.changes.iter().any(overwrites));
@@ -115,7 +115,7 @@ fn compare_machine(saved: &SavedCluster, seen: &Observed, name: &MachineName) ->
     {
         return Some(Difference::Reinstalled(name.clone()));
     }
-    let (was, is) = (before.wanted.as_ref()?, &seen.wanted.known()?.get(name)?.path);
+    let (was, is) = (before.wanted.as_ref()?, &seen.wanted.as_option()?.get(name)?.path);
     (seen.wanted_version == saved.version && was != is).then(|| Difference::WantedSystem {
         machine: name.clone(),
         saved: was.clone(),

@@ -18,7 +18,7 @@ use crate::objects::ApplyMethod;
 use crate::objects::Inventory;
 use crate::objects::ObjectAction;
 use crate::objects::ObjectId;
-use crate::objects::SetSeen;
+use crate::objects::ObservedObjectSet;
 use crate::observed::Observed;
 use crate::plan::Step;
 use crate::plan::StepId;
@@ -93,7 +93,7 @@ impl SavedCluster {
                 machine.risk = machine.risk.max(Some(step.risk));
             }
         }
-        let sets = || seen.api.known().into_iter().flat_map(|api| &api.objects);
+        let sets = || seen.api.as_option().into_iter().flat_map(|api| &api.objects);
         Self {
             settings,
             version: seen.wanted_version.clone(),
@@ -110,21 +110,21 @@ impl SavedCluster {
 
 /// Whether the cluster has the secret that salts digests.
 pub fn has_salt(seen: &Observed) -> bool {
-    seen.secrets.known().is_some_and(|secrets| secrets.contains(&Secret::DeployKey))
+    seen.secrets.as_option().is_some_and(|secrets| secrets.contains(&Secret::DeployKey))
 }
 
 fn record_machine(seen: &Observed, name: &MachineName) -> SavedMachine {
     let probe = seen.machines.get(name).and_then(|machine| machine.probe.as_ref());
     SavedMachine {
         running: find_running_system(seen, name).cloned(),
-        wanted: seen.wanted.known().and_then(|systems| Some(systems.get(name)?.path.clone())),
+        wanted: seen.wanted.as_option().and_then(|systems| Some(systems.get(name)?.path.clone())),
         uuid: probe.map(|probe| probe.hardware.uuid.clone()),
         installation: find_installation(seen, name).cloned(),
         risk: None,
     }
 }
 
-fn record_changes(set: &SetSeen) -> Option<BTreeMap<String, ChangedFields>> {
+fn record_changes(set: &ObservedObjectSet) -> Option<BTreeMap<String, ChangedFields>> {
     let is_complete = set.problems.is_empty()
         && set.lacks.is_empty()
         && set.missing_kinds.is_empty()
@@ -180,7 +180,8 @@ pub fn digest_settings(configuration: &Value, groups: &[(&str, &str)]) -> BTreeM
     for (key, value) in settings.into_iter().filter(|(key, _)| key != "policy") {
         // A cluster and the whole project can have a key with the same name.
         let digest = digests.entry(key).or_default();
-        *digest = digest::of(format!("{digest}{}", strip_source_hashes(&value.to_string())).as_bytes());
+        *digest =
+            digest::short_sha256(format!("{digest}{}", strip_source_hashes(&value.to_string())).as_bytes());
     }
     digests
 }

@@ -11,12 +11,12 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::objects::ApplyMethod;
 use crate::objects::ObjectChange;
-use crate::objects::SetSeen;
-use crate::observed::ApiSeen;
+use crate::objects::ObservedObjectSet;
 use crate::observed::Known;
-use crate::observed::MachineSeen;
 use crate::observed::Observed;
-use crate::observed::Reach;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedMachine;
+use crate::observed::SshReachability;
 use crate::observed::System;
 use crate::plan::Purpose;
 use crate::plan::Step;
@@ -33,7 +33,8 @@ fn make_change(name: &str, path: &str) -> ObjectChange {
 }
 
 fn observe(system: &str, changes: Vec<ObjectChange>) -> Observed {
-    let objects = BTreeMap::from([(SET.to_owned(), SetSeen { changes, ..SetSeen::default() })]);
+    let objects =
+        BTreeMap::from([(SET.to_owned(), ObservedObjectSet { changes, ..ObservedObjectSet::default() })]);
     let path = crate::model::StorePath::new(&format!("/nix/store/{}-system", system.repeat(32)));
     let system = System {
         path,
@@ -47,9 +48,9 @@ fn observe(system: &str, changes: Vec<ObjectChange>) -> Observed {
         at: Timestamp::UNIX_EPOCH,
         machines: BTreeMap::from([(
             "w1".parse().unwrap(),
-            MachineSeen { reach: Reach::TimedOut, probe: None },
+            ObservedMachine { reach: SshReachability::TimedOut, probe: None },
         )]),
-        api: Known::Known(ApiSeen { objects, ..ApiSeen::default() }),
+        api: Known::Known(ObservedApi { objects, ..ObservedApi::default() }),
         wanted: Known::Known(BTreeMap::from([("w1".parse().unwrap(), system)])),
         wanted_version: "1.35".parse().unwrap(),
         no_systems: None,
@@ -64,7 +65,7 @@ fn observe(system: &str, changes: Vec<ObjectChange>) -> Observed {
 }
 
 fn make_step(seen: &Observed, method: ApplyMethod) -> Step {
-    let changes = seen.api.known().unwrap().objects[SET].changes.clone();
+    let changes = seen.api.as_option().unwrap().objects[SET].changes.clone();
     let effect =
         Effect::ApplyObjects { set: SET.to_owned(), digest: String::new(), changes, wait: None, method };
     Step {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::ClusterSecrets;
-use super::Publics;
+use super::PublicKeys;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::Role;
@@ -15,7 +15,7 @@ use crate::redacted::Redacted;
 use crate::secret::Secret;
 
 /// The directory for secrets on a machine, without the leading slash.
-pub const SECRETS: &str = "var/lib/nix8s/secrets";
+pub const SECRETS_DIR: &str = "var/lib/nix8s/secrets";
 
 /// A machine's SSH host key; the public key has the suffix `.pub`.
 pub const HOST_KEY: &str = "etc/ssh/ssh_host_ed25519_key";
@@ -60,7 +60,7 @@ pub fn collect_files(
     cluster: &Cluster,
     machine: &Machine,
     kept: &ClusterSecrets,
-    publics: &Publics,
+    publics: &PublicKeys,
 ) -> Result<BTreeMap<String, File>, Secret> {
     let text = |secret: Secret| match kept.values.get(&secret) {
         Some(value) => Ok(value.text.clone()),
@@ -74,7 +74,7 @@ pub fn collect_files(
         let public = format!("{} {}\n", public(host_key)?.now, machine.name);
         files.insert(format!("{HOST_KEY}.pub"), File::public(public));
     }
-    if machine.unlock() == Some(&Unlock::Ssh) {
+    if machine.unlock_method() == Some(&Unlock::Ssh) {
         let key = Secret::InitrdKey(machine.name.clone());
         files.insert(INITRD_KEY.to_owned(), File::private(text(key.clone())?));
         files.insert(format!("{INITRD_KEY}.pub"), File::public(format!("{}\n", public(key)?.now)));
@@ -82,14 +82,14 @@ pub fn collect_files(
     let deploy = public(Secret::DeployKey)?.all().map(|key| format!("{key} nix8s-{}\n", cluster.name));
     let users = cluster.secrets.ssh_pub_key.iter().map(|key| format!("{}\n", key.trim()));
     files.insert(AUTHORIZED_KEYS.to_owned(), File::public(deploy.chain(users).collect::<String>()));
-    for secret in tokens(cluster, machine) {
-        files.insert(format!("{SECRETS}/{secret}"), File::private(text(secret)?));
+    for secret in list_needed_tokens(cluster, machine) {
+        files.insert(format!("{SECRETS_DIR}/{secret}"), File::private(text(secret)?));
     }
     Ok(files)
 }
 
 /// The tokens that a machine needs: a worker must not be able to join as a control plane.
-fn tokens(cluster: &Cluster, machine: &Machine) -> Vec<Secret> {
+fn list_needed_tokens(cluster: &Cluster, machine: &Machine) -> Vec<Secret> {
     if !cluster.distribution.row().has_tokens {
         return Vec::new();
     }
@@ -105,9 +105,9 @@ pub fn has_secret(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool
     match secret {
         Secret::DeployKey => true,
         Secret::RecoveryKey(_) => false,
-        Secret::InitrdKey(name) => *name == machine.name && machine.unlock() == Some(&Unlock::Ssh),
+        Secret::InitrdKey(name) => *name == machine.name && machine.unlock_method() == Some(&Unlock::Ssh),
         Secret::HostKey(name) => *name == machine.name && !cluster.keeps_host_key(machine),
-        Secret::Token | Secret::AgentToken => tokens(cluster, machine).contains(secret),
+        Secret::Token | Secret::AgentToken => list_needed_tokens(cluster, machine).contains(secret),
     }
 }
 

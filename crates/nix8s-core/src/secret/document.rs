@@ -29,7 +29,7 @@ const VERSION: i64 = 1;
 /// A problem in the document.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {what}")]
-pub struct Wrong {
+pub struct DocumentProblem {
     /// The line number, from 1; 0 means the whole document.
     pub line: u32,
     /// What is wrong.
@@ -47,19 +47,19 @@ pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted 
     if !kept.recipients.is_empty() {
         out.push_str("recipients:\n");
         for recipient in &kept.recipients {
-            let _ = writeln!(out, "  - {}", quoted(recipient));
+            let _ = writeln!(out, "  - {}", quote_string(recipient));
         }
     }
     if !kept.former_tokens.is_empty() {
         out.push_str("# A snapshot of k3s's datastore is restored with the token that was in force when it was made.\nformerTokens:\n");
         for FormerToken { text, until } in &kept.former_tokens {
-            let text = Zeroizing::new(quoted(text.expose()));
+            let text = Zeroizing::new(quote_string(text.expose()));
             let _ = writeln!(out, "  - until: {until:.0}\n    value: {}", *text);
         }
     }
     if !kept.user.is_empty() {
         out.push_str("user:\n");
-        kept.user.iter().for_each(|(name, value)| write_text(&mut out, "", &quoted(name), value));
+        kept.user.iter().for_each(|(name, value)| write_text(&mut out, "", &quote_string(name), value));
     }
     let mut section = None;
     for (secret, value) in &kept.values {
@@ -75,7 +75,7 @@ pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted 
             let _ = writeln!(out, "{key}:");
         }
         if let Some(machine) = secret.machine() {
-            let _ = writeln!(out, "{indent}{}:", quoted(machine.as_str()));
+            let _ = writeln!(out, "{indent}{}:", quote_string(machine.as_str()));
         }
         write_text(&mut out, indent, "value", &value.text);
         if let Some(made) = value.made {
@@ -88,7 +88,7 @@ pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted 
     Redacted::new(std::mem::take(&mut *out))
 }
 
-fn quoted(text: &str) -> String {
+fn quote_string(text: &str) -> String {
     // JSON allows some characters that YAML forbids or takes for line breaks.
     let json = Zeroizing::new(serde_json::to_string(text).expect("a string is JSON"));
     let escape = |c: char| {
@@ -116,7 +116,7 @@ fn write_text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
             let _ = writeln!(out, "{indent}    {line}");
         }
     } else {
-        let _ = writeln!(out, "{indent}  {key}: {}", *Zeroizing::new(quoted(text)));
+        let _ = writeln!(out, "{indent}  {key}: {}", *Zeroizing::new(quote_string(text)));
     }
 }
 
@@ -124,19 +124,19 @@ fn write_text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
 ///
 /// # Errors
 /// Returns every problem of an invalid document.
-pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSecrets, Vec<Wrong>> {
-    let mut report = Report::on(vec![Some("secrets".to_owned())]);
+pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSecrets, Vec<DocumentProblem>> {
+    let mut report = Report::for_files(vec![Some("secrets".to_owned())]);
     let tree = parse::parse_source(0, text.expose().as_bytes(), &mut report);
     let problems = report.into_diagnostics();
     let Some(tree) = tree.filter(|_| problems.is_empty()) else {
         // The message may quote the document; the title does not.
-        let wrong = problems.iter().map(|problem| Wrong {
+        let wrong = problems.iter().map(|problem| DocumentProblem {
             line: problem.place.as_ref().map_or(0, |place| place.line),
             what: crate::syntax::code::find(problem.code).map_or(problem.code, |code| code.title).to_owned(),
         });
-        let wrong: Vec<Wrong> = wrong.collect();
+        let wrong: Vec<DocumentProblem> = wrong.collect();
         return Err(if wrong.is_empty() {
-            vec![Wrong { line: 1, what: "the document is empty".to_owned() }]
+            vec![DocumentProblem { line: 1, what: "the document is empty".to_owned() }]
         } else {
             wrong
         });
@@ -148,12 +148,12 @@ pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSe
 
 struct Reader {
     kept: ClusterSecrets,
-    wrong: Vec<Wrong>,
+    wrong: Vec<DocumentProblem>,
 }
 
 impl Reader {
     fn report_problem(&mut self, tree: &Tree, what: impl Into<String>) {
-        self.wrong.push(Wrong { line: tree.span.line, what: what.into() });
+        self.wrong.push(DocumentProblem { line: tree.span.line, what: what.into() });
     }
 
     fn read_document(&mut self, cluster: &ClusterName, tree: &Tree) {
@@ -188,7 +188,7 @@ impl Reader {
                 "initrdKeys" => self.read_machine_secrets(Secret::InitrdKey, tree),
                 _ => {
                     let what = "unknown key; the known keys are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys, recoveryKeys, initrdKeys and formerTokens";
-                    self.wrong.push(Wrong { line: key_span.line, what: what.to_owned() });
+                    self.wrong.push(DocumentProblem { line: key_span.line, what: what.to_owned() });
                 }
             }
         }
@@ -207,7 +207,7 @@ impl Reader {
         let known = ["value", "made", "before"];
         if let Some(entry) = tree.entries().iter().find(|entry| !known.contains(&&*entry.key)) {
             let what = "unknown key; the known keys are value, made and before";
-            self.wrong.push(Wrong { line: entry.key_span.line, what: what.to_owned() });
+            self.wrong.push(DocumentProblem { line: entry.key_span.line, what: what.to_owned() });
         }
         let Some(text) = self.read_value(&secret, tree.get("value").unwrap_or(tree)) else { return };
         let before = tree.get("before").and_then(|tree| self.read_value(&secret, tree));
@@ -314,12 +314,12 @@ mod tests {
 
     fn kept() -> ClusterSecrets {
         let mut kept = ClusterSecrets { recipients: vec!["age1x".to_owned()], ..ClusterSecrets::default() };
-        kept.add(Secret::Token, "1234".into(), Timestamp::UNIX_EPOCH);
-        kept.add(Secret::DeployKey, KEY.into(), Timestamp::UNIX_EPOCH);
-        kept.add(Secret::HostKey("prod-cp1".parse().unwrap()), KEY.into(), Timestamp::UNIX_EPOCH);
-        kept.add(Secret::HostKey("1".parse().unwrap()), KEY.into(), Timestamp::UNIX_EPOCH);
+        kept.add_if_missing(Secret::Token, "1234".into(), Timestamp::UNIX_EPOCH);
+        kept.add_if_missing(Secret::DeployKey, KEY.into(), Timestamp::UNIX_EPOCH);
+        kept.add_if_missing(Secret::HostKey("prod-cp1".parse().unwrap()), KEY.into(), Timestamp::UNIX_EPOCH);
+        kept.add_if_missing(Secret::HostKey("1".parse().unwrap()), KEY.into(), Timestamp::UNIX_EPOCH);
         kept.rotate(&Secret::Token, "a\"b#c".into(), Timestamp::UNIX_EPOCH).unwrap();
-        kept.replaced_token(Timestamp::UNIX_EPOCH);
+        kept.retire_previous_token(Timestamp::UNIX_EPOCH);
         kept
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use super::Publics;
+use super::PublicKeys;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -14,21 +14,21 @@ use crate::secret::Secret;
 const MARK: &str = "nix8s:";
 
 /// Marks the line with the host key of a machine's installer, which the installer reported itself.
-const INSTALLER: &str = "nix8s-installer:";
+const INSTALLER_MARK: &str = "nix8s-installer:";
 
 /// Returns the file with the host key of a machine's installer added, in place of an earlier installer's key.
 pub fn add_installer_key(existing: &str, machine: &Machine, key: &str) -> String {
     format!(
-        "{}{} {key} {INSTALLER}{}\n",
+        "{}{} {key} {INSTALLER_MARK}{}\n",
         remove_installer_key(existing, machine),
-        names(machine).join(","),
+        list_machine_patterns(machine).join(","),
         machine.name
     )
 }
 
 /// Returns the file without the host key of a machine's installer.
 pub fn remove_installer_key(existing: &str, machine: &Machine) -> String {
-    let managed = format!("{INSTALLER}{}", machine.name);
+    let managed = format!("{INSTALLER_MARK}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
     kept.flat_map(|line| [line, "\n"]).collect()
 }
@@ -44,7 +44,7 @@ pub fn replace_vm_key(existing: &str, machine: &Machine, key: &str) -> String {
 pub fn remove_provisional_keys(existing: &str, machine: &Machine) -> String {
     let managed = format!("{MARK}{}", machine.name);
     let is_managed = |line: &str| line.split_whitespace().next_back() == Some(&*managed);
-    let names = names(machine);
+    let names = list_machine_patterns(machine);
     let is_its = |line: &str| {
         let hosts = line.split_whitespace().next().unwrap_or_default();
         hosts.split(',').all(|host| names.iter().any(|name| name == host))
@@ -58,7 +58,7 @@ pub fn remove_provisional_keys(existing: &str, machine: &Machine) -> String {
 }
 
 /// Returns the file with a line for the generated key of a machine that has left the configuration.
-pub fn add_former(existing: &str, name: &MachineName, ssh: &Ssh, key: &str) -> String {
+pub fn add_former_machine_key(existing: &str, name: &MachineName, ssh: &Ssh, key: &str) -> String {
     let line = format!("{} {key} {MARK}{name}", list_host_patterns(name, ssh).join(","));
     existing
         .lines()
@@ -69,7 +69,7 @@ pub fn add_former(existing: &str, name: &MachineName, ssh: &Ssh, key: &str) -> S
 }
 
 /// The names of a machine in the file.
-fn names(machine: &Machine) -> Vec<String> {
+fn list_machine_patterns(machine: &Machine) -> Vec<String> {
     list_host_patterns(&machine.name, &machine.ssh)
 }
 
@@ -89,7 +89,7 @@ pub fn update_host_names(existing: &str, cluster: &Cluster) -> String {
     let line = |line: &str| {
         let name = line.split_whitespace().next_back()?.strip_prefix(MARK)?;
         let machine = cluster.machines.values().find(|machine| machine.name.as_str() == name)?;
-        Some(format!("{} {}", names(machine).join(","), line.split_once(' ')?.1))
+        Some(format!("{} {}", list_machine_patterns(machine).join(","), line.split_once(' ')?.1))
     };
     existing.lines().map(|old| line(old).unwrap_or_else(|| old.to_owned()) + "\n").collect()
 }
@@ -105,13 +105,14 @@ pub fn update_host_names(existing: &str, cluster: &Cluster) -> String {
 pub fn merge_generated_keys(
     existing: &str,
     cluster: &Cluster,
-    publics: &Publics,
+    publics: &PublicKeys,
     given: Option<&MachineName>,
 ) -> String {
     let owner = |line: &str| line.split_whitespace().next_back()?.strip_prefix(MARK).map(str::to_owned);
     let managed: BTreeSet<String> =
         existing.lines().filter_map(owner).chain(given.map(ToString::to_string)).collect();
-    let configured: BTreeSet<String> = cluster.machines.values().flat_map(|machine| names(machine)).collect();
+    let configured: BTreeSet<String> =
+        cluster.machines.values().flat_map(|machine| list_machine_patterns(machine)).collect();
     let stays = |line: &&str| {
         let hosts = line.split_whitespace().next().unwrap_or_default();
         owner(line).is_none() || !hosts.split(',').any(|host| configured.contains(host))
@@ -124,7 +125,7 @@ pub fn merge_generated_keys(
         |machine: &Machine| managed.contains(machine.name.as_str()) && !cluster.keeps_host_key(machine);
     for machine in cluster.machines.values().filter(|machine| is_given(machine)) {
         let Some(public) = publics.get(&Secret::HostKey(machine.name.clone())) else { continue };
-        let hosts = names(machine);
+        let hosts = list_machine_patterns(machine);
         for key in public.all() {
             let _ = writeln!(out, "{} {key} {MARK}{}", hosts.join(","), machine.name);
         }

@@ -14,12 +14,12 @@ pub mod user_files;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub use name::NoSecret;
 pub use name::Secret;
+pub use name::UnknownSecretName;
 pub use store::ClusterSecrets;
 pub use store::FormerToken;
-pub use store::Public;
-pub use store::Publics;
+pub use store::PublicKeyHistory;
+pub use store::PublicKeys;
 pub use store::Value;
 
 use crate::model::Cluster;
@@ -38,9 +38,9 @@ pub(crate) fn iter_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
     let needs_key = |machine: &&Arc<Machine>| !machine.skip && !cluster.keeps_host_key(machine);
     let keys = cluster.machines.values().filter(needs_key).map(|m| Secret::HostKey(m.name.clone()));
     let unlocking = cluster.machines.values().filter(|machine| !machine.skip).flat_map(|machine| {
-        let recovery = machine.unlock().map(|_| Secret::RecoveryKey(machine.name.clone()));
+        let recovery = machine.unlock_method().map(|_| Secret::RecoveryKey(machine.name.clone()));
         let initrd =
-            (machine.unlock() == Some(&Unlock::Ssh)).then(|| Secret::InitrdKey(machine.name.clone()));
+            (machine.unlock_method() == Some(&Unlock::Ssh)).then(|| Secret::InitrdKey(machine.name.clone()));
         recovery.into_iter().chain(initrd)
     });
     tokens.chain([Secret::DeployKey]).chain(keys).chain(unlocking)

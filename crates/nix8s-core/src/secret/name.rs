@@ -58,24 +58,24 @@ impl fmt::Display for Secret {
 /// The error for a string that does not name a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("it is not one of token, agent-token, deploy-key, host-key/NAME, recovery-key/NAME, initrd-key/NAME")]
-pub struct NoSecret;
+pub struct UnknownSecretName;
 
 impl FromStr for Secret {
-    type Err = NoSecret;
+    type Err = UnknownSecretName;
 
-    fn from_str(text: &str) -> Result<Self, NoSecret> {
+    fn from_str(text: &str) -> Result<Self, UnknownSecretName> {
         match text {
             "token" => Ok(Self::Token),
             "agent-token" => Ok(Self::AgentToken),
             "deploy-key" => Ok(Self::DeployKey),
             other => {
-                let (kind, machine) = other.split_once('/').ok_or(NoSecret)?;
-                let machine = machine.parse().map_err(|_| NoSecret)?;
+                let (kind, machine) = other.split_once('/').ok_or(UnknownSecretName)?;
+                let machine = machine.parse().map_err(|_| UnknownSecretName)?;
                 match kind {
                     "host-key" => Ok(Self::HostKey(machine)),
                     "recovery-key" => Ok(Self::RecoveryKey(machine)),
                     "initrd-key" => Ok(Self::InitrdKey(machine)),
-                    _ => Err(NoSecret),
+                    _ => Err(UnknownSecretName),
                 }
             }
         }
@@ -94,7 +94,7 @@ mod tests {
             assert_eq!(secret.to_string().parse(), Ok(secret));
         }
         for wrong in ["", "tokens", "host-key", "host-key/", "host-key/../x"] {
-            assert_eq!(wrong.parse::<Secret>(), Err(NoSecret), "{wrong}");
+            assert_eq!(wrong.parse::<Secret>(), Err(UnknownSecretName), "{wrong}");
         }
     }
 }

@@ -91,7 +91,7 @@ fn describe_writes(what: &[&Secret]) -> String {
     if what.is_empty() {
         return "write the unchanged keys".to_owned();
     }
-    let list = List::of(what.iter().map(name));
+    let list = List::new(what.iter().map(name));
     match what.iter().any(|secret| matches!(secret, Secret::HostKey(_))) {
         true => format!("write {list}, reload sshd and check that it shows the new host key"),
         false => format!("write {list}"),

@@ -14,7 +14,7 @@ pub const REMOVED: &str = "(removed)";
 
 /// Words in names whose values are secret. `key` alone is not listed: most keys are public, or belong to a map. The first word
 /// also matches misspellings of `password`, because an error about a misspelt key shows the key's line.
-const NAMES: &str = "pas+[wor]{2,3}d|passwd|passphrase|passwort|secret|token|credential|client-key-data|client-certificate-data|\
+const SECRET_NAME_PATTERN: &str = "pas+[wor]{2,3}d|passwd|passphrase|passwort|secret|token|credential|client-key-data|client-certificate-data|\
     private[-_]?key|secret[-_]?key|access[-_]?key|api[-_]?key|encryption[-_]?key|preshared[-_]?key|authorization|cookie|htpasswd|pass\\b|pwd\\b";
 
 /// A quoted value: as in JSON inside JSON, in JSON, and in YAML.
@@ -72,16 +72,16 @@ impl Scrubber {
             patterns: PATTERNS.iter().map(|text| regex(text)).collect(),
             private_key: regex(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY"),
             rest: regex(&format!(
-                r#"((?i)[a-z0-9_.-]*(?:{NAMES})[a-z0-9_.-]*[ \t]*:[ \t]+)([^\s"'{{\[|>&*!][^"\n\\]*)()"#
+                r#"((?i)[a-z0-9_.-]*(?:{SECRET_NAME_PATTERN})[a-z0-9_.-]*[ \t]*:[ \t]+)([^\s"'{{\[|>&*!][^"\n\\]*)()"#
             )),
             named: regex(&format!(
-                r#"((?i)[a-z0-9_.-]*(?:{NAMES})[a-z0-9_.-]*(?:\\?["'])?[ \t]*[:=][ \t]*)({QUOTED}|[^\s,}}\]&"'\\]+)()"#
+                r#"((?i)[a-z0-9_.-]*(?:{SECRET_NAME_PATTERN})[a-z0-9_.-]*(?:\\?["'])?[ \t]*[:=][ \t]*)({QUOTED}|[^\s,}}\]&"'\\]+)()"#
             )),
             flag: regex(&format!(
-                r#"((?im)(?:^|[\s"'\[(,=])--?[a-z0-9-]*(?:{NAMES})(?:\\?["'])?(?:,\s*|\s+))({QUOTED}|[^\s"'\\-][^\s"'\\]*)()"#
+                r#"((?im)(?:^|[\s"'\[(,=])--?[a-z0-9-]*(?:{SECRET_NAME_PATTERN})(?:\\?["'])?(?:,\s*|\s+))({QUOTED}|[^\s"'\\-][^\s"'\\]*)()"#
             )),
             block: regex(&format!(
-                r#"^([ \t-]*)["']?(?i)[A-Za-z0-9_.-]*(?:{NAMES})[A-Za-z0-9_.-]*["']?[ \t]*:[ \t]*[|>][0-9+-]*[ \t]*$"#
+                r#"^([ \t-]*)["']?(?i)[A-Za-z0-9_.-]*(?:{SECRET_NAME_PATTERN})[A-Za-z0-9_.-]*["']?[ \t]*:[ \t]*[|>][0-9+-]*[ \t]*$"#
             )),
         }
     }
@@ -89,8 +89,8 @@ impl Scrubber {
     /// The text without secrets.
     pub fn scrub(&self, text: &str) -> String {
         let text = self.known.replace_secrets(text.into(), REMOVED);
-        let mut out = self.without_private_keys(&text);
-        out = self.without_blocks(&out);
+        let mut out = self.remove_private_keys(&text);
+        out = self.remove_secret_blocks(&out);
         for pattern in &self.patterns {
             let replaced = pattern
                 .replace_all(&out, |found: &Captures<'_>| format!("{}{REMOVED}{}", &found[1], &found[3]));
@@ -107,7 +107,7 @@ impl Scrubber {
 
     /// Removes PEM private keys from the BEGIN line to the END line, whatever prefix the lines have. If the END line is missing,
     /// removes the rest of the text.
-    fn without_private_keys(&self, text: &str) -> String {
+    fn remove_private_keys(&self, text: &str) -> String {
         let (mut out, mut rest) = (String::with_capacity(text.len()), text);
         while let Some(begin) = self.private_key.find(rest) {
             out.push_str(&rest[..begin.start()]);
@@ -123,7 +123,7 @@ impl Scrubber {
     }
 
     /// Removes multi-line strings in YAML below a name whose value is secret.
-    fn without_blocks(&self, text: &str) -> String {
+    fn remove_secret_blocks(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut within: Option<usize> = None;
         for line in text.split_inclusive('\n') {

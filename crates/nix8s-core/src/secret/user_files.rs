@@ -19,7 +19,7 @@ pub type FileDigests = BTreeMap<usize, String>;
 
 /// All secret files of one machine, as `nix8s-node` receives them. The type has no `Debug`, because it contains the values.
 #[derive(Serialize, Deserialize)]
-pub struct Parcel {
+pub struct SecretFileBundle {
     /// The digest that the probe reports afterwards; `None` if there are no files.
     pub digest: Option<String>,
     /// Each file with its content.
@@ -30,7 +30,9 @@ pub struct Parcel {
 pub fn digest_files(cluster: &Cluster, secrets: &UserSecrets, salt: &Redacted) -> FileDigests {
     let digest_file = |file: &SecretFile| {
         let content = resolve_text(&file.content, secrets).ok()?;
-        Some(digest::of(serde_json::json!([salt.expose(), file, content.expose()]).to_string().as_bytes()))
+        Some(digest::short_sha256(
+            serde_json::json!([salt.expose(), file, content.expose()]).to_string().as_bytes(),
+        ))
     };
     cluster
         .secrets
@@ -54,24 +56,24 @@ pub fn digest_machine<'c>(
     let joined = files
         .map(|(index, file)| digests.get(&index).map(String::as_str).ok_or(file))
         .collect::<Result<String, _>>()?;
-    Ok((!joined.is_empty()).then(|| digest::of(joined.as_bytes())))
+    Ok((!joined.is_empty()).then(|| digest::short_sha256(joined.as_bytes())))
 }
 
 /// Renders the files of a machine.
 ///
 /// # Errors
 /// If a secret does not exist.
-pub fn render_parcel(
+pub fn render_file_bundle(
     cluster: &Cluster,
     machine: &MachineName,
     secrets: &UserSecrets,
     salt: &Redacted,
-) -> Result<Parcel, MissingSecret> {
+) -> Result<SecretFileBundle, MissingSecret> {
     let files = cluster.secrets.files.iter().filter(|file| file.machines.contains(machine));
     let files = files
         .map(|file| Ok((file.clone(), resolve_text(&file.content, secrets)?.expose().to_owned())))
         .collect::<Result<_, _>>()?;
-    Ok(Parcel {
+    Ok(SecretFileBundle {
         digest: digest_machine(cluster, machine, &digest_files(cluster, secrets, salt)).unwrap_or_default(),
         files,
     })

@@ -44,12 +44,12 @@ pub struct Key {
     /// A description in one sentence.
     pub about: &'static str,
     /// Whether the key is supported, deprecated or secret.
-    pub note: Note,
+    pub note: KeyStatus,
 }
 
 /// The status of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Note {
+pub enum KeyStatus {
     /// A supported key.
     Now,
     /// A deprecated spelling of the named key.
@@ -60,22 +60,27 @@ pub enum Note {
 
 /// A supported key.
 pub const fn key(name: &'static str, kind: Kind, about: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: Note::Now }
+    Key { name, kind, default: None, about, note: KeyStatus::Now }
 }
 
 /// A supported key with a default.
-pub const fn key_or(name: &'static str, kind: Kind, default: &'static str, about: &'static str) -> Key {
-    Key { name, kind, default: Some(default), about, note: Note::Now }
+pub const fn key_with_default(
+    name: &'static str,
+    kind: Kind,
+    default: &'static str,
+    about: &'static str,
+) -> Key {
+    Key { name, kind, default: Some(default), about, note: KeyStatus::Now }
 }
 
 /// A deprecated spelling of the key `now`, which has the description.
 pub const fn deprecated_key(name: &'static str, kind: Kind, now: &'static str) -> Key {
-    Key { name, kind, default: None, about: "", note: Note::Older(now) }
+    Key { name, kind, default: None, about: "", note: KeyStatus::Older(now) }
 }
 
 /// A key whose value is never shown.
 pub const fn secret_key(name: &'static str, kind: Kind, about: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: Note::Secret }
+    Key { name, kind, default: None, about, note: KeyStatus::Secret }
 }
 
 /// A list of one-line strings.
@@ -98,7 +103,7 @@ impl Key {
 /// Look-ups in the schema.
 impl Kind {
     /// The position of a key in the order of the reference. Unknown keys come last.
-    pub fn place_of(&self, key: &str) -> usize {
+    pub fn find_key_position(&self, key: &str) -> usize {
         self.keys().iter().position(|known| known.name == key).unwrap_or(usize::MAX)
     }
 
@@ -122,7 +127,7 @@ impl Kind {
     }
 
     /// The kinds of the values in lists and in maps with names that users choose, each with its notation in paths: `[]` or `.*`.
-    pub fn insides(&self) -> Vec<(&'static str, &'static Self)> {
+    pub fn list_element_kinds(&self) -> Vec<(&'static str, &'static Self)> {
         let mut insides = Vec::new();
         for kind in self.alternatives() {
             if let Self::Named(_, below) = kind {
@@ -145,10 +150,10 @@ impl Kind {
     }
 
     /// The kind of the value of a key.
-    pub fn below(&self, key: &str) -> Option<&'static Self> {
+    pub fn find_value_kind(&self, key: &str) -> Option<&'static Self> {
         match self {
             Self::Named(_, below) => Some(below),
-            Self::Either(kinds) => kinds.iter().find_map(|kind| kind.below(key)),
+            Self::Either(kinds) => kinds.iter().find_map(|kind| kind.find_value_kind(key)),
             _ => self.key(key).map(|known| &known.kind),
         }
     }
@@ -159,10 +164,10 @@ impl Kind {
     }
 
     /// The kind of the items of a list.
-    pub fn item(&self) -> Option<&'static Self> {
+    pub fn find_item_kind(&self) -> Option<&'static Self> {
         match self {
             Self::List(below) => Some(below),
-            Self::Either(kinds) => kinds.iter().find_map(Self::item),
+            Self::Either(kinds) => kinds.iter().find_map(Self::find_item_kind),
             _ => None,
         }
     }

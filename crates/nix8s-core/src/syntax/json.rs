@@ -66,15 +66,15 @@ pub fn write_canonical(tree: &Tree, out: &mut String) {
 
 /// The tree as a JSON value; entries with `null` are left out, because they mean absence.
 pub fn convert_without_nulls(tree: &Tree) -> serde_json::Value {
-    json(tree, |entry| entry.tree.value != Value::Null)
+    convert_filtered(tree, |entry| entry.tree.value != Value::Null)
 }
 
 /// The tree as a JSON value that keeps `null`, for programs such as Helm, in which `null` removes a default.
 pub fn convert_with_nulls(tree: &Tree) -> serde_json::Value {
-    json(tree, |_| true)
+    convert_filtered(tree, |_| true)
 }
 
-fn json(tree: &Tree, is_kept: fn(&Entry) -> bool) -> serde_json::Value {
+fn convert_filtered(tree: &Tree, is_kept: fn(&Entry) -> bool) -> serde_json::Value {
     match &tree.value {
         Value::Null => serde_json::Value::Null,
         Value::Bool(truth) => (*truth).into(),
@@ -83,10 +83,10 @@ fn json(tree: &Tree, is_kept: fn(&Entry) -> bool) -> serde_json::Value {
             serde_json::Number::from_f64(*number).map_or_else(|| (**text).into(), serde_json::Value::Number)
         }
         Value::Text(text) => (**text).into(),
-        Value::List(items) => items.iter().map(|item| json(item, is_kept)).collect(),
+        Value::List(items) => items.iter().map(|item| convert_filtered(item, is_kept)).collect(),
         Value::Map(entries) => {
             let kept = entries.iter().filter(|entry| is_kept(entry));
-            let below = kept.map(|entry| (entry.key.to_string(), json(&entry.tree, is_kept)));
+            let below = kept.map(|entry| (entry.key.to_string(), convert_filtered(&entry.tree, is_kept)));
             serde_json::Value::Object(below.collect())
         }
     }

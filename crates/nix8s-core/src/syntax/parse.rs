@@ -45,28 +45,33 @@ const INTERNED_MAX: usize = 4096;
 
 /// Reads one source. `None` when it cannot be read at all; the reason is in the report.
 pub fn parse_source(file: u16, bytes: &[u8], report: &mut Report) -> Option<Tree> {
-    let text = &*text_of(file, bytes, report)?;
+    let text = &*decode_source(file, bytes, report)?;
     if size::has_more_values_than(text, VALUES_MAX) {
         let (span, path) = (Span { file, line: 1, column: 1 }, &Path::Root);
         let message = format!("holds more than {VALUES_MAX} values");
-        report.error(Problem { code: code::TOO_MANY_VALUES, span, path, message, help: None });
+        report.add_error(Problem { code: code::TOO_MANY_VALUES, span, path, message, help: None });
         return None;
     }
-    report.odd(cause::list_typographic_characters(file, text));
+    report.add_lookalikes(cause::list_typographic_characters(file, text));
     let mut options =
         granit_parser::options! { flow_nesting_limit: DEPTH_MAX, block_nesting_limit: DEPTH_MAX };
     options.set_emit_comments(false);
     let mut builder = Builder::new(report);
     for next in Parser::new_from_str_with_options(text, options) {
         let going_on = match next {
-            Ok((event, at)) => builder.take(event, span(file, &at.start)),
+            Ok((event, at)) => builder.add_event(event, convert_marker(file, &at.start)),
             Err(error) => {
-                let at = span(file, error.marker());
+                let at = convert_marker(file, error.marker());
                 let message = error.info();
-                if let Some(cause) = cause::find(text, at) {
+                if let Some(cause) = cause::find_cause(text, at) {
                     return builder.refuse(code::SYNTAX, cause.span, cause.message, Some(cause.help));
                 }
-                return builder.refuse(syntax_code(&message), at, format!("cannot be read: {message}"), None);
+                return builder.refuse(
+                    choose_error_code(&message),
+                    at,
+                    format!("cannot be read: {message}"),
+                    None,
+                );
             }
         };
         going_on?;
@@ -74,21 +79,21 @@ pub fn parse_source(file: u16, bytes: &[u8], report: &mut Report) -> Option<Tree
     builder.root
 }
 
-fn syntax_code(message: &str) -> &'static str {
+fn choose_error_code(message: &str) -> &'static str {
     if message.contains("nesting") || message.contains("recursion") { code::TOO_DEEP } else { code::SYNTAX }
 }
 
-fn span(file: u16, at: &granit_parser::Marker) -> Span {
+fn convert_marker(file: u16, at: &granit_parser::Marker) -> Span {
     let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     Span { file, line: number(at.line()), column: number(at.col() + 1) }
 }
 
 /// Decodes the bytes. Reports wrong encodings and NUL bytes, before the parser sees them.
-fn text_of<'b>(file: u16, bytes: &'b [u8], report: &mut Report) -> Option<Cow<'b, str>> {
+fn decode_source<'b>(file: u16, bytes: &'b [u8], report: &mut Report) -> Option<Cow<'b, str>> {
     let mut refuse = |code, (line, column): (usize, usize), message, help: &str| {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let span = Span { file, line: number(line), column: number(column) };
-        report.error(Problem { code, span, path: &Path::Root, message, help: Some(help.to_owned()) });
+        report.add_error(Problem { code, span, path: &Path::Root, message, help: Some(help.to_owned()) });
         None
     };
     if bytes.len() > SOURCE_MAX {
@@ -145,13 +150,13 @@ impl Interner {
 }
 
 /// A collection that is not closed yet.
-enum Open {
+enum OpenCollection {
     List(Vec<Tree>),
     Map(Vec<Entry>, Option<(Arc<str>, Span)>),
 }
 
 struct Frame {
-    open: Open,
+    open: OpenCollection,
     span: Span,
     anchor: usize,
     /// The number of values built before the collection was opened.
@@ -193,7 +198,7 @@ impl<'r> Builder<'r> {
     }
 
     /// Handles an event; `None` stops reading this source.
-    fn take(&mut self, event: Event<'_>, at: Span) -> Option<()> {
+    fn add_event(&mut self, event: Event<'_>, at: Span) -> Option<()> {
         match event {
             Event::DocumentStart(..) => {
                 self.documents += 1;
@@ -208,22 +213,34 @@ impl<'r> Builder<'r> {
                     Some(help.to_owned()),
                 )
             }
-            Event::Scalar(text, style, anchor, tag) => self.scalar(&text, style, anchor, tag.as_deref(), at),
-            Event::Alias(anchor) => self.alias(anchor, at),
-            Event::SequenceStart(_, anchor, tag) => self.open(Open::List(Vec::new()), anchor, tag, at),
-            Event::MappingStart(_, anchor, tag) => self.open(Open::Map(Vec::new(), None), anchor, tag, at),
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
+            Event::Scalar(text, style, anchor, tag) => {
+                self.add_scalar(&text, style, anchor, tag.as_deref(), at)
+            }
+            Event::Alias(anchor) => self.add_alias(anchor, at),
+            Event::SequenceStart(_, anchor, tag) => {
+                self.open_collection(OpenCollection::List(Vec::new()), anchor, tag, at)
+            }
+            Event::MappingStart(_, anchor, tag) => {
+                self.open_collection(OpenCollection::Map(Vec::new(), None), anchor, tag, at)
+            }
+            Event::SequenceEnd | Event::MappingEnd => self.close_collection(),
             // The end of the stream or a document, and events that the options above disable.
             _ => Some(()),
         }
     }
 
-    fn open(&mut self, open: Open, anchor: usize, tag: Option<Cow<'_, Tag>>, at: Span) -> Option<()> {
+    fn open_collection(
+        &mut self,
+        open: OpenCollection,
+        anchor: usize,
+        tag: Option<Cow<'_, Tag>>,
+        at: Span,
+    ) -> Option<()> {
         if let Some(tag) = tag.filter(|tag| !tag.is_yaml_core_schema()) {
             return self.refuse_unknown_tag(&tag, at);
         }
-        if let Some(Frame { open: Open::Map(_, None), .. }) = self.frames.last() {
-            return self.refuse_odd_key(at);
+        if let Some(Frame { open: OpenCollection::Map(_, None), .. }) = self.frames.last() {
+            return self.refuse_non_string_key(at);
         }
         if self.frames.len() >= DEPTH_MAX {
             return self.refuse(
@@ -237,23 +254,24 @@ impl<'r> Builder<'r> {
         Some(())
     }
 
-    fn close(&mut self) -> Option<()> {
+    fn close_collection(&mut self) -> Option<()> {
         let Frame { open, span, anchor, before } =
             self.frames.pop().expect("the parser closes only what it opened");
         let value = match open {
-            Open::List(items) => Value::List(items),
-            Open::Map(entries, _) => Value::Map(self.without_duplicates(entries)),
+            OpenCollection::List(items) => Value::List(items),
+            OpenCollection::Map(entries, _) => Value::Map(self.remove_duplicate_keys(entries)),
         };
         let tree = Tree { value, span };
         if anchor != 0 {
             let size = self.values - before + 1;
-            self.copy(size, 0, span)?;
-            self.anchors.insert(anchor, Anchored { bytes: bytes(&tree), tree: tree.clone(), size });
+            self.charge_alias_copy(size, 0, span)?;
+            self.anchors
+                .insert(anchor, Anchored { bytes: count_string_bytes(&tree), tree: tree.clone(), size });
         }
         self.push(tree)
     }
 
-    fn scalar(
+    fn add_scalar(
         &mut self,
         text: &str,
         style: ScalarStyle,
@@ -268,7 +286,7 @@ impl<'r> Builder<'r> {
         if style == ScalarStyle::Plain && tag.is_none() && kubernetes::is_read_differently(text) {
             self.report.ambiguous_scalars.insert(at, text.to_owned());
         }
-        if let Some(Frame { open: Open::Map(_, pending @ None), .. }) = self.frames.last_mut() {
+        if let Some(Frame { open: OpenCollection::Map(_, pending @ None), .. }) = self.frames.last_mut() {
             *pending = Some((self.interner.intern(text), at));
             return Some(());
         }
@@ -283,23 +301,24 @@ impl<'r> Builder<'r> {
         };
         let tree = Tree { value, span: at };
         if anchor != 0 {
-            self.anchors.insert(anchor, Anchored { bytes: bytes(&tree), tree: tree.clone(), size: 1 });
+            self.anchors
+                .insert(anchor, Anchored { bytes: count_string_bytes(&tree), tree: tree.clone(), size: 1 });
         }
         self.push(tree)
     }
 
-    fn alias(&mut self, anchor: usize, at: Span) -> Option<()> {
-        if let Some(Frame { open: Open::Map(_, None), .. }) = self.frames.last() {
-            return self.refuse_odd_key(at);
+    fn add_alias(&mut self, anchor: usize, at: Span) -> Option<()> {
+        if let Some(Frame { open: OpenCollection::Map(_, None), .. }) = self.frames.last() {
+            return self.refuse_non_string_key(at);
         }
         let Some(Anchored { size, bytes, .. }) = self.anchors.get(&anchor) else {
             let message = "refers to a value that contains itself".to_owned();
             return self.refuse(code::SYNTAX, at, message, None);
         };
         let (size, bytes) = (*size, *bytes);
-        self.copy(size, bytes, at)?;
+        self.charge_alias_copy(size, bytes, at)?;
         let mut tree = self.anchors[&anchor].tree.clone();
-        if depth(&tree) + self.frames.len() > DEPTH_MAX {
+        if measure_depth(&tree) + self.frames.len() > DEPTH_MAX {
             return self.refuse(
                 code::TOO_DEEP,
                 at,
@@ -317,7 +336,7 @@ impl<'r> Builder<'r> {
         self.push(tree)
     }
 
-    fn copy(&mut self, size: usize, bytes: usize, at: Span) -> Option<()> {
+    fn charge_alias_copy(&mut self, size: usize, bytes: usize, at: Span) -> Option<()> {
         self.copied += size;
         self.copied_bytes = self.copied_bytes.saturating_add(bytes);
         let message = if self.copied > COPIED_MAX {
@@ -347,8 +366,8 @@ impl<'r> Builder<'r> {
         }
         match self.frames.last_mut() {
             None => self.root = Some(tree),
-            Some(Frame { open: Open::List(items), .. }) => items.push(tree),
-            Some(Frame { open: Open::Map(entries, pending), .. }) => {
+            Some(Frame { open: OpenCollection::List(items), .. }) => items.push(tree),
+            Some(Frame { open: OpenCollection::Map(entries, pending), .. }) => {
                 let (key, key_span) = pending.take().expect("a value follows its key");
                 entries.push(Entry { key, key_span, tree });
             }
@@ -357,7 +376,7 @@ impl<'r> Builder<'r> {
     }
 
     /// Reports keys that are given twice in a map, and keeps the first of each.
-    fn without_duplicates(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
+    fn remove_duplicate_keys(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
         let mut order: Vec<usize> = (0..entries.len()).collect();
         order.sort_by(|a, b| entries[*a].key.cmp(&entries[*b].key).then(a.cmp(b)));
         let mut twice = BTreeSet::new();
@@ -371,9 +390,9 @@ impl<'r> Builder<'r> {
                     first.key_span.line
                 );
                 let (span, key) = (second.key_span, Arc::clone(&second.key));
-                self.on_path(|report, path| {
+                self.with_current_path(|report, path| {
                     let path = &path.key(&key);
-                    report.error(Problem { code: code::DUPLICATE_KEY, span, path, message, help: None });
+                    report.add_error(Problem { code: code::DUPLICATE_KEY, span, path, message, help: None });
                 });
             }
         }
@@ -385,7 +404,7 @@ impl<'r> Builder<'r> {
         entries
     }
 
-    fn refuse_odd_key(&mut self, at: Span) -> Option<()> {
+    fn refuse_non_string_key(&mut self, at: Span) -> Option<()> {
         self.refuse(
             code::ODD_KEY,
             at,
@@ -406,22 +425,22 @@ impl<'r> Builder<'r> {
         message: String,
         help: Option<String>,
     ) -> Option<T> {
-        self.on_path(|report, path| report.error(Problem { code, span, path, message, help }));
+        self.with_current_path(|report, path| report.add_error(Problem { code, span, path, message, help }));
         None
     }
 
     /// Calls `tell` with the path of the value that is being read.
-    fn on_path(&mut self, tell: impl FnOnce(&mut Report, &Path<'_>)) {
+    fn with_current_path(&mut self, tell: impl FnOnce(&mut Report, &Path<'_>)) {
         fn descend(frames: &[Frame], path: &Path<'_>, tell: &mut dyn FnMut(&Path<'_>)) {
             match frames.split_first() {
                 None => tell(path),
-                Some((Frame { open: Open::List(items), .. }, rest)) => {
+                Some((Frame { open: OpenCollection::List(items), .. }, rest)) => {
                     descend(rest, &path.item(items.len()), tell);
                 }
-                Some((Frame { open: Open::Map(_, Some((key, _))), .. }, rest)) => {
+                Some((Frame { open: OpenCollection::Map(_, Some((key, _))), .. }, rest)) => {
                     descend(rest, &path.key(key), tell);
                 }
-                Some((Frame { open: Open::Map(_, None), .. }, rest)) => descend(rest, path, tell),
+                Some((Frame { open: OpenCollection::Map(_, None), .. }, rest)) => descend(rest, path, tell),
             }
         }
         let (report, mut tell) = (&mut *self.report, Some(tell));
@@ -434,19 +453,21 @@ impl<'r> Builder<'r> {
 }
 
 /// Bytes of all strings in a tree.
-fn bytes(tree: &Tree) -> usize {
+fn count_string_bytes(tree: &Tree) -> usize {
     match &tree.value {
         Value::Text(text) | Value::Float(_, text) => text.len(),
-        Value::List(items) => items.iter().map(bytes).sum(),
-        Value::Map(entries) => entries.iter().map(|entry| entry.key.len() + bytes(&entry.tree)).sum(),
+        Value::List(items) => items.iter().map(count_string_bytes).sum(),
+        Value::Map(entries) => {
+            entries.iter().map(|entry| entry.key.len() + count_string_bytes(&entry.tree)).sum()
+        }
         Value::Null | Value::Bool(_) | Value::Integer(_) => 0,
     }
 }
 
-fn depth(tree: &Tree) -> usize {
+fn measure_depth(tree: &Tree) -> usize {
     match &tree.value {
-        Value::List(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        Value::Map(entries) => 1 + entries.iter().map(|entry| depth(&entry.tree)).max().unwrap_or(0),
+        Value::List(items) => 1 + items.iter().map(measure_depth).max().unwrap_or(0),
+        Value::Map(entries) => 1 + entries.iter().map(|entry| measure_depth(&entry.tree)).max().unwrap_or(0),
         Value::Null | Value::Bool(_) | Value::Integer(_) | Value::Float(..) | Value::Text(_) => 0,
     }
 }

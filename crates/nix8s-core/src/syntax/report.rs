@@ -96,7 +96,7 @@ pub fn is_secret_path(path: &str) -> bool {
 }
 
 /// Removes the quoted values from a message about a secret.
-fn without_quotes(message: &str) -> String {
+fn redact_quoted_values(message: &str) -> String {
     match (message.find('"'), message.rfind('"')) {
         (Some(first), Some(last)) if first < last => {
             format!("{}{MARK}{}", &message[..first], &message[last + 1..])
@@ -140,42 +140,42 @@ pub fn quote_for_message(text: &str) -> String {
 
 impl Report {
     /// An empty report for sources with these names.
-    pub fn on(files: Vec<Option<String>>) -> Self {
+    pub fn for_files(files: Vec<Option<String>>) -> Self {
         Self { files, ..Self::default() }
     }
 
     /// Records lookalike characters, each with its correction.
-    pub fn odd(&mut self, odd: Vec<(Span, String)>) {
+    pub fn add_lookalikes(&mut self, odd: Vec<(Span, String)>) {
         self.odd.extend(odd);
     }
 
     /// Reports an error.
-    pub fn error(&mut self, problem: Problem<'_>) {
+    pub fn add_error(&mut self, problem: Problem<'_>) {
         self.errors += 1;
-        self.keep(Severity::Error, problem);
+        self.store_problem(Severity::Error, problem);
     }
 
     /// Reports an unknown key of a table.
-    pub fn unknown_key(&mut self, table: &Path<'_>, problem: Problem<'_>) {
+    pub fn add_unknown_key(&mut self, table: &Path<'_>, problem: Problem<'_>) {
         self.misspelt.insert(table.to_string());
-        self.error(problem);
+        self.add_error(problem);
     }
 
     /// Records that the keys below a path are in the wrong place.
-    pub fn unknown_below(&mut self, table: &Path<'_>) {
+    pub fn mark_misplaced_keys(&mut self, table: &Path<'_>) {
         self.misspelt.insert(table.to_string());
     }
 
     /// Whether a table has an unknown key, which may be a misspelling of a missing one.
-    pub fn has_unknown(&self, table: &Path<'_>) -> bool {
+    pub fn has_unknown_key(&self, table: &Path<'_>) -> bool {
         !self.misspelt.is_empty() && self.misspelt.contains(&table.to_string())
     }
 
     /// Reports a key that is missing from these tables, unless a table has an unknown key. The unknown key has already
     /// been reported, and may be a misspelling of the missing key.
-    pub fn missing(&mut self, tables: &[Path<'_>], problem: Problem<'_>) {
-        if !tables.iter().any(|path| self.has_unknown(path)) {
-            self.error(problem);
+    pub fn add_missing_key(&mut self, tables: &[Path<'_>], problem: Problem<'_>) {
+        if !tables.iter().any(|path| self.has_unknown_key(path)) {
+            self.add_error(problem);
         }
     }
 
@@ -190,7 +190,7 @@ impl Report {
     }
 
     /// Reports a warning.
-    pub fn warning(&mut self, problem: Problem<'_>) {
+    pub fn add_warning(&mut self, problem: Problem<'_>) {
         let may_cause = |invalid: &String| {
             let path = problem.path.to_string();
             match [invalid, &path].map(|path| path.strip_prefix("clusters.")?.split('.').next()) {
@@ -209,7 +209,7 @@ impl Report {
             }
         };
         if !self.invalid_values.iter().any(may_cause) && !self.acknowledged.iter().any(covers) {
-            self.keep(Severity::Warning, problem);
+            self.store_problem(Severity::Warning, problem);
         }
     }
 
@@ -227,20 +227,20 @@ impl Report {
     }
 
     /// Formats a position for messages: `at nodes/a.yaml:3:5`.
-    pub fn show(&self, span: Span) -> String {
-        match self.place(span) {
+    pub fn format_span(&self, span: Span) -> String {
+        match self.find_place(span) {
             Some(place) => format!("at {}:{}:{}", place.file, place.line, place.column),
             None if span.line > 0 => "in the flake".to_owned(),
             None => "at an unknown place".to_owned(),
         }
     }
 
-    fn place(&self, span: Span) -> Option<Place> {
+    fn find_place(&self, span: Span) -> Option<Place> {
         let file = self.files.get(usize::from(span.file)).filter(|_| span.line > 0)?.as_ref()?;
         Some(Place { file: file.clone(), line: span.line, column: span.column })
     }
 
-    fn keep(&mut self, severity: Severity, problem: Problem<'_>) {
+    fn store_problem(&mut self, severity: Severity, problem: Problem<'_>) {
         let Problem { code, span, path, message, help } = problem;
         if span.line > 0 && !self.seen_codes.insert((span, code)) {
             return;
@@ -249,7 +249,7 @@ impl Report {
             self.dropped += 1;
             return;
         }
-        let place = self.place(span);
+        let place = self.find_place(span);
         let odd = self.odd.get(self.odd.partition_point(|(odd, _)| *odd < span));
         let odd = odd
             .filter(|(odd, _)| severity == Severity::Error && (odd.file, odd.line) == (span.file, span.line));
@@ -257,7 +257,7 @@ impl Report {
         let path = path.to_string();
         let quotes_key = code == super::code::UNKNOWN_KEY;
         let (message, help) = match is_secret_path(&path) && !quotes_key {
-            true => (without_quotes(&message), help.map(|help| without_quotes(&help))),
+            true => (redact_quoted_values(&message), help.map(|help| redact_quoted_values(&help))),
             false => (message, help),
         };
         let diagnostic = Diagnostic { severity, code, place, path, message, help };

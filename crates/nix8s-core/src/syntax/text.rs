@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 /// Bytes that are invalid in their encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Undecoded {
+pub struct DecodeError {
     /// The expected encoding.
     pub encoding: &'static str,
     /// The line of the first invalid byte, from 1.
@@ -13,8 +13,8 @@ pub struct Undecoded {
     pub column: usize,
 }
 
-impl Undecoded {
-    fn after(text: &str, encoding: &'static str) -> Self {
+impl DecodeError {
+    fn at_end_of(text: &str, encoding: &'static str) -> Self {
         let start = text.rfind('\n').map_or(0, |at| at + 1);
         let line = text.bytes().filter(|byte| *byte == b'\n').count() + 1;
         Self { encoding, line, column: text[start..].chars().count() + 1 }
@@ -25,13 +25,13 @@ impl Undecoded {
 ///
 /// # Errors
 /// When the bytes are invalid in their encoding.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Undecoded> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     match bytes {
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes).map(Cow::Owned),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes).map(Cow::Owned),
+        [0xff, 0xfe, rest @ ..] => decode_utf_16(rest, u16::from_le_bytes).map(Cow::Owned),
+        [0xfe, 0xff, rest @ ..] => decode_utf_16(rest, u16::from_be_bytes).map(Cow::Owned),
         _ => {
             let text = std::str::from_utf8(bytes).map_err(|error| {
-                Undecoded::after(&String::from_utf8_lossy(&bytes[..error.valid_up_to()]), "UTF-8")
+                DecodeError::at_end_of(&String::from_utf8_lossy(&bytes[..error.valid_up_to()]), "UTF-8")
             })?;
             Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
         }
@@ -49,13 +49,13 @@ pub fn is_blank(text: &str) -> bool {
     text.chars().all(|c| c.is_whitespace() || matches!(c, '\0' | '\u{feff}'))
 }
 
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Undecoded> {
+fn decode_utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, DecodeError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     for c in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        text.push(c.map_err(|_| Undecoded::after(&text, "UTF-16"))?);
+        text.push(c.map_err(|_| DecodeError::at_end_of(&text, "UTF-16"))?);
     }
-    if rest.is_empty() { Ok(text) } else { Err(Undecoded::after(&text, "UTF-16")) }
+    if rest.is_empty() { Ok(text) } else { Err(DecodeError::at_end_of(&text, "UTF-16")) }
 }
 
 #[cfg(test)]
@@ -72,9 +72,9 @@ mod tests {
         for bytes in [text.as_bytes(), marked.as_bytes(), &le, &be] {
             assert_eq!(decode(bytes).as_deref(), Ok(text));
         }
-        let cut = Undecoded { encoding: "UTF-16", line: 1, column: 17 };
+        let cut = DecodeError { encoding: "UTF-16", line: 1, column: 17 };
         assert_eq!(decode(&le[..le.len() - 1]), Err(cut));
-        assert_eq!(decode(b"a\nb\xff"), Err(Undecoded { encoding: "UTF-8", line: 2, column: 2 }));
+        assert_eq!(decode(b"a\nb\xff"), Err(DecodeError { encoding: "UTF-8", line: 2, column: 2 }));
         assert_eq!((&*decode_lossy(b"a\xffb"), &*decode_lossy(&le)), ("a\u{fffd}b", text));
     }
 }

@@ -95,7 +95,7 @@ impl Tree {
     }
 
     /// The value at a path of keys.
-    pub fn at(&self, path: &[&str]) -> Option<&Self> {
+    pub fn get_path(&self, path: &[&str]) -> Option<&Self> {
         path.iter().try_fold(self, |tree, key| tree.get(key))
     }
 
@@ -129,7 +129,7 @@ impl Tree {
     }
 
     /// A boolean.
-    pub fn truth(&self) -> Option<bool> {
+    pub fn as_bool(&self) -> Option<bool> {
         match self.value {
             Value::Bool(truth) => Some(truth),
             Value::Null
@@ -156,7 +156,7 @@ impl Tree {
     }
 
     /// The name of the value's type in messages.
-    pub fn kind(&self) -> &'static str {
+    pub fn describe_type(&self) -> &'static str {
         match self.value {
             Value::Null => "nothing",
             Value::Bool(_) => "true or false",

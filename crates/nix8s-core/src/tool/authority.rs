@@ -1,7 +1,7 @@
 //! The commands of a CA rotation that differ between the distributions.
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use super::backup::build_kubectl_argv;
 use super::k0s;
 use super::k3s;
@@ -24,7 +24,7 @@ pub fn create_next(machine: &Machine, distribution: Distribution, goal: Goal) ->
     match distribution {
         Distribution::K3s => k3s::change_authorities(machine, goal),
         Distribution::Kubeadm => kubeadm::create_next_authorities(machine, goal),
-        Distribution::K0s => k0s::make_authorities(machine),
+        Distribution::K0s => k0s::create_authorities(machine),
     }
 }
 
@@ -42,16 +42,16 @@ pub const PRINT_IF_PRESENT: &str = r#"[ ! -e "$0" ] || cat "$0""#;
 
 /// Prints the [`staging_file`], or nothing if no CAs are staged.
 pub fn print_staged(machine: &Machine, file: &str) -> Command {
-    Command::on(machine, ["sh", "-c", PRINT_IF_PRESENT, file], SHORT)
+    Command::on_machine(machine, ["sh", "-c", PRINT_IF_PRESENT, file], SHORT_TIMEOUT)
 }
 
 /// Deletes the [`staging_file`].
 pub fn delete_staged(machine: &Machine, file: &str) -> Command {
-    Command::on(machine, ["rm", "-f", file], SHORT)
+    Command::on_machine(machine, ["rm", "-f", file], SHORT_TIMEOUT)
 }
 
 /// Restarts the pod network, DNS and kube-proxy of k0s, which read the CA only once.
 pub fn restart_system_pods(via: &Machine) -> Command {
     let words = ["--namespace=kube-system", "rollout", "restart", "daemonsets,deployments"];
-    Command::on(via, build_kubectl_argv(Distribution::K0s, &words), SHORT)
+    Command::on_machine(via, build_kubectl_argv(Distribution::K0s, &words), SHORT_TIMEOUT)
 }

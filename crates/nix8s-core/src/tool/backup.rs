@@ -8,10 +8,10 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
 use super::Upload;
-use super::json;
+use super::parse_json;
 use crate::backup::BackupCheck;
 use crate::backup::LastBackup;
 use crate::model::ClusterName;
@@ -21,32 +21,35 @@ use crate::model::MachineName;
 use crate::redacted::Redacted;
 
 /// Enough for some gigabytes over a slow connection.
-const LONG: Duration = Duration::from_secs(3600);
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Backs up a control plane and copies the backup to its destinations.
 pub fn create_backup(cluster: &ClusterName, via: &MachineName) -> Command {
-    Command::here(["nix8s", "-o", "json", "backup", "now", cluster.as_str(), "--from", via.as_str()], LONG)
+    Command::local(
+        ["nix8s", "-o", "json", "backup", "now", cluster.as_str(), "--from", via.as_str()],
+        BACKUP_TIMEOUT,
+    )
 }
 
 /// Reads what [`create_backup`] printed.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_created_backup(stdout: &str) -> Result<LastBackup, NotUnderstood> {
-    json("nix8s backup now", stdout)
+pub fn parse_created_backup(stdout: &str) -> Result<LastBackup, UnexpectedOutput> {
+    parse_json("nix8s backup now", stdout)
 }
 
 /// Checks that the newest backup can be restored, on a control plane that answers.
 pub fn check_newest(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "backup", "check", cluster.as_str()], LONG)
+    Command::local(["nix8s", "-o", "json", "backup", "check", cluster.as_str()], BACKUP_TIMEOUT)
 }
 
 /// Reads what [`check_newest`] printed.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_backup_check(stdout: &str) -> Result<BackupCheck, NotUnderstood> {
-    json("nix8s backup check", stdout)
+pub fn parse_backup_check(stdout: &str) -> Result<BackupCheck, UnexpectedOutput> {
+    parse_json("nix8s backup check", stdout)
 }
 
 /// What a control plane needs to know to make a backup.
@@ -68,24 +71,25 @@ pub struct BackupRequest {
 /// where [`parse_digest`] and [`parse_uid`] read them.
 pub fn download_backup(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
     let wanted = serde_json::to_string(wanted).expect("plain data");
-    let command = Command::on(machine, ["nix8s", "on-node", "back-up"], LONG).reading(wanted);
+    let command =
+        Command::on_machine(machine, ["nix8s", "on-node", "back-up"], BACKUP_TIMEOUT).with_stdin(wanted);
     Command { saves: Some(into.to_owned()), ..command }
 }
 
 /// The prefix of the digest.
-pub const DIGEST: &str = "sha256:";
+pub const DIGEST_PREFIX: &str = "sha256:";
 
 /// The digest of what [`download_backup`] printed.
 pub fn parse_digest(stderr: &str) -> Option<&str> {
-    stderr.lines().rev().find_map(|line| line.strip_prefix(DIGEST)).map(str::trim)
+    stderr.lines().rev().find_map(|line| line.strip_prefix(DIGEST_PREFIX)).map(str::trim)
 }
 
 /// The prefix of the cluster's UID.
-pub const UID: &str = "uid:";
+pub const UID_PREFIX: &str = "uid:";
 
 /// The UID of the cluster that [`download_backup`] has backed up, if its API server answered.
 pub fn parse_uid(stderr: &str) -> Option<&str> {
-    stderr.lines().rev().find_map(|line| line.strip_prefix(UID)).map(str::trim)
+    stderr.lines().rev().find_map(|line| line.strip_prefix(UID_PREFIX)).map(str::trim)
 }
 
 /// Prints the cluster's UID, on a control plane. Kubernetes has no cluster ID, so the UID of the namespace `kube-system` is used.
@@ -102,7 +106,7 @@ pub const ARCHIVE: &str = "/var/lib/nix8s/restore/backup.tar.gz";
 pub fn send_archive(machine: &Machine, content: Arc<Vec<u8>>) -> Command {
     Command {
         upload: Some(Upload { path: ARCHIVE, content }),
-        ..Command::on(machine, ["upload", ARCHIVE], LONG)
+        ..Command::on_machine(machine, ["upload", ARCHIVE], BACKUP_TIMEOUT)
     }
 }
 
@@ -113,10 +117,10 @@ pub fn count_restored_keys(stdout: &str) -> Option<u64> {
 
 /// Restores the cluster on this control plane from [`ARCHIVE`].
 pub fn restore_cluster(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on(
+    Command::on_machine(
         machine,
         ["nix8s", "on-node", "restore", &distribution.to_string(), machine.name.as_str()],
-        LONG,
+        BACKUP_TIMEOUT,
     )
 }
 
@@ -125,57 +129,62 @@ pub fn restore_cluster(machine: &Machine, distribution: Distribution) -> Command
 pub fn delete_nodes(via: &Machine, distribution: Distribution, nodes: &[&MachineName]) -> Command {
     let words = ["delete", "node", "--ignore-not-found", "--wait=false"];
     let words: Vec<&str> = words.into_iter().chain(nodes.iter().map(|name| name.as_str())).collect();
-    Command::on(via, build_kubectl_argv(distribution, &words), SHORT)
+    Command::on_machine(via, build_kubectl_argv(distribution, &words), SHORT_TIMEOUT)
 }
 
 /// Prints the addresses of a control plane's own Node.
 pub fn list_node_addresses(machine: &Machine, distribution: Distribution) -> Command {
     let output = "--output=jsonpath={.status.addresses[*].address}";
-    Command::on(
+    Command::on_machine(
         machine,
         build_kubectl_argv(distribution, &["get", "node", machine.name.as_str(), output]),
-        SHORT,
+        SHORT_TIMEOUT,
     )
 }
 
 /// Restores [`ARCHIVE`] into a temporary directory, and prints how many keys it contains.
 pub fn check_archive(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "check-backup"], LONG)
+    Command::on_machine(machine, ["nix8s", "on-node", "check-backup"], BACKUP_TIMEOUT)
 }
 
 /// Checks a control plane's files with encryption keys against `files`, a JSON map by path. Fails if an existing file lacks one of
 /// the keys, and otherwise prints a digest of the control plane's keys.
 pub fn check_keys(machine: &Machine, files: Redacted) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "encryption-keys", "--check"], SHORT).reading(files)
+    Command::on_machine(machine, ["nix8s", "on-node", "encryption-keys", "--check"], SHORT_TIMEOUT)
+        .with_stdin(files)
 }
 
 /// Writes the files with encryption keys that a control plane does not have yet.
-pub fn put_keys(machine: &Machine, files: Redacted) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "encryption-keys"], SHORT).reading(files)
+pub fn write_missing_keys(machine: &Machine, files: Redacted) -> Command {
+    Command::on_machine(machine, ["nix8s", "on-node", "encryption-keys"], SHORT_TIMEOUT).with_stdin(files)
 }
 
 /// Prints the last position of the Raft log of this machine's etcd, or `null` if the machine has no etcd or is a learner.
 pub fn read_etcd_log_end(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "etcd-end"], SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "etcd-end"], SHORT_TIMEOUT)
 }
 
 /// Restarts etcd with this machine as its only member, keeping all data.
 pub fn restart_as_only_member(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on(
+    Command::on_machine(
         machine,
         ["nix8s", "on-node", "go-on-alone", &distribution.to_string(), machine.name.as_str()],
-        LONG,
+        BACKUP_TIMEOUT,
     )
 }
 
 /// Stops a control plane, and leaves its files as they are.
 pub fn stop_control_plane(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "stop", &distribution.to_string()], LONG)
+    Command::on_machine(machine, ["nix8s", "on-node", "stop", &distribution.to_string()], BACKUP_TIMEOUT)
 }
 
-/// Stops a control plane and removes its state; its etcd data is moved to [`REPLACED`].
+/// Stops a control plane and removes its state; its etcd data is moved to [`REPLACED_ETCD_DIR`].
 pub fn set_state_aside(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "clean", "--keep-data", &distribution.to_string()], LONG)
+    Command::on_machine(
+        machine,
+        ["nix8s", "on-node", "clean", "--keep-data", &distribution.to_string()],
+        BACKUP_TIMEOUT,
+    )
 }
 
 /// Runs kubectl on a control plane, with administrator rights. k3s includes kubectl, even if the machine has
@@ -188,4 +197,4 @@ pub fn build_kubectl_argv(distribution: Distribution, words: &[&str]) -> Vec<Str
 }
 
 /// The directory for etcd data that a restore has replaced, with one subdirectory for each restore.
-pub const REPLACED: &str = "/var/lib/nix8s/replaced-etcd";
+pub const REPLACED_ETCD_DIR: &str = "/var/lib/nix8s/replaced-etcd";

@@ -44,7 +44,7 @@ pub const IPMI_GUID: &[&str] = &["raw", "0x06", "0x37"];
 
 /// The ipmitool arguments for an action. Network boot requests UEFI, which most machines of nix8s use, and a BIOS ignores that
 /// option.
-pub fn describe_ipmi_action(action: BmcAction) -> &'static [&'static str] {
+pub fn list_ipmi_arguments(action: BmcAction) -> &'static [&'static str] {
     match action {
         BmcAction::NetbootOnce => &["chassis", "bootdev", "pxe", "options=efiboot"],
         BmcAction::On => &["chassis", "power", "on"],
@@ -60,7 +60,7 @@ pub fn run_ipmitool(bmc: &Bmc, password: &Redacted, words: &[&str]) -> Command {
         ["ipmitool", "-v", "-I", "lanplus", "-H", host, "-p", &port, "-U", &bmc.username, "-f", &file];
     // By default, ipmitool asks for administrator rights, which power control does not need.
     let mut command =
-        Command::here(login.iter().chain(&["-L", "OPERATOR"]).chain(words).copied(), TIME_LIMIT * 2);
+        Command::local(login.iter().chain(&["-L", "OPERATOR"]).chain(words).copied(), TIME_LIMIT * 2);
     command.files.insert("password".to_owned(), File::private(password.clone()));
     command
 }
@@ -98,7 +98,7 @@ pub fn is_same_uuid(of_bmc: [u8; 16], of_machine: [u8; 16]) -> bool {
 
 /// Sends a Wake-on-LAN packet from this computer.
 pub fn send_wake_on_lan(mac: MacAddr, broadcast: &str) -> Command {
-    Command::here(["nix8s", "on-node", "wake", &mac.to_string(), broadcast], TIME_LIMIT)
+    Command::local(["nix8s", "on-node", "wake", &mac.to_string(), broadcast], TIME_LIMIT)
 }
 
 #[cfg(test)]

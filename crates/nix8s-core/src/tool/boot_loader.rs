@@ -7,7 +7,7 @@
 use crate::model::StorePath;
 
 /// The directories in which NixOS keeps boot loaders. A layout with two disks has a boot loader on each disk.
-pub const PLACES: [&str; 4] = ["/boot", "/boot-second", "/efi", "/boot/efi"];
+pub const BOOT_DIRECTORIES: [&str; 4] = ["/boot", "/boot-second", "/efi", "/boot/efi"];
 
 /// The subdirectory with the entries of systemd-boot ([Boot Loader
 /// Specification](https://uapi-group.org/specifications/specs/boot_loader_specification/)).
@@ -37,10 +37,10 @@ pub const MENU: &str = "grub/grub.cfg";
 pub const ENVIRONMENT: &str = "grub/grubenv";
 
 /// The GRUB variable that selects the entry for the next boot.
-pub const NEXT: &str = "next_entry";
+pub const NEXT_ENTRY_VARIABLE: &str = "next_entry";
 
 /// Whether this command line boots a system: it contains the system's `init`.
-fn starts(words: &str, system: &StorePath) -> bool {
+fn boots_system(words: &str, system: &StorePath) -> bool {
     let init = format!("init={system}/init");
     words.split_whitespace().any(|word| word == init)
 }
@@ -49,7 +49,7 @@ fn starts(words: &str, system: &StorePath) -> bool {
 /// that boot counting may have added (`nixos-generation-7+2-1.conf`).
 pub fn find_systemd_boot_entry(file: &str, text: &str, system: &StorePath) -> Option<String> {
     let options = text.lines().find_map(|line| line.trim_start().strip_prefix("options"))?;
-    let name = file.strip_suffix(".conf").filter(|_| starts(options, system))?;
+    let name = file.strip_suffix(".conf").filter(|_| boots_system(options, system))?;
     let is_tries = |end: &str| end.bytes().all(|b| b.is_ascii_digit() || b == b'-');
     let name = name.rsplit_once('+').filter(|(_, end)| is_tries(end)).map_or(name, |(name, _)| name);
     Some(format!("{name}.conf"))
@@ -68,7 +68,7 @@ pub fn find_grub_entry(menu: &str, system: &StorePath) -> Option<String> {
         if is_in_entry {
             if line == "}" {
                 is_in_entry = false;
-            } else if line.starts_with("linux") && starts(line, system) {
+            } else if line.starts_with("linux") && boots_system(line, system) {
                 // The counts already include the current entry.
                 let numbers: Vec<String> = counts.iter().map(|count| (count - 1).to_string()).collect();
                 return Some(numbers.join(">"));
@@ -88,7 +88,7 @@ pub fn find_grub_entry(menu: &str, system: &StorePath) -> Option<String> {
 
 /// Whether GRUB can write to a file system, given the type and source that findmnt(8) prints. GRUB has to delete the choice for
 /// the next boot, but cannot write to device-mapper or RAID devices, or to file systems with copy-on-write or compression.
-pub fn is_written_by_grub(found: &str) -> bool {
+pub fn is_writable_by_grub(found: &str) -> bool {
     let mut words = found.split_whitespace();
     let (kind, source) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let is_plain = !["/dev/mapper/", "/dev/dm-", "/dev/md"].iter().any(|start| source.starts_with(start));
@@ -159,11 +159,11 @@ menuentry "NixOS - Configuration 2 (2026-11-01 - 26.05)" --class nixos {
 
     #[test]
     fn grub_writes_to_plain_partitions() {
-        assert!(is_written_by_grub("vfat /dev/sda2\n"));
-        assert!(is_written_by_grub("ext4 /dev/nvme0n1p1"));
+        assert!(is_writable_by_grub("vfat /dev/sda2\n"));
+        assert!(is_writable_by_grub("ext4 /dev/nvme0n1p1"));
         for found in ["ext4 /dev/mapper/vg-root", "ext4 /dev/md127", "btrfs /dev/sda2", "zfs rpool/boot", ""]
         {
-            assert!(!is_written_by_grub(found), "{found}");
+            assert!(!is_writable_by_grub(found), "{found}");
         }
     }
 }

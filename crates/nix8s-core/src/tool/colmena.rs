@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::Command;
 use super::FILES;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use crate::model::Ssh;
 
 /// Asks for the version.
 pub fn print_version() -> Command {
-    Command::here(["colmena", "--version"], SHORT)
+    Command::local(["colmena", "--version"], SHORT_TIMEOUT)
 }
 
 /// Runs a colmena verb on the hive of a flake, with the user's `args`. `version` is the output of [`print_version`].
@@ -26,7 +26,7 @@ pub fn run_on_hive(version: &str, flake: &str, verb: &str, machines: &[String], 
         argv.extend(["--on".to_owned(), machines.join(",")]);
     }
     argv.extend(args.iter().cloned());
-    Command::here(argv, Duration::from_secs(24 * 3600))
+    Command::local(argv, Duration::from_secs(24 * 3600))
 }
 
 /// The names, patterns or tags that `--on` selects in the user's arguments.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use crate::observed::CopyState;
 use crate::observed::Volume;
 
@@ -44,14 +44,14 @@ struct Peer {
 ///
 /// # Errors
 /// If the output has another format.
-pub fn parse_volumes(stdout: &str) -> Result<Vec<Volume>, NotUnderstood> {
+pub fn parse_volumes(stdout: &str) -> Result<Vec<Volume>, UnexpectedOutput> {
     let resources: Vec<Resource> = serde_json::from_str(stdout)
-        .map_err(|error| NotUnderstood { program: "drbdsetup", why: error.to_string() })?;
+        .map_err(|error| UnexpectedOutput { program: "drbdsetup", why: error.to_string() })?;
     let is_here = |resource: &Resource| {
         !resource.devices.is_empty() && resource.devices.iter().all(|d| d.disk_state == "UpToDate")
     };
     let others = |resource: &Resource| -> BTreeMap<String, CopyState> {
-        let copies = resource.connections.iter().filter_map(|c| Some((c.name.clone(), c.copy()?)));
+        let copies = resource.connections.iter().filter_map(|c| Some((c.name.clone(), c.replica_state()?)));
         copies.collect()
     };
     let all = resources.iter().filter(|resource| is_here(resource));
@@ -61,7 +61,7 @@ pub fn parse_volumes(stdout: &str) -> Result<Vec<Volume>, NotUnderstood> {
 impl Connection {
     /// The state of the peer's replica; `None` if the peer is intentionally diskless. A resource with several devices has the
     /// state of its least advanced device.
-    fn copy(&self) -> Option<CopyState> {
+    fn replica_state(&self) -> Option<CopyState> {
         let copies = self.peers.iter().filter(|peer| !peer.peer_client);
         let state = |peer: &Peer| match peer.peer_disk_state.as_str() {
             "UpToDate" => CopyState::UpToDate,

@@ -38,7 +38,7 @@ mod tests {
     use crate::effect::FailureClass;
 
     fn of(argv: &[&str], stderr: &str) -> Option<FailureClass> {
-        let command = Command::here(argv.iter().copied(), Duration::from_secs(1));
+        let command = Command::local(argv.iter().copied(), Duration::from_secs(1));
         let output = Output { status: 1, stdout: String::new(), stderr: stderr.to_owned() };
         find_known_message(&command, &output).map(|known| known.class)
     }

@@ -7,45 +7,48 @@
 use serde::Deserialize;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
-use super::kubeadm::LONG;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
+use super::kubeadm::KUBEADM_TIMEOUT;
 use crate::model::Machine;
 
-fn etcdctl<const N: usize>(machine: &Machine, words: [&str; N]) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "etcdctl"].into_iter().chain(words), SHORT)
+fn run_etcdctl<const N: usize>(machine: &Machine, words: [&str; N]) -> Command {
+    Command::on_machine(machine, ["nix8s", "on-node", "etcdctl"].into_iter().chain(words), SHORT_TIMEOUT)
 }
 
 /// Removes a member from etcd, through another control plane.
 pub fn remove_member(via: &Machine, member_id: &str) -> Command {
-    etcdctl(via, ["member", "remove", member_id])
+    run_etcdctl(via, ["member", "remove", member_id])
 }
 
 /// Prints the state of this member's database. `--cluster` is not used: it fails if one member is down, and with k0s, whose
 /// members all advertise 127.0.0.1, it only ever asks the local member.
 pub fn print_status(machine: &Machine) -> Command {
-    etcdctl(machine, ["endpoint", "status", "--write-out=json"])
+    run_etcdctl(machine, ["endpoint", "status", "--write-out=json"])
 }
 
 /// Compacts all revisions up to `revision`, and waits until their space is free. Fails if they were already compacted.
 pub fn compact_revisions(via: &Machine, revision: u64) -> Command {
     let revision = revision.to_string();
-    Command { timeout: LONG, ..etcdctl(via, ["--command-timeout=5m", "compact", "--physical", &revision]) }
+    Command {
+        timeout: KUBEADM_TIMEOUT,
+        ..run_etcdctl(via, ["--command-timeout=5m", "compact", "--physical", &revision])
+    }
 }
 
 /// Defragments the data of this member, which frees unused disk space.
 pub fn defragment(machine: &Machine) -> Command {
-    Command { timeout: LONG, ..etcdctl(machine, ["--command-timeout=5m", "defrag"]) }
+    Command { timeout: KUBEADM_TIMEOUT, ..run_etcdctl(machine, ["--command-timeout=5m", "defrag"]) }
 }
 
 /// Clears all alarms of etcd. If there is still no space, etcd raises them again.
 pub fn disarm_alarms(machine: &Machine) -> Command {
-    etcdctl(machine, ["alarm", "disarm"])
+    run_etcdctl(machine, ["alarm", "disarm"])
 }
 
 /// What [`print_status`] reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Databases {
+pub struct DatabaseStatus {
     /// The newest revision.
     pub revision: u64,
     /// Whether a member refuses writes because its database is full.
@@ -63,7 +66,7 @@ pub fn is_worth_defragmenting(size: u64, used: u64) -> bool {
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_status(stdout: &str) -> Result<Databases, NotUnderstood> {
+pub fn parse_status(stdout: &str) -> Result<DatabaseStatus, UnexpectedOutput> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Member {
@@ -82,9 +85,9 @@ pub fn parse_status(stdout: &str) -> Result<Databases, NotUnderstood> {
     struct Header {
         revision: u64,
     }
-    let members: Vec<Member> = super::json("etcdctl endpoint status", stdout)?;
+    let members: Vec<Member> = super::parse_json("etcdctl endpoint status", stdout)?;
     let all = || members.iter().map(|member| &member.status);
-    Ok(Databases {
+    Ok(DatabaseStatus {
         revision: all().map(|status| status.header.revision).max().unwrap_or_default(),
         is_full: all().any(|status| status.errors.iter().any(|error| error.contains("NOSPACE"))),
         is_fragmented: all().any(|status| is_worth_defragmenting(status.db_size, status.db_size_in_use)),
@@ -107,11 +110,11 @@ mod tests {
         let full =
             member(16_240_640, 14_442_496, r#","errors":["memberID:10276657743932975437 alarm:NOSPACE "]"#);
         let small = member(921_600, 917_504, "");
-        let expected = Databases { revision: 15, is_full: true, is_fragmented: false };
+        let expected = DatabaseStatus { revision: 15, is_full: true, is_fragmented: false };
         assert_eq!(of(&[full, small.clone()]), expected);
         let fragmented = member(16_240_640, 917_504, "");
         assert!(of(&[small.clone(), fragmented]).is_fragmented);
-        assert_eq!(of(&[small]), Databases { is_full: false, ..expected });
+        assert_eq!(of(&[small]), DatabaseStatus { is_full: false, ..expected });
         assert!(parse_status("{}").is_err());
     }
 }

@@ -28,14 +28,15 @@ const SNAPSHOT: u64 = 5;
 /// The end of the log in this file; `None` if it has no entry.
 pub fn find_log_end(file: &[u8]) -> Option<LogEnd> {
     let mut last = None;
-    for (kind, data) in records(file) {
+    for (kind, data) in read_records(file) {
         // An entry has its index in field 3, and a snapshot in field 1. Both have the term in field 2.
         let index = match kind {
-            ENTRY => number(data, 3),
-            SNAPSHOT => number(data, 1),
+            ENTRY => find_number_field(data, 3),
+            SNAPSHOT => find_number_field(data, 1),
             _ => continue,
         };
-        let end = Some(LogEnd { term: number(data, 2), index }).filter(|end| *end != LogEnd::default());
+        let end =
+            Some(LogEnd { term: find_number_field(data, 2), index }).filter(|end| *end != LogEnd::default());
         // An entry overwrites the later entries of an earlier term. A snapshot covers only the applied entries, so it may end
         // before the log does.
         last = if kind == ENTRY { end.or(last) } else { last.max(end) };
@@ -52,24 +53,30 @@ pub fn is_learner(files: impl IntoIterator<Item = Vec<u8>>) -> bool {
     const ADD_LEARNER: u64 = 3;
     let (mut own, mut committed, mut is_learner_from) = (0, 0, BTreeMap::new());
     for file in files {
-        for (kind, data) in records(&file) {
+        for (kind, data) in read_records(&file) {
             match kind {
-                METADATA => own = number(data, 1),
-                STATE => committed = committed.max(number(data, 3)),
-                SNAPSHOT if !bytes(data, 3).is_empty() => {
+                METADATA => own = find_number_field(data, 1),
+                STATE => committed = committed.max(find_number_field(data, 3)),
+                SNAPSHOT if !find_bytes_field(data, 3).is_empty() => {
                     let is_own =
                         |(field, value)| field == 2 && matches!(value, Value::Number(id) if id == own);
-                    is_learner_from.insert(number(data, 1), Fields(bytes(data, 3)).any(is_own));
-                    committed = committed.max(number(data, 1));
+                    is_learner_from
+                        .insert(find_number_field(data, 1), Fields(find_bytes_field(data, 3)).any(is_own));
+                    committed = committed.max(find_number_field(data, 1));
                 }
-                ENTRY if number(data, 1) == CONF_CHANGE && number(bytes(data, 4), 3) == own => {
-                    if let change @ (ADD_VOTER | ADD_LEARNER) = number(bytes(data, 4), 2) {
-                        is_learner_from.insert(number(data, 3), change == ADD_LEARNER);
+                ENTRY
+                    if find_number_field(data, 1) == CONF_CHANGE
+                        && find_number_field(find_bytes_field(data, 4), 3) == own =>
+                {
+                    if let change @ (ADD_VOTER | ADD_LEARNER) =
+                        find_number_field(find_bytes_field(data, 4), 2)
+                    {
+                        is_learner_from.insert(find_number_field(data, 3), change == ADD_LEARNER);
                     }
                 }
                 // A member whose log starts at index 1 has no vote until the log reaches the entry that adds the member as a
                 // voter.
-                ENTRY if number(data, 3) == 1 => drop(is_learner_from.insert(0, true)),
+                ENTRY if find_number_field(data, 3) == 1 => drop(is_learner_from.insert(0, true)),
                 _ => {}
             }
         }
@@ -79,7 +86,7 @@ pub fn is_learner(files: impl IntoIterator<Item = Vec<u8>>) -> bool {
 }
 
 /// The type and the data of each record in a file. An incomplete record at the end was never acknowledged, and is skipped.
-fn records(mut file: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+fn read_records(mut file: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     std::iter::from_fn(move || {
         let (length, rest) = file.split_first_chunk::<8>()?;
         let field = u64::from_le_bytes(*length);
@@ -88,12 +95,12 @@ fn records(mut file: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
         let padding = usize::try_from(if field >> 63 == 1 { (field >> 56) & 0x7 } else { 0 }).ok()?;
         let (frame, rest) = rest.split_at_checked(length.checked_add(padding)?)?;
         file = rest;
-        Some((number(&frame[..length], 1), bytes(&frame[..length], 3)))
+        Some((find_number_field(&frame[..length], 1), find_bytes_field(&frame[..length], 3)))
     })
 }
 
 /// A number in a protobuf message; zero if it is missing.
-fn number(message: &[u8], wanted: u64) -> u64 {
+fn find_number_field(message: &[u8], wanted: u64) -> u64 {
     let found = Fields(message).find_map(|(field, value)| match value {
         Value::Number(number) if field == wanted => Some(number),
         Value::Number(_) | Value::Bytes(_) => None,
@@ -102,7 +109,7 @@ fn number(message: &[u8], wanted: u64) -> u64 {
 }
 
 /// Bytes or a message in a protobuf message; empty if they are missing.
-fn bytes(message: &[u8], wanted: u64) -> &[u8] {
+fn find_bytes_field(message: &[u8], wanted: u64) -> &[u8] {
     let found = Fields(message).find_map(|(field, value)| match value {
         Value::Bytes(bytes) if field == wanted => Some(bytes),
         Value::Number(_) | Value::Bytes(_) => None,
@@ -122,11 +129,11 @@ impl<'a> Iterator for Fields<'a> {
     type Item = (u64, Value<'a>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let key = self.number()?;
+        let key = self.read_varint()?;
         let value = match key & 7 {
-            0 => Value::Number(self.number()?),
+            0 => Value::Number(self.read_varint()?),
             2 => {
-                let length = usize::try_from(self.number()?).ok()?;
+                let length = usize::try_from(self.read_varint()?).ok()?;
                 let (bytes, rest) = self.0.split_at_checked(length)?;
                 self.0 = rest;
                 Value::Bytes(bytes)
@@ -138,7 +145,7 @@ impl<'a> Iterator for Fields<'a> {
 }
 
 impl Fields<'_> {
-    fn number(&mut self) -> Option<u64> {
+    fn read_varint(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
             let (byte, rest) = self.0.split_first()?;

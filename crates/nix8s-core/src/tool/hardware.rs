@@ -35,18 +35,22 @@ pub const HEADER: &str = "# Written by `nix8s node hardware";
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Whether nix8s partitions the machine's disks.
-fn lays_out(machine: &Machine) -> bool {
+fn is_partitioned_by_nix8s(machine: &Machine) -> bool {
     machine.install && (machine.disks.main.is_some() || !machine.disks.custom.is_empty())
 }
 
 /// Asks the machine for its drivers: prints a NixOS module.
 pub fn scan_drivers(machine: &Machine) -> Command {
-    Command::on(machine, ["nixos-generate-config", "--show-hardware-config", "--no-filesystems"], TIMEOUT)
+    Command::on_machine(
+        machine,
+        ["nixos-generate-config", "--show-hardware-config", "--no-filesystems"],
+        TIMEOUT,
+    )
 }
 
 /// The script that prints a machine's mounts and boot loader. Each output line begins with the name of its source. lsblk nests the
 /// devices only if NAME is among the columns. GRUB records its installation in a state file in each of its directories.
-const AROUND: &str = r#"sed 's/^/fstab /' /etc/fstab
+const SCAN_MOUNTS_SCRIPT: &str = r#"sed 's/^/fstab /' /etc/fstab
 [ ! -f /etc/crypttab ] || sed 's/^/crypttab /' /etc/crypttab
 echo "disks $(lsblk --json --output NAME,PATH,TYPE,FSTYPE,UUID,MOUNTPOINTS | tr -d '\n')"
 zpool list -H -o name 2>/dev/null | sed 's/^/pool /'
@@ -67,7 +71,8 @@ esac
 
 /// Asks the machine for its mounts and its boot loader; `None` if nix8s decides both.
 pub fn scan_mounts_and_bootloader(machine: &Machine) -> Option<Command> {
-    (!lays_out(machine)).then(|| Command::on(machine, ["sh", "-c", AROUND], TIMEOUT))
+    (!is_partitioned_by_nix8s(machine))
+        .then(|| Command::on_machine(machine, ["sh", "-c", SCAN_MOUNTS_SCRIPT], TIMEOUT))
 }
 
 /// The hardware description of a machine.
@@ -97,8 +102,8 @@ pub fn render_hardware_file(
         let _ = writeln!(text, "{indent}{line}");
     }
     text.push_str("    )\n  ];\n");
-    let around = around.map(|around| Around::read(around, cluster.distribution.row().accepts_swap));
-    let (settings, undetermined) = around.map(|around| around.settings()).unwrap_or_default();
+    let around = around.map(|around| MountScan::parse(around, cluster.distribution.row().accepts_swap));
+    let (settings, undetermined) = around.map(|around| around.render_settings()).unwrap_or_default();
     for setting in settings {
         let _ = writeln!(text, "  {setting};");
     }
@@ -107,15 +112,15 @@ pub fn render_hardware_file(
 }
 
 /// A line of fstab(5).
-struct Entry {
+struct FstabEntry {
     device: String,
     place: String,
     kind: String,
     options: Vec<String>,
 }
 
-impl Entry {
-    fn read(line: &str) -> Option<Self> {
+impl FstabEntry {
+    fn parse(line: &str) -> Option<Self> {
         let words: Vec<String> =
             line.split_whitespace().map(|word| word.replace(r"\040", " ").replace(r"\011", "\t")).collect();
         let [device, place, kind, options, ..] = &words[..] else { return None };
@@ -129,22 +134,27 @@ impl Entry {
     }
 
     /// Renders the entry as a Nix attribute set: `keys`, followed by the mount options.
-    fn value(&self, keys: &[(&str, &str)]) -> String {
+    fn render_attributes(&self, keys: &[(&str, &str)]) -> String {
         let assignments = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quote_string(value)));
-        let options: Vec<&str> =
-            self.options.iter().map(String::as_str).filter(|option| !NOT_KEPT.contains(option)).collect();
-        let options = (!options.is_empty()).then(|| format!("options = {};", list(&options)));
-        let is_early = self.options.iter().any(|option| option == EARLY);
+        let options: Vec<&str> = self
+            .options
+            .iter()
+            .map(String::as_str)
+            .filter(|option| !DROPPED_MOUNT_OPTIONS.contains(option))
+            .collect();
+        let options = (!options.is_empty()).then(|| format!("options = {};", render_string_list(&options)));
+        let is_early = self.options.iter().any(|option| option == NEEDED_FOR_BOOT_OPTION);
         let early = is_early.then(|| "neededForBoot = true;".to_owned());
         format!("{{ {} }}", assignments.chain(options).chain(early).collect::<Vec<_>>().join(" "))
     }
 }
 
 /// The option in fstab(5) that corresponds to `neededForBoot`.
-const EARLY: &str = "x-initrd.mount";
+const NEEDED_FOR_BOOT_OPTION: &str = "x-initrd.mount";
 
 /// Options in fstab(5) that NixOS adds itself, and one that creates file systems.
-const NOT_KEPT: [&str; 4] = ["defaults", EARLY, "x-systemd.makefs", "X-mount.mkdir"];
+const DROPPED_MOUNT_OPTIONS: [&str; 4] =
+    ["defaults", NEEDED_FOR_BOOT_OPTION, "x-systemd.makefs", "X-mount.mkdir"];
 
 /// A block device, as lsblk(8) reports it.
 #[derive(Deserialize)]
@@ -161,17 +171,17 @@ struct Block {
 
 /// The layers between disks and file systems.
 #[derive(Default)]
-struct Between {
+struct DeviceLayers {
     /// LUKS: names, and the UUIDs of the encrypted devices.
     encrypted: BTreeMap<String, String>,
     has_lvm: bool,
     has_raid: bool,
 }
 
-impl Between {
+impl DeviceLayers {
     /// Records the LUKS, LVM and RAID layers below the wanted devices. Returns whether one of `blocks`, or a device on top of it,
     /// is wanted.
-    fn is_needed(
+    fn collect_layers(
         &mut self,
         blocks: &[Block],
         below: Option<&Block>,
@@ -179,7 +189,7 @@ impl Between {
     ) -> bool {
         let mut any = false;
         for block in blocks {
-            if !(self.is_needed(&block.children, Some(block), is_wanted) | is_wanted(block)) {
+            if !(self.collect_layers(&block.children, Some(block), is_wanted) | is_wanted(block)) {
                 continue;
             }
             any = true;
@@ -197,48 +207,49 @@ impl Between {
     }
 }
 
-fn all(blocks: &[Block]) -> Vec<&Block> {
-    blocks.iter().flat_map(|block| std::iter::once(block).chain(all(&block.children))).collect()
+fn flatten_blocks(blocks: &[Block]) -> Vec<&Block> {
+    blocks.iter().flat_map(|block| std::iter::once(block).chain(flatten_blocks(&block.children))).collect()
 }
 
-fn list<T: AsRef<str>>(words: &[T]) -> String {
+fn render_string_list<T: AsRef<str>>(words: &[T]) -> String {
     let words: Vec<String> = words.iter().map(|word| nix::quote_string(word.as_ref())).collect();
     format!("[ {} ]", words.join(" "))
 }
 
-/// The parsed output of [`AROUND`].
-struct Around<'t> {
+/// The parsed output of [`SCAN_MOUNTS_SCRIPT`].
+struct MountScan<'t> {
     lines: Vec<(&'t str, &'t str)>,
-    entries: Vec<Entry>,
+    entries: Vec<FstabEntry>,
 }
 
-impl<'t> Around<'t> {
-    fn read(text: &'t str, may_swap: bool) -> Self {
+impl<'t> MountScan<'t> {
+    fn parse(text: &'t str, may_swap: bool) -> Self {
         let lines: Vec<_> = text.lines().filter_map(|line| line.split_once(' ')).collect();
-        let entries = lines.iter().filter(|(is, _)| *is == "fstab").filter_map(|(_, line)| Entry::read(line));
+        let entries =
+            lines.iter().filter(|(is, _)| *is == "fstab").filter_map(|(_, line)| FstabEntry::parse(line));
         // With kubeadm the kubelet does not accept swap.
         let entries = entries.filter(|entry| may_swap || entry.kind != "swap").collect();
         Self { lines, entries }
     }
 
-    fn all(&self, what: &str) -> Vec<&'t str> {
+    fn list_values(&self, what: &str) -> Vec<&'t str> {
         self.lines.iter().filter(|(is, _)| *is == what).map(|(_, value)| *value).collect()
     }
 
     /// Finds the layers below the mounted file systems; `None` if the machine did not report its block devices.
-    fn find_device_layers(&self) -> Option<Between> {
+    fn find_device_layers(&self) -> Option<DeviceLayers> {
         #[derive(Deserialize)]
         struct Disks {
             blockdevices: Vec<Block>,
         }
-        let Disks { blockdevices } = serde_json::from_str(&self.all("disks").concat()).ok()?;
-        let mut between = Between::default();
+        let Disks { blockdevices } = serde_json::from_str(&self.list_values("disks").concat()).ok()?;
+        let mut between = DeviceLayers::default();
         let is_managed = |place: &String| {
             let is_swap = place == "[SWAP]";
             self.entries.iter().any(|entry| entry.place == *place || (is_swap && entry.kind == "swap"))
         };
         // All devices of a file system share its UUID, but only one device is listed as mounted.
-        let mounted: BTreeSet<&String> = all(&blockdevices)
+        let mounted: BTreeSet<&String> = flatten_blocks(&blockdevices)
             .into_iter()
             .filter(|block| block.mountpoints.iter().flatten().any(is_managed))
             .filter_map(|block| block.uuid.as_ref())
@@ -247,12 +258,12 @@ impl<'t> Around<'t> {
             block.uuid.as_ref().is_some_and(|uuid| mounted.contains(uuid))
                 || block.fstype.as_deref() == Some("zfs_member")
         };
-        between.is_needed(&blockdevices, None, &is_wanted);
+        between.collect_layers(&blockdevices, None, &is_wanted);
         Some(between)
     }
 
     /// Options that `nixos-generate-config` leaves to the user, or derives from the current mounts.
-    fn settings(&self) -> (Vec<String>, Vec<(&'static str, &'static str)>) {
+    fn render_settings(&self) -> (Vec<String>, Vec<(&'static str, &'static str)>) {
         let mut settings = Vec::new();
         let mut undetermined = Vec::new();
 
@@ -260,9 +271,9 @@ impl<'t> Around<'t> {
         if between.is_none() {
             undetermined.push(("the devices below its file systems", "boot.initrd"));
         }
-        let Between { mut encrypted, has_lvm, has_raid } = between.unwrap_or_default();
+        let DeviceLayers { mut encrypted, has_lvm, has_raid } = between.unwrap_or_default();
         // The keys of devices that are opened after the initrd are on the machine.
-        let late = self.all("crypttab");
+        let late = self.list_values("crypttab");
         encrypted.retain(|name, _| !late.iter().any(|line| line.split_whitespace().next() == Some(name)));
         if !late.is_empty() {
             let text = late.iter().map(|line| format!("{line}\n")).collect::<String>();
@@ -284,12 +295,12 @@ impl<'t> Around<'t> {
         }
 
         for entry in self.entries.iter().filter(|entry| entry.kind != "swap") {
-            let value = entry.value(&[("device", &entry.device), ("fsType", &entry.kind)]);
+            let value = entry.render_attributes(&[("device", &entry.device), ("fsType", &entry.kind)]);
             settings.push(format!("fileSystems.{} = {value}", nix::quote_string(&entry.place)));
         }
         // Swap that is encrypted with a new key at each boot is on a device that only its own settings
         // create.
-        let (new_key, swap): (Vec<&Entry>, Vec<&Entry>) = self
+        let (new_key, swap): (Vec<&FstabEntry>, Vec<&FstabEntry>) = self
             .entries
             .iter()
             .filter(|entry| entry.kind == "swap")
@@ -299,15 +310,15 @@ impl<'t> Around<'t> {
         }
         if !swap.is_empty() {
             let swap: Vec<String> =
-                swap.iter().map(|entry| entry.value(&[("device", &entry.device)])).collect();
+                swap.iter().map(|entry| entry.render_attributes(&[("device", &entry.device)])).collect();
             settings.push(format!("swapDevices = [ {} ]", swap.join(" ")));
         }
 
-        let pools = self.all("pool");
+        let pools = self.list_values("pool");
         if !pools.is_empty() {
             settings.push("boot.supportedFilesystems = [ \"zfs\" ]".to_owned());
         }
-        if let (false, Some(id)) = (pools.is_empty(), self.all("host-id").first()) {
+        if let (false, Some(id)) = (pools.is_empty(), self.list_values("host-id").first()) {
             // A machine imports a pool only if it has the pool's host id.
             settings.push(format!("networking.hostId = {}", nix::quote_string(id)));
         }
@@ -318,10 +329,10 @@ impl<'t> Around<'t> {
         };
         let others: Vec<&str> = pools.iter().copied().filter(|pool| !is_named(pool)).collect();
         if !others.is_empty() {
-            settings.push(format!("boot.zfs.extraPools = {}", list(&others)));
+            settings.push(format!("boot.zfs.extraPools = {}", render_string_list(&others)));
         }
 
-        let loader = self.loader();
+        let loader = self.render_boot_loader();
         if loader.is_empty() {
             undetermined.push(("its boot loader", "boot.loader"));
         }
@@ -330,8 +341,8 @@ impl<'t> Around<'t> {
     }
 
     /// The boot loader's settings; empty if the boot loader is neither systemd-boot nor GRUB.
-    fn loader(&self) -> Vec<String> {
-        let places = self.all("systemd-boot").first().and_then(|places| places.split_once(' '));
+    fn render_boot_loader(&self) -> Vec<String> {
+        let places = self.list_values("systemd-boot").first().and_then(|places| places.split_once(' '));
         if let Some((esp, boot)) = places.filter(|(esp, boot)| !esp.is_empty() && !boot.is_empty()) {
             let mut settings = vec!["boot.loader.systemd-boot.enable = true".to_owned()];
             if esp != "/boot" {
@@ -347,12 +358,12 @@ impl<'t> Around<'t> {
         }
         let mut starts_by_uefi = false;
         let mut places = Vec::new();
-        for line in self.all("grub") {
+        for line in self.list_values("grub") {
             let [path, efi, devices, esp, ..] = line.split('|').collect::<Vec<_>>()[..] else { continue };
             let mut place = format!(
                 "path = {}; devices = {};",
                 nix::quote_string(path),
-                list(&devices.split(',').collect::<Vec<_>>())
+                render_string_list(&devices.split(',').collect::<Vec<_>>())
             );
             if efi != "no" {
                 starts_by_uefi = true;
@@ -364,13 +375,13 @@ impl<'t> Around<'t> {
             return Vec::new();
         }
         let mut settings = vec![format!("boot.loader.grub.mirroredBoots = [ {} ]", places.join(" "))];
-        if !self.all("cryptodisk").is_empty() {
+        if !self.list_values("cryptodisk").is_empty() {
             settings.push("boot.loader.grub.enableCryptodisk = true".to_owned());
         }
         if starts_by_uefi {
             settings.push("boot.loader.grub.efiSupport = true".to_owned());
             // Otherwise the firmware starts the boot loader at the default path.
-            if !self.all("folder").iter().any(|directory| directory.starts_with("NixOS")) {
+            if !self.list_values("folder").iter().any(|directory| directory.starts_with("NixOS")) {
                 settings.push("boot.loader.grub.efiInstallAsRemovable = true".to_owned());
             }
         }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::Command;
 use super::FILES;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use super::objects::ChartInput;
 use crate::model::Chart;
 use crate::model::Version;
@@ -19,7 +19,7 @@ use crate::redacted::Redacted;
 use crate::secret::delivery::File;
 
 /// Charts are small, but the connection may be slow.
-const FETCH: Duration = Duration::from_secs(300);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The source of a chart that has to be downloaded.
 pub enum Remote<'c> {
@@ -36,7 +36,7 @@ pub enum Remote<'c> {
 
 impl<'c> Remote<'c> {
     /// The source of a chart; `None` if the chart is on this computer.
-    pub fn of(chart: &'c Chart) -> Option<Self> {
+    pub fn for_chart(chart: &'c Chart) -> Option<Self> {
         match (&chart.repository, chart.chart.split_once('/')) {
             (Some(url), Some((_, name))) if url.starts_with("oci://") => {
                 Some(Self::Address(format!("{}/{name}", url.trim_end_matches('/'))))
@@ -55,7 +55,7 @@ pub fn pull_chart(remote: &Remote<'_>, version: &str, into: &str) -> Command {
         Remote::Address(address) => vec!["helm", "pull", address],
     };
     argv.extend(["--version", version, "--destination", into]);
-    Command::here(argv, FETCH)
+    Command::local(argv, DOWNLOAD_TIMEOUT)
 }
 
 /// Splits a URL into the URL without its login, and the decoded user name and password.
@@ -87,7 +87,7 @@ pub fn pull_from_private_repository(
         }
         _ => json!({ "name": "private", "url": url.expose() }),
     };
-    let update = Command::here(["helm", "repo", "update"], FETCH);
+    let update = Command::local(["helm", "repo", "update"], DOWNLOAD_TIMEOUT);
     [update, pull_chart(&Remote::Address(format!("private/{name}")), version, into)].map(|mut command| {
         command.argv.extend([
             format!("--repository-config={FILES}/repositories.yaml"),
@@ -129,7 +129,7 @@ pub fn render_chart_offline(
     let mut argv = vec!["helm", "template", &chart.release, &input.path, "--namespace", namespace];
     argv.extend(["--kube-version", &version]);
     argv.extend(chart.api_versions.iter().flat_map(|api| ["--api-versions", api]));
-    pass_values(Command::here(argv, SHORT), input)
+    pass_values(Command::local(argv, SHORT_TIMEOUT), input)
 }
 
 /// Makes [`render_chart_offline`] print the content of `crds/` before the other objects.
@@ -140,7 +140,7 @@ pub fn include_crds(mut command: Command) -> Command {
 
 /// Prints a part of a chart without rendering the chart: `chart` or `crds`.
 pub fn show_part(part: &str, input: &ChartInput) -> Command {
-    Command::here(["helm", "show", part, &input.path], SHORT)
+    Command::local(["helm", "show", part, &input.path], SHORT_TIMEOUT)
 }
 
 /// Values may be secret, so they are passed on standard input.
@@ -148,7 +148,7 @@ fn pass_values(mut command: Command, input: &ChartInput) -> Command {
     for source in input.values_file.as_deref().into_iter().chain(["-"]) {
         command.argv.extend(["--values", source].map(str::to_owned));
     }
-    command.reading(input.values.to_string())
+    command.with_stdin(input.values.to_string())
 }
 
 #[cfg(test)]
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn the_source_of_a_chart_is_recognised() {
         let argv = |chart: Chart| {
-            let remote = Remote::of(&chart)?;
+            let remote = Remote::for_chart(&chart)?;
             Some(pull_chart(&remote, "1.2.3", "/cache").argv.join(" "))
         };
         let rest = "--version 1.2.3 --destination /cache";

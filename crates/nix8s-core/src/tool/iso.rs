@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Command;
-use super::nix::FLAKES;
+use super::nix::ENABLE_FLAKES;
 use super::nix::quote_string;
 use crate::digest;
 use crate::model::Machine;
@@ -24,7 +24,10 @@ pub fn format_configuration_name(cluster: &str, machine: Option<&Machine>) -> St
 pub fn build_image(flake: &str, configuration: &str, link: &str) -> Command {
     let attribute = format!("{flake}#nixosConfigurations.\"{configuration}\".config.system.build.isoImage");
     let build = ["--out-link", link, "--print-out-paths", &attribute];
-    Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(build),
+        Duration::from_secs(4 * 3600),
+    )
 }
 
 /// The `flake.nix` of the generic image, next to the Nix files of nix8s. It has the inputs of a project, so a project's lock file fits.
@@ -52,16 +55,16 @@ pub fn render_generic_flake(nixpkgs: &str, system: &str, keys: &[String]) -> Str
 }
 
 /// The offset of the label in an ISO 9660 image (ECMA-119, section 8.4).
-pub const HEADER: usize = 32_808;
+pub const LABEL_OFFSET: usize = 32_808;
 
 /// The length of a label.
-const LABEL: usize = 32;
+const LABEL_LENGTH: usize = 32;
 
 /// The label of the image of a machine or a cluster, as `nix/provisioners/iso.nix` sets it. Long names tend to differ at the end,
 /// so the end is replaced by a digest instead of being cut off.
-fn label(whose: &str) -> String {
+fn format_label(whose: &str) -> String {
     let mut name = format!("nix8s-{whose}");
-    if name.len() > LABEL {
+    if name.len() > LABEL_LENGTH {
         name = format!("{name:.23}-{:.8}", digest::sha256(name.as_bytes()));
     }
     name.to_ascii_uppercase()
@@ -73,14 +76,15 @@ fn label(whose: &str) -> String {
 /// If the file is not an ISO image, or has a different label.
 pub fn ensure_image_belongs_to(begin: &[u8], whose: &str) -> Result<(), String> {
     let marked = begin.get(32_769..32_774).is_some_and(|mark| mark == b"CD001");
-    let found = begin.get(HEADER..HEADER + LABEL).filter(|_| marked);
+    let found = begin.get(LABEL_OFFSET..LABEL_OFFSET + LABEL_LENGTH).filter(|_| marked);
     let found = found.ok_or_else(|| "the file is not an ISO image".to_owned())?;
     let found = String::from_utf8_lossy(found).trim_end_matches([' ', '\0']).to_owned();
-    match found == label(whose) {
+    match found == format_label(whose) {
         true => Ok(()),
-        false => {
-            Err(format!("the image has the label {found}, but the label of {whose} is {}", label(whose)))
-        }
+        false => Err(format!(
+            "the image has the label {found}, but the label of {whose} is {}",
+            format_label(whose)
+        )),
     }
 }
 
@@ -91,7 +95,7 @@ mod tests {
     #[test]
     fn an_image_is_for_the_machine_on_its_label() {
         let image = |label: &str| {
-            let mut bytes = vec![0; HEADER];
+            let mut bytes = vec![0; LABEL_OFFSET];
             bytes[32_769..32_774].copy_from_slice(b"CD001");
             bytes.extend(format!("{label:32}").bytes());
             bytes

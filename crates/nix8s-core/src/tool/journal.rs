@@ -1,7 +1,7 @@
 //! journalctl(1): the latest log lines of Kubernetes and nix8s on a machine.
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use crate::model::Machine;
 
 /// The number of lines: enough to show what led to a failure, without last week's log.
@@ -15,7 +15,7 @@ const UNITS: [&str; 6] =
 pub fn tail(machine: &Machine) -> Command {
     let argv = ["journalctl", "--no-pager", "--quiet", "--output", "short-iso", "--lines", LINES];
     let units = UNITS.iter().flat_map(|unit| ["--unit", *unit]);
-    Command::on(machine, argv.into_iter().chain(units), SHORT)
+    Command::on_machine(machine, argv.into_iter().chain(units), SHORT_TIMEOUT)
 }
 
 /// Requests the log lines that show why k3s or k0s does not join, for [`find_join_error`]: they retry forever, with
@@ -31,23 +31,23 @@ pub fn read_join_log(machine: &Machine) -> Command {
         "--unit=k3s.service",
         "--unit=k0s.service",
     ];
-    Command::on(machine, argv, SHORT)
+    Command::on_machine(machine, argv, SHORT_TIMEOUT)
 }
 
 /// The message that k3s on a worker logs, at level info, as long as the cluster refuses its token.
 pub const NOT_AUTHORIZED: &str = "not authorized";
 
 /// The prefix of the last message of k0s before it exits.
-const ENDS_WITH: &str = "Error: ";
+const K0S_FATAL_PREFIX: &str = "Error: ";
 
 /// The last reason why a machine has not joined. k3s logs with logrus: either it exited with `level=fatal
 /// msg="…"`, or it was refused.
 pub fn find_join_error(journal: &str) -> Option<String> {
     let is_reason = |line: &&str| {
-        line.contains("level=fatal") || line.contains(NOT_AUTHORIZED) || line.starts_with(ENDS_WITH)
+        line.contains("level=fatal") || line.contains(NOT_AUTHORIZED) || line.starts_with(K0S_FATAL_PREFIX)
     };
     let line = journal.lines().rev().find(is_reason)?;
-    let message = line.strip_prefix(ENDS_WITH).or_else(|| Some(line.split_once("msg=")?.1))?;
+    let message = line.strip_prefix(K0S_FATAL_PREFIX).or_else(|| Some(line.split_once("msg=")?.1))?;
     let quoted = message.strip_prefix('"').and_then(|message| message.strip_suffix('"'));
     Some(quoted.unwrap_or(message).replace("\\\"", "\"").chars().take(300).collect())
 }

@@ -1,7 +1,7 @@
 //! k0s: its unit waits until nix8s lets the machine initialise or join the cluster.
 
 use super::Command;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::transient;
 use crate::model::Machine;
@@ -17,53 +17,58 @@ pub const TOKEN_FILE: &str = "/run/nix8s/k0s-token";
 
 /// Makes the first control plane initialise the cluster.
 pub fn init_cluster(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "k0s", "begin"], super::SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "begin"], super::SHORT_TIMEOUT)
 }
 
 /// Makes a machine join. The token is passed on stdin, so that it does not appear in the process list.
 pub fn join_cluster(machine: &Machine, token: Redacted) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "k0s", "join"], super::SHORT).reading(token)
+    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "join"], super::SHORT_TIMEOUT).with_stdin(token)
 }
 
 /// Writes the role file of a machine that is already a member, because k0s in the machine's next system also waits for that file.
 pub fn write_member_role(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "k0s", "stay"], super::SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "stay"], super::SHORT_TIMEOUT)
 }
 
 /// Creates a token that is valid for ten minutes, and prints it.
-pub fn make_token(via: &Machine, role: Role) -> Command {
+pub fn create_token(via: &Machine, role: Role) -> Command {
     let role = match role {
         Role::ControlPlane => "controller",
         Role::Worker | Role::None => "worker",
     };
-    Command::on(via, ["k0s", "token", "create", "--role", role, "--expiry", "10m"], super::SHORT)
+    Command::on_machine(
+        via,
+        ["k0s", "token", "create", "--role", role, "--expiry", "10m"],
+        super::SHORT_TIMEOUT,
+    )
 }
 
-/// Reads what [`make_token`] printed.
+/// Reads what [`create_token`] printed.
 ///
 /// # Errors
 /// If the output is not a token, which is compressed and in Base64 (pkg/token/joinencode.go). The error does not quote the output.
-pub fn parse_token(stdout: &str) -> Result<Redacted, NotUnderstood> {
+pub fn parse_token(stdout: &str) -> Result<Redacted, UnexpectedOutput> {
     let token = stdout.trim();
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"+/=".contains(&b);
     if token.starts_with("H4sI") && token.bytes().all(is_plain) {
         Ok(Redacted::new(token))
     } else {
-        Err(NotUnderstood { program: "k0s token create", why: "the output is not a token".to_owned() })
+        Err(UnexpectedOutput { program: "k0s token create", why: "the output is not a token".to_owned() })
     }
 }
 
 /// Restarts k0s. A control plane renews all its certificates whenever it starts
 /// (cmd/controller/certificates.go).
 pub fn restart(machine: &Machine) -> Command {
-    Command::on(machine, ["systemctl", "restart", "k0s.service"], super::RESTART)
+    Command::on_machine(machine, ["systemctl", "restart", "k0s.service"], super::RESTART_TIMEOUT)
 }
 
 /// Restarts k0s so that its kubelet gets new certificates. A worker needs a join token for that, whereas a control plane has its
 /// own keys.
-pub fn log_in_again(machine: &Machine, token: Option<Redacted>) -> Command {
-    let command = Command::on(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART);
-    command.reading(token.unwrap_or_else(|| Redacted::new("")))
+pub fn renew_kubelet_certificates(machine: &Machine, token: Option<Redacted>) -> Command {
+    let command =
+        Command::on_machine(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART_TIMEOUT);
+    command.with_stdin(token.unwrap_or_else(|| Redacted::new("")))
 }
 
 /// Prints the CA certificate that a machine uses: from a file on a control plane, and from the kubeconfig on a worker.
@@ -74,30 +79,30 @@ pub fn print_authorities(machine: &Machine) -> Command {
             "sed -n 's/.*certificate-authority-data: //p' /var/lib/k0s/kubelet.conf | base64 -d"
         }
     };
-    Command::on(machine, ["sh", "-c", script], super::SHORT)
+    Command::on_machine(machine, ["sh", "-c", script], super::SHORT_TIMEOUT)
 }
 
 /// The file in which control planes keep the next CAs and their keys, until every machine uses these CAs.
 pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/k0s-authorities.json";
 
 /// Generates new CAs, and prints them.
-pub fn make_authorities(via: &Machine) -> Command {
-    Command::on(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT)
+pub fn create_authorities(via: &Machine) -> Command {
+    Command::on_machine(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT_TIMEOUT)
 }
 
 /// Stops k0s on a control plane, and puts [`NEXT_AUTHORITIES`] in place.
 pub fn install_authorities(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
+    Command::on_machine(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART_TIMEOUT)
 }
 
 /// Starts k0s, waits for the start, and fails if the API server rejects the kubelet. The Node's status cannot show
 /// that, because the Node would still look Ready for a while.
 pub fn verify_kubelet_login(machine: &Machine) -> Command {
-    Command::on(machine, ["sh", "-c", LOGS_IN], super::RESTART)
+    Command::on_machine(machine, ["sh", "-c", VERIFY_LOGIN_SCRIPT], super::RESTART_TIMEOUT)
 }
 
 /// The script of [`verify_kubelet_login`].
-pub const LOGS_IN: &str =
+pub const VERIFY_LOGIN_SCRIPT: &str =
     "systemctl start k0s.service && k0s kubectl --kubeconfig=/var/lib/k0s/kubelet.conf auth whoami";
 
 /// Known error messages of k0s.

@@ -24,7 +24,7 @@ pub fn join_cluster(machine: &Machine, server: &str) -> Command {
 /// Removes the labels from the role file. k3s sets them on the Node again at every start (pkg/agent/run.go, updateMutableLabels),
 /// which would bring back labels that the user has changed or removed since.
 pub fn forget_labels(machine: &Machine) -> Command {
-    Command::on(machine, ["sh", "-c", FORGET_LABELS, ROLE_FILE], super::SHORT)
+    Command::on_machine(machine, ["sh", "-c", FORGET_LABELS, ROLE_FILE], super::SHORT_TIMEOUT)
 }
 
 /// The script of [`forget_labels`].
@@ -67,12 +67,12 @@ pub fn write_member_role(machine: &Machine, server: Option<&str>) -> Command {
 
 /// Restarts k3s. The unit of a server has `Type=notify`: systemctl waits until it has started.
 pub fn restart(machine: &Machine) -> Command {
-    Command::on(machine, ["systemctl", "restart", "k3s.service"], super::RESTART)
+    Command::on_machine(machine, ["systemctl", "restart", "k3s.service"], super::RESTART_TIMEOUT)
 }
 
 /// Renews all certificates of k3s. By itself, k3s renews at a start only those that expire within 90 days.
 pub fn renew_certificates(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "k3s-renew"], super::RESTART)
+    Command::on_machine(machine, ["nix8s", "on-node", "k3s-renew"], super::RESTART_TIMEOUT)
 }
 
 /// Changes the certificate authorities, which every k3s in the cluster loads when it starts.
@@ -81,12 +81,16 @@ pub fn change_authorities(machine: &Machine, goal: Goal) -> Command {
         Goal::New => None,
         Goal::NewAlone => Some("--alone"),
     };
-    Command::on(machine, ["nix8s", "on-node", "k3s-authorities"].into_iter().chain(more), super::SHORT)
+    Command::on_machine(
+        machine,
+        ["nix8s", "on-node", "k3s-authorities"].into_iter().chain(more),
+        super::SHORT_TIMEOUT,
+    )
 }
 
 /// Prints the CA certificates that k3s on this machine loaded when it started.
 pub fn print_authorities(machine: &Machine) -> Command {
-    Command::on(machine, ["cat", "/var/lib/rancher/k3s/agent/server-ca.crt"], super::SHORT)
+    Command::on_machine(machine, ["cat", "/var/lib/rancher/k3s/agent/server-ca.crt"], super::SHORT_TIMEOUT)
 }
 
 /// The base URL for requests that servers make with their token. The address is one that the server's
@@ -98,10 +102,10 @@ const SUPERVISOR: &str = "https://127.0.0.1:6443/v1-k3s";
 /// token as an argument, which every user on the machine could read. The output is the HTTP status; the
 /// server's message is in stderr.
 pub fn rotate_token(machine: &Machine, before: &Redacted, now: &Redacted) -> Command {
-    ask(machine, before, &put(now))
+    send_token_request(machine, before, &render_put_options(now))
 }
 
-fn put(now: &Redacted) -> String {
+fn render_put_options(now: &Redacted) -> String {
     let body = serde_json::json!({ "newToken": extract_password(now) }).to_string();
     format!("request = \"PUT\"\ndata = {}\n", curl::quote_value(&body))
 }
@@ -111,7 +115,7 @@ fn put(now: &Redacted) -> String {
 /// example, needs `k3s:agent`. The request is a GET instead of a PUT, which k3s refuses only after it has
 /// accepted the token.
 pub fn test_token(machine: &Machine, token: &Redacted) -> Command {
-    ask(machine, token, "")
+    send_token_request(machine, token, "")
 }
 
 /// Interprets the HTTP status that [`test_token`] printed; `None` if it is unknown. k3s before the
@@ -124,12 +128,13 @@ pub fn is_accepted(status: &str) -> Option<bool> {
     }
 }
 
-fn ask(machine: &Machine, token: &Redacted, more: &str) -> Command {
+fn send_token_request(machine: &Machine, token: &Redacted, more: &str) -> Command {
     // The whole request is in the configuration that curl reads from standard input.
-    Command::on(machine, ["curl", "--config", "-"], super::SHORT).reading(request(token, more))
+    Command::on_machine(machine, ["curl", "--config", "-"], super::SHORT_TIMEOUT)
+        .with_stdin(render_token_request(token, more))
 }
 
-fn request(token: &Redacted, more: &str) -> String {
+fn render_token_request(token: &Redacted, more: &str) -> String {
     let user = curl::quote_value(&format!("server:{}", extract_password(token)));
     format!(
         "url = \"{SUPERVISOR}/token\"\nuser = {user}\ncacert = \"/var/lib/rancher/k3s/server/tls/server-ca.crt\"\n\
@@ -157,19 +162,19 @@ for file in /var/lib/nix8s/secrets/token /var/lib/nix8s/secrets/agent-token; do
   if [ -e "$file" ] && [ "$(stat -c %Y "$file")" -ge "$began" ]; then echo yes; exit; fi
 done
 echo no"#;
-    Command::on(machine, ["sh", "-c", SCRIPT], super::SHORT)
+    Command::on_machine(machine, ["sh", "-c", SCRIPT], super::SHORT_TIMEOUT)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::input::At;
+    use crate::input::DocumentPart;
     use crate::input::Source;
 
     #[test]
     fn curl_reads_every_token_as_it_is() {
         let (before, now) = (Redacted::new("K10abc::server:old\"\\"), Redacted::new("new\"\n!"));
-        insta::assert_snapshot!(request(&before, &put(&now)), @r#"
+        insta::assert_snapshot!(render_token_request(&before, &render_put_options(&now)), @r#"
         url = "https://127.0.0.1:6443/v1-k3s/token"
         user = "server:old\"\\"
         cacert = "/var/lib/rancher/k3s/server/tls/server-ca.crt"
@@ -194,7 +199,7 @@ mod tests {
         let text = "nodes: { m: { install: { disk: /dev/sda } } }
 clusters: { prod: { version: '1.34', members: { cp1: { node: m, role: control-plane, ip: 10.0.0.1 } } } }
 provisioning: { nixos-anywhere: {} }";
-        let source = Source { name: "x".to_owned(), at: At::Document, bytes: text.into() };
+        let source = Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into() };
         let fleet = crate::input::load(&[source]).fleet.unwrap();
         let machine = fleet.clusters.values().next().unwrap().machines.values().next().unwrap();
         assert!(restart(machine).timeout.as_secs() >= minutes * 60 + 90);
@@ -205,7 +210,7 @@ provisioning: { nixos-anywhere: {} }";
     /// pkg/server/handlers/router.go and token.go).
     #[test]
     fn a_token_is_tested_with_a_request_that_its_role_may_make() {
-        insta::assert_snapshot!(request(&Redacted::new("new"), ""), @r#"
+        insta::assert_snapshot!(render_token_request(&Redacted::new("new"), ""), @r#"
         url = "https://127.0.0.1:6443/v1-k3s/token"
         user = "server:new"
         cacert = "/var/lib/rancher/k3s/server/tls/server-ca.crt"

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Command;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
@@ -16,7 +16,7 @@ use crate::model::Version;
 use crate::redacted::Redacted;
 
 /// Long enough to pull images over a slow connection.
-pub(super) const LONG: Duration = Duration::from_secs(900);
+pub(super) const KUBEADM_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// The systemd unit in which kubeadm changes a machine: only one runs at a time, and it finishes even if the
 /// connection is lost. Its output is in the journal of this unit.
@@ -29,7 +29,7 @@ pub const BUSY: &str = "another kubeadm still runs on this machine";
 /// kubeadm creates, so a flag keeps kubeadm from printing the token.
 pub fn init(machine: &Machine) -> Command {
     let words = ["init", "--config", "/etc/kubernetes/kubeadm.yaml", "--skip-token-print"];
-    Command::on(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), LONG)
+    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), KUBEADM_TIMEOUT)
 }
 
 /// The API server's EncryptionConfiguration on control planes. `nix/distributions/kubeadm/configuration.nix` has the same path.
@@ -37,25 +37,25 @@ pub const ENCRYPTION_FILE: &str = "/var/lib/nix8s/encryption/config.json";
 
 /// Creates the key that encrypts Secrets on the first control plane. Other control planes get a copy when they join.
 pub fn create_encryption_key(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "kubeadm-encryption-key"], super::SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-encryption-key"], super::SHORT_TIMEOUT)
 }
 
 /// Prints a file of the user's certificate authority on this computer.
 pub fn read_authority_file(path: &str) -> Command {
-    Command::here(["head", "-c", "1048576", "--", path], super::SHORT)
+    Command::local(["head", "-c", "1048576", "--", path], super::SHORT_TIMEOUT)
 }
 
 /// Gives the first control plane the CA certificate and key that `kubeadm init` uses instead of generating a CA.
 pub fn put_authority(machine: &Machine, pair: &[Redacted]) -> Command {
     let pair: serde_json::Value = pair.iter().map(Redacted::expose).collect();
-    Command::on(machine, ["nix8s", "on-node", "kubeadm-own-authority"], super::SHORT)
-        .reading(pair.to_string())
+    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-own-authority"], super::SHORT_TIMEOUT)
+        .with_stdin(pair.to_string())
 }
 
 /// Uploads the control plane certificates, encrypted with a new key, and prints that key as the last line. The upload expires
 /// after 2 h.
 pub fn upload_certs(via: &Machine) -> Command {
-    Command::on(via, ["sh", "-c", UPLOAD_CERTS], LONG)
+    Command::on_machine(via, ["sh", "-c", UPLOAD_CERTS], KUBEADM_TIMEOUT)
 }
 
 /// The script of [`upload_certs`]. An interrupted `nix8s recover` may have left `--force-new-cluster` in etcd's
@@ -70,28 +70,32 @@ exec kubeadm init phase upload-certs --upload-certs"#;
 ///
 /// # Errors
 /// If the last line is not 64 hexadecimal digits.
-pub fn parse_certificate_key(stdout: &str) -> Result<String, NotUnderstood> {
+pub fn parse_certificate_key(stdout: &str) -> Result<String, UnexpectedOutput> {
     let key = stdout.lines().last().unwrap_or_default().trim();
     if key.len() == 64 && key.bytes().all(|b| b.is_ascii_hexdigit()) {
         Ok(key.to_owned())
     } else {
         let why = "the last line is not a certificate key".to_owned();
-        Err(NotUnderstood { program: "kubeadm init phase upload-certs", why })
+        Err(UnexpectedOutput { program: "kubeadm init phase upload-certs", why })
     }
 }
 
 /// Creates a bootstrap token that is valid for ten minutes, and prints the whole join command.
-pub fn make_token(via: &Machine) -> Command {
-    Command::on(via, ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"], super::SHORT)
+pub fn create_token(via: &Machine) -> Command {
+    Command::on_machine(
+        via,
+        ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"],
+        super::SHORT_TIMEOUT,
+    )
 }
 
-/// Reads the join command that [`make_token`] printed: the arguments after `kubeadm join`.
+/// Reads the join command that [`create_token`] printed: the arguments after `kubeadm join`.
 ///
 /// # Errors
 /// If the output has no join command.
-pub fn parse_join_arguments(stdout: &str) -> Result<Vec<String>, NotUnderstood> {
+pub fn parse_join_arguments(stdout: &str) -> Result<Vec<String>, UnexpectedOutput> {
     let line = stdout.lines().find_map(|l| l.trim().strip_prefix("kubeadm join "));
-    let line = line.ok_or_else(|| NotUnderstood {
+    let line = line.ok_or_else(|| UnexpectedOutput {
         program: "kubeadm token create",
         why: "there is no line that begins with kubeadm join".to_owned(),
     })?;
@@ -116,7 +120,8 @@ pub fn join(
     if !labels.is_empty() {
         arguments.extend(["--node-labels".to_owned(), labels.join(",")]);
     }
-    Command::on(machine, ["nix8s", "on-node", "kubeadm-join"], LONG).reading(arguments.join("\n"))
+    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-join"], KUBEADM_TIMEOUT)
+        .with_stdin(arguments.join("\n"))
 }
 
 /// The arguments of [`join`] as a JoinConfiguration (kubeadm.k8s.io/v1beta4, or the version in `base`; JSON
@@ -124,8 +129,8 @@ pub fn join(
 ///
 /// # Errors
 /// If the arguments are not those of `kubeadm join`, or the base is not JSON.
-pub fn render_join_configuration(arguments: &[&str], base: Option<&str>) -> Result<String, NotUnderstood> {
-    let wrong = |why: &str| NotUnderstood { program: "kubeadm token create", why: why.to_owned() };
+pub fn render_join_configuration(arguments: &[&str], base: Option<&str>) -> Result<String, UnexpectedOutput> {
+    let wrong = |why: &str| UnexpectedOutput { program: "kubeadm token create", why: why.to_owned() };
     let (mut endpoint, mut token, mut hashes, mut key, mut control_plane) =
         (None, None, Vec::new(), None, false);
     let (mut rest, mut labels) = (arguments.iter(), None);
@@ -149,7 +154,7 @@ pub fn render_join_configuration(arguments: &[&str], base: Option<&str>) -> Resu
     let mut configuration = match base {
         Some(text) => {
             serde_json::from_str::<serde_json::Map<String, serde_json::Value>>(text).map_err(|error| {
-                NotUnderstood { program: "the machine's join configuration", why: error.to_string() }
+                UnexpectedOutput { program: "the machine's join configuration", why: error.to_string() }
             })?
         }
         None => serde_json::Map::new(),
@@ -196,13 +201,13 @@ pub fn upgrade(machine: &Machine, system: &StorePath, version: &Version, apply: 
     let version = version.to_string();
     let words: &[&str] = if apply { &["upgrade", "apply", "--yes", &version] } else { &["upgrade", "node"] };
     let program = ["nix8s", "on-node", "kubeadm", "--of", system.as_str()];
-    Command::on(machine, program.into_iter().chain(words.iter().copied()), LONG)
+    Command::on_machine(machine, program.into_iter().chain(words.iter().copied()), KUBEADM_TIMEOUT)
 }
 
 /// Renews a control plane's certificates and restarts its static pods: nothing else renews them, except
 /// `kubeadm upgrade`.
 pub fn renew_certificates(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "kubeadm-renew"], LONG)
+    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-renew"], KUBEADM_TIMEOUT)
 }
 
 /// The file with the CAs that a control plane installs when its certificates are renewed. It maps file names below
@@ -215,7 +220,7 @@ pub const FORMER_AUTHORITY: &str = "/var/lib/nix8s/former-ca.crt";
 /// Prints the CA certificates that a machine uses. A control plane whose renewal was interrupted still prints the former CA.
 pub fn print_authorities(machine: &Machine) -> Command {
     let script = format!("cat {FORMER_AUTHORITY} 2>/dev/null || cat /etc/kubernetes/pki/ca.crt");
-    Command::on(machine, ["sh", "-c", &script], super::SHORT)
+    Command::on_machine(machine, ["sh", "-c", &script], super::SHORT_TIMEOUT)
 }
 
 /// Creates the CAs that a rotation's goal needs, and prints them with their keys.
@@ -225,7 +230,7 @@ pub fn create_next_authorities(via: &Machine, goal: Goal) -> Command {
         Goal::NewAlone => Some("--alone"),
     };
     let words = ["nix8s", "on-node", "kubeadm-authorities", "next"];
-    Command::on(via, words.into_iter().chain(more), super::SHORT)
+    Command::on_machine(via, words.into_iter().chain(more), super::SHORT_TIMEOUT)
 }
 
 /// Publishes a control plane's CA in the ConfigMap `cluster-info`, where joining machines look for it.
@@ -242,18 +247,18 @@ new=$(printf '%s
 '; printf '%s
 ' "$new" | sed 's/^/    /'; } |
   kubectl -n kube-public patch configmap cluster-info --patch-file /dev/stdin"#;
-    Command::on(via, ["sh", "-c", SCRIPT], super::SHORT)
+    Command::on_machine(via, ["sh", "-c", SCRIPT], super::SHORT_TIMEOUT)
 }
 
 /// Restarts the kubelet.
 pub fn restart_kubelet(machine: &Machine) -> Command {
-    Command::on(machine, ["systemctl", "restart", "kubelet.service"], super::RESTART)
+    Command::on_machine(machine, ["systemctl", "restart", "kubelet.service"], super::RESTART_TIMEOUT)
 }
 
 /// Issues a client certificate and key for the kubelet of `node`, on a control plane. Prints both, followed by the CA
 /// certificates.
 pub fn issue_kubelet_certificate(via: &Machine, node: &MachineName) -> Command {
-    Command::on(via, ["sh", "-c", KUBELET_CERTIFICATE, "sh", node.as_str()], super::SHORT)
+    Command::on_machine(via, ["sh", "-c", KUBELET_CERTIFICATE, "sh", node.as_str()], super::SHORT_TIMEOUT)
 }
 
 /// The script of [`issue_kubelet_certificate`].
@@ -271,11 +276,12 @@ echo '# end'"#;
 /// kubelet. The CAs stay in that file: the kubelet sends them with its certificate, so that an API server that knows
 /// only a former CA accepts the certificate.
 pub fn install_kubelet_certificate(machine: &Machine, certificate: String) -> Command {
-    Command::on(machine, ["sh", "-c", TAKE_CERTIFICATE], super::RESTART).reading(certificate)
+    Command::on_machine(machine, ["sh", "-c", INSTALL_CERTIFICATE_SCRIPT], super::RESTART_TIMEOUT)
+        .with_stdin(certificate)
 }
 
 /// The script of [`install_kubelet_certificate`].
-pub const TAKE_CERTIFICATE: &str = r#"set -eu
+pub const INSTALL_CERTIFICATE_SCRIPT: &str = r#"set -eu
 umask 077
 cd /var/lib/kubelet/pki
 new=$PWD/kubelet-client-$(date +%Y-%m-%d-%H-%M-%S).pem
@@ -296,14 +302,14 @@ mv pki/.ca.crt pki/ca.crt
 systemctl restart kubelet.service"#;
 
 /// The hint if kubeadm is already running: it contains the name of [`UNIT`].
-const WAITED_FOR: &str = "nix8s waits for another kubeadm process to finish. On the machine, `journalctl -u nix8s-runs-kubeadm` shows \
+const BUSY_HINT: &str = "nix8s waits for another kubeadm process to finish. On the machine, `journalctl -u nix8s-runs-kubeadm` shows \
     the log, and `systemctl stop nix8s-runs-kubeadm` stops kubeadm if it hangs";
 
 /// Known error messages of kubeadm.
 pub const MESSAGES: &[ErrorMessage] = &[
-    transient(BUSY, WAITED_FOR),
+    transient(BUSY, BUSY_HINT),
     // From systemd-run, if the unit was started a moment earlier.
-    transient("Unit nix8s-runs-kubeadm.service was already loaded", WAITED_FOR),
+    transient("Unit nix8s-runs-kubeadm.service was already loaded", BUSY_HINT),
     permanent(
         "[ERROR CoreDNS",
         "kubeadm cannot migrate your Corefile: change it, or list this check in `ignorePreflightErrors` of `kubeadm.config`",
@@ -327,7 +333,7 @@ mod tests {
     fn the_unit_is_used_only_here_and_named_in_messages_about_it() {
         let module = include_str!("../../../../nix/distributions/kubeadm/configuration.nix");
         assert!(module.contains("services.nix8s-kubeadm ") && !module.contains(&format!("services.{UNIT} ")));
-        assert!(WAITED_FOR.contains(&format!("-u {UNIT}`")) && WAITED_FOR.contains(&format!("stop {UNIT}`")));
+        assert!(BUSY_HINT.contains(&format!("-u {UNIT}`")) && BUSY_HINT.contains(&format!("stop {UNIT}`")));
         assert!(MESSAGES.iter().any(|known| known.says.contains(&format!("Unit {UNIT}.service"))));
     }
 

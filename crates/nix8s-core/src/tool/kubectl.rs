@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use jiff::Timestamp;
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use super::backup::build_kubectl_argv;
 use crate::model::Distribution;
 use crate::model::Machine;
@@ -21,7 +21,11 @@ const NONE: &str = "<none>";
 fn list_columns(via: &Machine, distribution: Distribution, selection: &[&str], columns: &str) -> Command {
     let output = format!("--output=custom-columns={columns}");
     let flags = ["--all-namespaces", "--ignore-not-found", "--no-headers", "--request-timeout=10s", &output];
-    Command::on(via, build_kubectl_argv(distribution, &[&["get"], selection, &flags].concat()), SHORT)
+    Command::on_machine(
+        via,
+        build_kubectl_argv(distribution, &[&["get"], selection, &flags].concat()),
+        SHORT_TIMEOUT,
+    )
 }
 
 /// Lists the creation times of objects in all namespaces. `selection` has the arguments of `kubectl get`.
@@ -50,7 +54,7 @@ pub fn sign_client_certificate(
     request: &str,
     lifetime: Duration,
 ) -> [Command; 4] {
-    let name = format!("nix8s-{}", crate::digest::of(request.as_bytes()));
+    let name = format!("nix8s-{}", crate::digest::short_sha256(request.as_bytes()));
     let object = serde_json::json!({
         "apiVersion": "certificates.k8s.io/v1",
         "kind": "CertificateSigningRequest",
@@ -62,9 +66,10 @@ pub fn sign_client_certificate(
             "usages": ["client auth", "digital signature"],
         },
     });
-    let run = |words: &[&str]| Command::on(via, build_kubectl_argv(distribution, words), SHORT * 2);
+    let run =
+        |words: &[&str]| Command::on_machine(via, build_kubectl_argv(distribution, words), SHORT_TIMEOUT * 2);
     [
-        run(&["create", "--filename=-"]).reading(object.to_string()),
+        run(&["create", "--filename=-"]).with_stdin(object.to_string()),
         run(&["certificate", "approve", &name]),
         run(&["wait", "--timeout=45s", "--for=jsonpath={.status.certificate}", "csr", &name]),
         run(&["get", "csr", &name, "--output=jsonpath={.status.certificate}"]),

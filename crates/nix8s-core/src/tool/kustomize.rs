@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::Command;
 
 /// Allows time for downloads, because a kustomization may refer to URLs.
-const LONG: Duration = Duration::from_secs(300);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Prints the objects of a kustomization.
 pub fn build(directory: &str) -> Command {
-    Command::here(["kubectl", "kustomize", directory, "--enable-helm"], LONG)
+    Command::local(["kubectl", "kustomize", directory, "--enable-helm"], BUILD_TIMEOUT)
 }

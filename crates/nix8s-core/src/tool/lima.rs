@@ -13,8 +13,8 @@ use serde_json::json;
 
 use super::Command;
 use super::FILES;
-use super::NotUnderstood;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
@@ -29,10 +29,10 @@ use crate::secret::delivery::File;
 use crate::value::size::parse_size;
 
 /// Downloading an image and the first start take a while.
-const START: Duration = Duration::from_secs(30 * 60);
+const START_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Lima waits three minutes for a machine to shut down.
-const STOP: Duration = Duration::from_secs(5 * 60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Lima's built-in networks, each with its address range and name.
 pub const NETWORKS: &[(&str, &str)] =
@@ -55,10 +55,10 @@ pub struct Ports {
 
 impl Ports {
     /// Chooses free ports. They are derived from the machine's name, so that they rarely change.
-    pub fn free(name: &MachineName, is_used: impl Fn(u16) -> bool) -> Self {
+    pub fn find_free(name: &MachineName, is_used: impl Fn(u16) -> bool) -> Self {
         const FIRST: u16 = 20_000;
         const COUNT: u16 = 5_000;
-        let number = u16::from_str_radix(&digest::of(name.as_str().as_bytes())[..4], 16);
+        let number = u16::from_str_radix(&digest::short_sha256(name.as_str().as_bytes())[..4], 16);
         let begin = number.expect("digests are hexadecimal") % COUNT;
         let mut all = (begin..COUNT).chain(0..begin).map(|at| FIRST + 2 * at);
         let ssh = all.find(|port| !is_used(*port)).unwrap_or(FIRST);
@@ -86,7 +86,7 @@ pub fn render_instance(
     };
     // The machine tells its two network cards apart by this MAC address (nix/nixos/lima.nix).
     if network["lima"] != NETWORKS[0].1 {
-        let digest = digest::of(name.as_str().as_bytes());
+        let digest = digest::short_sha256(name.as_str().as_bytes());
         network["macAddress"] =
             format!("52:55:55:{}:{}:{}", &digest[..2], &digest[2..4], &digest[4..6]).into();
     }
@@ -94,9 +94,9 @@ pub fn render_instance(
         "minimumLimaVersion": "2.0.0",
         "arch": arch,
         "images": images,
-        "cpus": size(settings, "cpus"),
-        "memory": size(settings, "memory"),
-        "disk": size(settings, "disk"),
+        "cpus": resolve_size(settings, "cpus"),
+        "memory": resolve_size(settings, "memory"),
+        "disk": resolve_size(settings, "disk"),
         "plain": true,
         "mounts": [],
         "containerd": { "system": false, "user": false },
@@ -104,7 +104,7 @@ pub fn render_instance(
         "ssh": { "localPort": ports.ssh, "loadDotSSHPubKeys": false },
         "networks": [network],
         "portForwards": [{ "guestPort": API_PORT, "hostPort": ports.api, "static": true }],
-        "provision": [{ "mode": "boot", "script": first_boot.expose() }, { "mode": "system", "script": keep_host_key() }],
+        "provision": [{ "mode": "boot", "script": first_boot.expose() }, { "mode": "system", "script": render_host_key_copy_script() }],
     });
     if let Some(kind) = text("vmType") {
         instance["vmType"] = kind.into();
@@ -114,7 +114,7 @@ pub fn render_instance(
 
 /// The configured or default value of one of [`SIZES`]. Memory and disk sizes are converted to bytes, because Lima's units differ
 /// from those of nix8s.
-fn size(settings: &VmSettings, key: &str) -> Value {
+fn resolve_size(settings: &VmSettings, key: &str) -> Value {
     let usual = || MACHINE.iter().find(|known| known.name == key)?.default_value();
     let size = settings.get(key).cloned().or_else(usual).unwrap_or_default();
     match size.as_str().map(parse_size) {
@@ -128,7 +128,7 @@ const SIZES: [&str; 3] = ["cpus", "memory", "disk"];
 
 /// Whether a machine was created with another size than is configured.
 pub fn has_other_size(created: &VmSettings, wanted: &VmSettings) -> bool {
-    SIZES.iter().any(|key| size(created, key) != size(wanted, key))
+    SIZES.iter().any(|key| resolve_size(created, key) != resolve_size(wanted, key))
 }
 
 /// Changes the size of a machine that is switched off. Lima only enlarges disks.
@@ -136,7 +136,7 @@ pub fn resize_vm(name: &MachineName, settings: &VmSettings) -> Command {
     let sized = render_instance(name, settings, Ports { ssh: 0, api: 0 }, &"".into());
     let sized: Value = serde_json::from_str(sized.expose()).expect("it was written as JSON");
     let set = SIZES.map(|key| format!(".{key} = {}", sized[key])).join(" | ");
-    limactl(["edit", "--set", &set, name.as_str()], SHORT)
+    limactl(["edit", "--set", &set, name.as_str()], SHORT_TIMEOUT)
 }
 
 /// The path of a new machine's host key. The usual paths cannot be used: cloud-init replaces the keys there, and Lima reads the
@@ -145,7 +145,7 @@ const FIRST_HOST_KEY: &str = "/etc/ssh/nix8s_host_ed25519_key";
 
 /// The script that copies the host key to the usual path, where installers look for it. The script runs after cloud-init has
 /// replaced the key at that path.
-fn keep_host_key() -> String {
+fn render_host_key_copy_script() -> String {
     format!(
         "#!/bin/sh\n[ -e {FIRST_HOST_KEY} ] || exit 0\ncp -p {FIRST_HOST_KEY} /etc/ssh/ssh_host_ed25519_key\n\
          cp -p {FIRST_HOST_KEY}.pub /etc/ssh/ssh_host_ed25519_key.pub\n"
@@ -171,18 +171,18 @@ pub fn render_first_boot_script(keys: &[String], private: &Redacted, public: &st
 
 fn limactl<const N: usize>(words: [&str; N], timeout: Duration) -> Command {
     // Without `--tty=false`, limactl would ask questions and open an editor.
-    Command::here(["limactl", "--tty=false"].into_iter().chain(words), timeout)
+    Command::local(["limactl", "--tty=false"].into_iter().chain(words), timeout)
 }
 
 /// Lists the virtual machines.
 pub fn list_vms() -> Command {
-    limactl(["list", "--json"], SHORT)
+    limactl(["list", "--json"], SHORT_TIMEOUT)
 }
 
 /// Creates a machine.
 pub fn create_vm(name: &MachineName, instance: Redacted) -> Command {
     let (named, file) = (format!("--name={name}"), format!("{FILES}/{INSTANCE}"));
-    let mut command = limactl(["create", &named, &file], START);
+    let mut command = limactl(["create", &named, &file], START_TIMEOUT);
     command.files.insert(INSTANCE.to_owned(), File::private(instance));
     command
 }
@@ -192,17 +192,17 @@ pub const INSTANCE: &str = "lima.yaml";
 
 /// Starts a machine, and waits until it answers.
 pub fn start_vm(name: &MachineName) -> Command {
-    limactl(["start", "--timeout=25m", name.as_str()], START)
+    limactl(["start", "--timeout=25m", name.as_str()], START_TIMEOUT)
 }
 
 /// Shuts a machine down. Its disks stay.
 pub fn stop_vm(name: &MachineName) -> Command {
-    limactl(["stop", name.as_str()], STOP)
+    limactl(["stop", name.as_str()], STOP_TIMEOUT)
 }
 
 /// Destroys a machine, with its disks.
 pub fn delete_vm(name: &MachineName) -> Command {
-    limactl(["delete", "--force", name.as_str()], STOP)
+    limactl(["delete", "--force", name.as_str()], STOP_TIMEOUT)
 }
 
 /// Forwards a port on this computer to the API server of a running machine. The forwarding ends when the machine restarts.
@@ -212,14 +212,14 @@ pub fn forward_api_port(name: &MachineName, port: u16) -> Command {
                   ssh -F \"$config\" -O check \"lima-$1\" 2>/dev/null || ssh -F \"$config\" -fN \"lima-$1\"; \
                   ssh -F \"$config\" -O cancel -L \"127.0.0.1:$2:127.0.0.1:6443\" \"lima-$1\" 2>/dev/null || true; \
                   ssh -F \"$config\" -O forward -L \"127.0.0.1:$2:127.0.0.1:6443\" \"lima-$1\"";
-    Command::here(["sh", "-c", script, "nix8s-forward", name.as_str(), &port.to_string()], SHORT)
+    Command::local(["sh", "-c", script, "nix8s-forward", name.as_str(), &port.to_string()], SHORT_TIMEOUT)
 }
 
 /// The machines in the output of [`list_vms`]: a JSON object on each line.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderstood> {
+pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, UnexpectedOutput> {
     #[derive(Deserialize)]
     struct Listed {
         name: String,
@@ -227,7 +227,7 @@ pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnde
     }
     let mut all = BTreeMap::new();
     for line in stdout.lines().filter(|line| !line.trim().is_empty()) {
-        let Listed { name, status } = super::json("limactl list", line)?;
+        let Listed { name, status } = super::parse_json("limactl list", line)?;
         let state = match status.as_str() {
             "Running" => VmState::Runs,
             "Broken" => VmState::Broken,
@@ -301,9 +301,9 @@ mod tests {
     #[test]
     fn ports_follow_from_the_name_and_are_free() {
         let name: MachineName = "dev-server".parse().unwrap();
-        let first = Ports::free(&name, |_| false);
-        assert_eq!(first, Ports::free(&name, |_| false));
-        let other = Ports::free(&name, |port| port == first.ssh);
+        let first = Ports::find_free(&name, |_| false);
+        assert_eq!(first, Ports::find_free(&name, |_| false));
+        let other = Ports::find_free(&name, |port| port == first.ssh);
         assert_ne!(first.ssh, other.ssh);
         assert!((20_000..30_000).contains(&first.ssh) && first.api == first.ssh + 1);
     }

@@ -52,7 +52,7 @@ use crate::model::MachineName;
 use crate::model::Ssh;
 use crate::redacted::Redacted;
 use crate::secret::delivery::File;
-use crate::secret::delivery::SECRETS;
+use crate::secret::delivery::SECRETS_DIR;
 
 /// A program to run, on this computer or on a machine. It has arguments, never shell text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,7 +120,7 @@ pub enum Connection {
 /// The permissions of a parent directory of a file in [`Command::files`]. Programs that copy the files to a machine preserve these
 /// permissions, and every user on the machine must be able to enter all directories except the secrets directory.
 pub fn directory_mode(directory: &str) -> u32 {
-    if directory.ends_with(SECRETS) { 0o700 } else { 0o755 }
+    if directory.ends_with(SECRETS_DIR) { 0o700 } else { 0o755 }
 }
 
 /// The placeholder in `argv` for the directory of [`Command::files`].
@@ -160,7 +160,7 @@ pub struct Output {
 /// Why the output of a program could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{program} printed unexpected output: {why}")]
-pub struct NotUnderstood {
+pub struct UnexpectedOutput {
     /// The program that printed the output.
     pub program: &'static str,
     /// The parser's error.
@@ -169,13 +169,13 @@ pub struct NotUnderstood {
 
 impl Command {
     /// A command on the computer that runs nix8s.
-    pub fn here<S: Into<String>>(argv: impl IntoIterator<Item = S>, timeout: Duration) -> Self {
+    pub fn local<S: Into<String>>(argv: impl IntoIterator<Item = S>, timeout: Duration) -> Self {
         let argv = argv.into_iter().map(Into::into).collect();
         Self::new(Host::Here, argv, timeout)
     }
 
     /// A command on a machine.
-    pub fn on<S: Into<String>>(
+    pub fn on_machine<S: Into<String>>(
         machine: &Machine,
         argv: impl IntoIterator<Item = S>,
         timeout: Duration,
@@ -218,17 +218,17 @@ impl Command {
     }
 
     /// Whether the command runs nix8s itself.
-    pub fn is_own(&self) -> bool {
+    pub fn runs_nix8s(&self) -> bool {
         self.argv.first().is_some_and(|program| program == "nix8s")
     }
 
     /// Gives the command this standard input.
-    pub fn reading(self, stdin: impl Into<Redacted>) -> Self {
+    pub fn with_stdin(self, stdin: impl Into<Redacted>) -> Self {
         Self { stdin: Some(stdin.into()), ..self }
     }
 
     /// Declares that the program opens its own SSH connections to this machine.
-    pub fn reaching(self, machine: &Machine) -> Self {
+    pub fn with_ssh_target(self, machine: &Machine) -> Self {
         Self { reaches: Some((machine.name.clone(), machine.ssh.clone())), ..self }
     }
 
@@ -249,14 +249,17 @@ pub fn last_lines(output: &str) -> String {
 }
 
 /// Parses JSON that a program printed.
-fn json<T: serde::de::DeserializeOwned>(program: &'static str, text: &str) -> Result<T, NotUnderstood> {
-    serde_json::from_str(text).map_err(|e| NotUnderstood { program, why: e.to_string() })
+fn parse_json<T: serde::de::DeserializeOwned>(
+    program: &'static str,
+    text: &str,
+) -> Result<T, UnexpectedOutput> {
+    serde_json::from_str(text).map_err(|e| UnexpectedOutput { program, why: e.to_string() })
 }
 
 /// A minute, for commands that only read or write something small.
-pub const SHORT: Duration = Duration::from_secs(60);
+pub const SHORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Twelve minutes, for a restart, which ends when systemd reports it as finished. A unit may take 90 s to
 /// stop (the default `TimeoutStopSec` of systemd), and k3s ten minutes to start (`TimeoutStartSec` in
 /// nix/distributions/k3s): a shorter limit would report a slow k3s as failed.
-pub const RESTART: Duration = Duration::from_secs(720);
+pub const RESTART_TIMEOUT: Duration = Duration::from_secs(720);

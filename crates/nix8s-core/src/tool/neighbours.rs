@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use crate::model::MachineName;
 use crate::model::Ssh;
 
@@ -17,7 +17,12 @@ ip neighbour show | sed -n 's/ .* lladdr .*//p'"#;
 /// Prints the addresses that answer a ping, and the machine's neighbour table.
 pub fn list_used_addresses(name: &MachineName, ssh: &Ssh, addresses: &[IpAddr]) -> Command {
     let script = ["sh", "-c", LIST_USED, "sh"].map(str::to_owned);
-    Command::over_ssh(name, ssh, script.into_iter().chain(addresses.iter().map(IpAddr::to_string)), SHORT)
+    Command::over_ssh(
+        name,
+        ssh,
+        script.into_iter().chain(addresses.iter().map(IpAddr::to_string)),
+        SHORT_TIMEOUT,
+    )
 }
 
 /// Reads the output of [`list_used_addresses`].

@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Command;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
-use super::json;
+use super::parse_json;
 use crate::model::Cluster;
 use crate::model::ClusterName;
 use crate::model::Machine;
@@ -43,10 +43,10 @@ pub use transfer::*;
 
 /// The Nix function that turns any value into JSON: paths become strings and are not copied to the store, and
 /// values that JSON cannot express are marked.
-pub const PLAIN: &str = include_str!("nix/plain.nix");
+pub const TO_JSON_FUNCTION: &str = include_str!("nix/plain.nix");
 
 /// The Nix function that reads a directory with one file or subdirectory for each machine.
-pub const MACHINES: &str = include_str!("nix/machines.nix");
+pub const READ_MACHINES_FUNCTION: &str = include_str!("nix/machines.nix");
 
 /// The oldest Nix that has all commands and options that nix8s uses.
 pub const OLDEST_SUPPORTED: &[u32] = &[2, 19];
@@ -56,7 +56,7 @@ pub const INSTALL_ADVICE: &str = "Install Nix 2.19 or newer from https://nixos.o
 
 /// An evaluation of systems.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Evaluates {
+pub struct SystemEvaluation {
     /// The flake to evaluate.
     pub flake: String,
     /// The cluster.
@@ -67,19 +67,19 @@ pub struct Evaluates {
     pub machines: Vec<MachineName>,
 }
 
-impl Evaluates {
+impl SystemEvaluation {
     /// All systems of a cluster.
-    pub fn of_cluster(flake: &str, cluster: &Cluster, version: &Version) -> Self {
+    pub fn for_cluster(flake: &str, cluster: &Cluster, version: &Version) -> Self {
         let machines = cluster.machines.keys().cloned().collect();
         Self { flake: flake.to_owned(), cluster: cluster.name.clone(), version: version.clone(), machines }
     }
 
     /// An evaluation of one member's system, which shows whether this version can be evaluated at all. `None` if no machine runs
     /// Kubernetes.
-    pub fn of_one_member(flake: &str, cluster: &Cluster, version: &Version) -> Option<Self> {
+    pub fn for_one_member(flake: &str, cluster: &Cluster, version: &Version) -> Option<Self> {
         let runs_kubernetes = |machine: &&Arc<Machine>| machine.role != Role::None && !machine.skip;
         let machines = vec![cluster.machines.values().find(runs_kubernetes)?.name.clone()];
-        Some(Self { machines, ..Self::of_cluster(flake, cluster, version) })
+        Some(Self { machines, ..Self::for_cluster(flake, cluster, version) })
     }
 
     /// The flake's attribute with the systems, which is a map by machine.
@@ -88,15 +88,15 @@ impl Evaluates {
     }
 
     /// The command that evaluates the whole attribute, and prints it as JSON.
-    pub fn of_all(&self) -> Command {
-        self.command(&[])
+    pub fn evaluate_all(&self) -> Command {
+        self.build_eval_command(&[])
     }
 
     /// The command that evaluates only these machines, in a separate evaluator.
-    pub fn of(&self, machines: &[MachineName]) -> Command {
+    pub fn evaluate_machines(&self, machines: &[MachineName]) -> Command {
         let names =
             machines.iter().map(|name| format!("{} ", quote_string(name.as_str()))).collect::<String>();
-        self.command(&[
+        self.build_eval_command(&[
             "--option",
             "eval-cache",
             "false",
@@ -105,21 +105,21 @@ impl Evaluates {
         ])
     }
 
-    /// Like [`Self::of`], but leaves the flake's lock file unchanged.
-    pub fn check(&self, machines: &[MachineName]) -> Command {
-        let mut command = self.of(machines);
+    /// Like [`Self::evaluate_machines`], but leaves the flake's lock file unchanged.
+    pub fn evaluate_without_locking(&self, machines: &[MachineName]) -> Command {
+        let mut command = self.evaluate_machines(machines);
         command.argv.push("--no-write-lock-file".to_owned());
         command
     }
 
-    fn command(&self, more: &[&str]) -> Command {
+    fn build_eval_command(&self, more: &[&str]) -> Command {
         let attribute = format!("{}#{}", self.flake, self.format_output());
         let argv = ["nix", "eval"]
             .into_iter()
-            .chain(FLAKES)
+            .chain(ENABLE_FLAKES)
             .chain(["--json", &attribute])
             .chain(more.iter().copied());
-        Command::here(argv, Duration::from_secs(1800))
+        Command::local(argv, Duration::from_secs(1800))
     }
 }
 
@@ -130,34 +130,34 @@ pub fn list_clusters(flake: &str) -> Command {
     // By default, Nix waits for a silent server five times for five minutes.
     let patience =
         ["--connect-timeout", "15", "--stalled-download-timeout", "20", "--download-attempts", "2"];
-    let argv = ["nix", "eval"].into_iter().chain(FLAKES).chain(patience).chain(options);
-    Command::here(argv, Duration::from_secs(600))
+    let argv = ["nix", "eval"].into_iter().chain(ENABLE_FLAKES).chain(patience).chain(options);
+    Command::local(argv, Duration::from_secs(600))
 }
 
 /// Prints the source of a flake and its locked inputs.
 pub fn print_flake_metadata(flake: &str) -> Command {
     let words = ["--json", "--no-write-lock-file", flake];
-    Command::here(
-        ["nix", "flake", "metadata"].into_iter().chain(FLAKES).chain(words),
+    Command::local(
+        ["nix", "flake", "metadata"].into_iter().chain(ENABLE_FLAKES).chain(words),
         Duration::from_secs(600),
     )
 }
 
-/// Reads what [`Evaluates::of_all`] printed.
+/// Reads what [`SystemEvaluation::evaluate_all`] printed.
 ///
 /// # Errors
 /// If the output is not a map from machine to system.
-pub fn parse_systems(stdout: &str) -> Result<BTreeMap<MachineName, System>, NotUnderstood> {
-    json("nix eval", stdout)
+pub fn parse_systems(stdout: &str) -> Result<BTreeMap<MachineName, System>, UnexpectedOutput> {
+    parse_json("nix eval", stdout)
 }
 
 /// Deletes unreferenced paths from the store, and prints how much space was freed.
 pub fn collect_garbage() -> Command {
-    Command::here(["nix-store", "--gc"], Duration::from_secs(3600))
+    Command::local(["nix-store", "--gc"], Duration::from_secs(3600))
 }
 
 /// Options for a Nix in which flakes are not enabled.
-pub(super) const FLAKES: [&str; 2] = ["--extra-experimental-features", "nix-command flakes"];
+pub(super) const ENABLE_FLAKES: [&str; 2] = ["--extra-experimental-features", "nix-command flakes"];
 
 /// Prints the configuration in a flake, as JSON. `dir` is absolute. Inputs that are not locked yet are
 /// resolved without writing the lock file: reading changes nothing.
@@ -165,7 +165,7 @@ pub fn evaluate_document(dir: &str) -> Command {
     // Without the dot, Nix would prefer a package of that name.
     let attribute = format!("{dir}#.nix8s");
     let options = ["eval", "--json", "--no-write-lock-file", &attribute];
-    Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
+    Command::local(["nix"].into_iter().chain(ENABLE_FLAKES).chain(options), Duration::from_secs(1800))
 }
 
 /// Prints the inputs of a flake as JSON, from the text of its `flake.nix`. An input that is only an argument of `outputs` is
@@ -176,18 +176,24 @@ pub fn evaluate_inputs(text: &str) -> Command {
          (removeAttrs (builtins.functionArgs flake.outputs) [ \"self\" ]) // (flake.inputs or {{ }})"
     );
     let options = ["eval", "--json", "--expr", &expression];
-    Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(60))
+    Command::local(["nix"].into_iter().chain(ENABLE_FLAKES).chain(options), Duration::from_secs(60))
 }
 
 /// Locks the inputs of a flake that are not locked yet, and writes its `flake.lock`.
 pub fn lock_inputs(flake: &str) -> Command {
-    Command::here(["nix", "flake", "lock"].into_iter().chain(FLAKES).chain([flake]), Duration::from_secs(600))
+    Command::local(
+        ["nix", "flake", "lock"].into_iter().chain(ENABLE_FLAKES).chain([flake]),
+        Duration::from_secs(600),
+    )
 }
 
 /// Updates all inputs of a flake in its `flake.lock`.
 pub fn update_inputs(flake: &str) -> Command {
     let words = ["--flake", flake];
-    Command::here(["nix", "flake", "update"].into_iter().chain(FLAKES).chain(words), Duration::from_secs(600))
+    Command::local(
+        ["nix", "flake", "update"].into_iter().chain(ENABLE_FLAKES).chain(words),
+        Duration::from_secs(600),
+    )
 }
 
 /// The URL of a directory for Nix, which then reads all of it, whether or not Git tracks it. Special
@@ -212,13 +218,13 @@ pub fn find_locked_revision(lock: &str, input: &str) -> Option<(String, jiff::Ti
 ///
 /// # Errors
 /// If the output is not JSON.
-pub fn is_json(stdout: &str) -> Result<(), NotUnderstood> {
-    json::<serde::de::IgnoredAny>("nix eval", stdout).map(|_| ())
+pub fn ensure_json(stdout: &str) -> Result<(), UnexpectedOutput> {
+    parse_json::<serde::de::IgnoredAny>("nix eval", stdout).map(|_| ())
 }
 
 /// The source of a document to import.
 #[derive(Debug, Clone, Copy)]
-pub enum Earlier<'a> {
+pub enum ImportSource<'a> {
     /// A file with an expression.
     File(&'a str),
     /// An output of a flake, for example `.#clusterConfig`.
@@ -228,19 +234,19 @@ pub enum Earlier<'a> {
 }
 
 /// Evaluates a document of another tool to JSON, without copying any path to the store.
-pub fn read_earlier(what: Earlier<'_>) -> Command {
-    let mut argv = vec!["nix", FLAKES[0], FLAKES[1], "eval", "--json"];
+pub fn evaluate_import_source(what: ImportSource<'_>) -> Command {
+    let mut argv = vec!["nix", ENABLE_FLAKES[0], ENABLE_FLAKES[1], "eval", "--json"];
     let directory;
     match what {
-        Earlier::File(file) => argv.extend(["--file", file]),
-        Earlier::Flake(reference) => argv.push(reference),
-        Earlier::Directory(path) => {
-            directory = format!("({}) {}", MACHINES, quote_string(path));
+        ImportSource::File(file) => argv.extend(["--file", file]),
+        ImportSource::Flake(reference) => argv.push(reference),
+        ImportSource::Directory(path) => {
+            directory = format!("({}) {}", READ_MACHINES_FUNCTION, quote_string(path));
             argv.extend(["--impure", "--expr", &directory]);
         }
     }
-    argv.extend(["--apply", PLAIN]);
-    Command::here(argv, Duration::from_secs(600))
+    argv.extend(["--apply", TO_JSON_FUNCTION]);
+    Command::local(argv, Duration::from_secs(600))
 }
 
 /// Rewrites the paths below a directory in the JSON output of Nix, as a user would write them.
@@ -339,15 +345,19 @@ mod tests {
     #[test]
     fn transient_errors_are_no_refusal() {
         let of = |error: &str| {
-            is_refused(&format!("error:\n … while evaluating the option `x':\n error: {error}"))
+            is_permanent_evaluation_error(&format!(
+                "error:\n … while evaluating the option `x':\n error: {error}"
+            ))
         };
         assert!(of("attribute 'disk' missing"));
         assert!(!of("unable to download 'https://x': Could not resolve host: x"));
         // A warning that did not stop Nix is not a refusal.
-        assert!(is_refused(
+        assert!(is_permanent_evaluation_error(
             "warning: unable to download 'https://x'; retrying in 300 ms\nerror: syntax error, unexpected '}'"
         ));
-        assert!(!is_refused("error: builder for '/nix/store/a.drv' failed with exit code 1"));
+        assert!(!is_permanent_evaluation_error(
+            "error: builder for '/nix/store/a.drv' failed with exit code 1"
+        ));
     }
 
     #[test]
@@ -410,18 +420,18 @@ mod tests {
             let output = Output { status: 1, stdout: String::new(), stderr: stderr.to_owned() };
             assert_eq!(classify_failure(&output), expected, "{stderr}");
         }
-        assert!(is_json("{}").is_ok() && is_json("<html>").is_err());
+        assert!(ensure_json("{}").is_ok() && ensure_json("<html>").is_err());
     }
 
     #[test]
     fn documents_of_other_tools_are_read_without_copying_paths() {
-        let command = read_earlier(Earlier::File("/x/cluster.nix"));
+        let command = evaluate_import_source(ImportSource::File("/x/cluster.nix"));
         assert_eq!(
             command.argv[..7].join(" "),
             "nix --extra-experimental-features nix-command flakes eval --json --file /x/cluster.nix"
         );
-        assert_eq!(command.argv.last().map(String::as_str), Some(PLAIN));
-        let directory = read_earlier(Earlier::Directory("/x/${y}"));
+        assert_eq!(command.argv.last().map(String::as_str), Some(TO_JSON_FUNCTION));
+        let directory = evaluate_import_source(ImportSource::Directory("/x/${y}"));
         assert!(
             directory.argv.iter().any(|argument| argument.ends_with(r#" "/x/\${y}""#)),
             "{:?}",

@@ -7,13 +7,13 @@ use super::Command;
 use super::FILES;
 use super::KNOWN_HOSTS;
 use super::PROGRAMS;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
 use super::unlock::RECOVERY_KEY;
 use super::unlock::RECOVERY_KEY_IN_INSTALLER;
-use crate::model::Anywhere;
+use crate::model::AnywhereSettings;
 use crate::model::Cluster;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
@@ -21,7 +21,7 @@ use crate::model::Machine;
 use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::model::Sudo;
-use crate::observed::Mark;
+use crate::observed::IdentityMark;
 use crate::secret::delivery::File;
 use crate::secret::delivery::HOST_KEY;
 
@@ -31,7 +31,7 @@ pub struct InstallRequest<'a> {
     /// The system to install.
     pub system: System<'a>,
     /// The machine's identity mark.
-    pub mark: &'a Mark,
+    pub mark: &'a IdentityMark,
     /// How much may be erased.
     pub scope: EraseScope,
     /// The machine's secret files, by path without the leading slash.
@@ -66,19 +66,20 @@ pub enum System<'a> {
 pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) -> Command {
     let anywhere = &cluster.anywhere;
     // nixos-anywhere logs in as a user other than root only in the phase `kexec`, and root may not be able to log in yet.
-    let joins_via = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
-    let mut argv = build_shared_arguments(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
+    let joins_via = machine.ssh.user != "root" && anywhere.has_phase(InstallPhase::Kexec);
+    let mut argv =
+        build_shared_arguments(machine, cluster, given.system, joins_via.then_some(PLACEHOLDER_KEXEC_IMAGE));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
     let recovery = given.recovery_key.as_ref().map(|_| format!("{FILES}/{RECOVERY_KEY}"));
     let keys = [
         (DISK_KEY, machine.disk_key.as_ref().or(recovery.as_ref())),
         (RECOVERY_KEY_IN_INSTALLER, recovery.as_ref()),
     ];
-    for (path, key) in keys.into_iter().filter(|_| anywhere.has(InstallPhase::Disko)) {
+    for (path, key) in keys.into_iter().filter(|_| anywhere.has_phase(InstallPhase::Disko)) {
         key.into_iter().for_each(|key| say(&["--disk-encryption-keys", path, key]));
     }
     // The file is passed even if it is empty, so that it overwrites the file of an earlier attempt.
-    let keeps = machine.disks.kept().next().is_some() && anywhere.has(InstallPhase::Disko);
+    let keeps = machine.disks.list_preserved().next().is_some() && anywhere.has_phase(InstallPhase::Disko);
     if keeps {
         say(&["--disk-encryption-keys", GIVEN_UP_FILE, &format!("{FILES}/{GIVEN_UP}")]);
     }
@@ -95,7 +96,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let mark = serde_json::to_string(given.mark).expect("a mark is three strings");
     command.files.insert(format!("{EXTRA}{IDENTITY_FILE}"), File::public(mark));
     if keeps {
-        let given_up = machine.disks.kept().filter(|(_, scope)| *scope <= given.scope);
+        let given_up = machine.disks.list_preserved().filter(|(_, scope)| *scope <= given.scope);
         let text: String = given_up.map(|(path, _)| format!("{path}\n")).collect();
         command.files.insert(GIVEN_UP.to_owned(), File::public(text));
     }
@@ -104,7 +105,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
 
 /// The image name for machines that already run an installer. If nixos-anywhere mistakes the installer for another
 /// system, it does not find this image, and stops before erasing anything.
-const RUNS_ALREADY: &str = "an-installer-runs-already";
+const PLACEHOLDER_KEXEC_IMAGE: &str = "an-installer-runs-already";
 
 /// Boots an installer from the running system, and does nothing else: no disk is touched.
 pub fn boot_installer(machine: &Machine, cluster: &Cluster, system: System<'_>) -> Command {
@@ -115,18 +116,18 @@ pub fn boot_installer(machine: &Machine, cluster: &Cluster, system: System<'_>) 
 
 /// How to connect to a machine after [`boot_installer`] has booted an installer: as root, with the keys that were
 /// accepted before, at the port that nixos-anywhere uses.
-pub fn derive_installer_login(machine: &Machine, anywhere: &Anywhere) -> Machine {
+pub fn derive_installer_login(machine: &Machine, anywhere: &AnywhereSettings) -> Machine {
     let mut machine = machine.clone();
     machine.ssh.user = "root".to_owned();
     machine.ssh.sudo = Sudo::None;
-    let mut flags = anywhere.extra_flags.iter().skip_while(|flag| *flag != INSTALLER_PORT).skip(1);
+    let mut flags = anywhere.extra_flags.iter().skip_while(|flag| *flag != INSTALLER_PORT_FLAG).skip(1);
     let port = flags.next().and_then(|port| port.parse().ok());
     machine.ssh.port = port.or(forwarded_port(&machine)).unwrap_or(22);
     machine
 }
 
 /// The flag that sets the installer's SSH port.
-const INSTALLER_PORT: &str = "--post-kexec-ssh-port";
+const INSTALLER_PORT_FLAG: &str = "--post-kexec-ssh-port";
 
 /// The forwarded SSH port of a virtual machine.
 fn forwarded_port(machine: &Machine) -> Option<u16> {
@@ -138,7 +139,7 @@ fn forwarded_port(machine: &Machine) -> Option<u16> {
 pub fn listen_on_port(installer: &Machine, port: u16) -> Command {
     let port = port.to_string();
     let sshd = ["systemd-run", "--quiet", "--collect", "--unit=nix8s-sshd", "sshd", "-D", "-p", &port];
-    Command::on(installer, sshd, SHORT)
+    Command::on_machine(installer, sshd, SHORT_TIMEOUT)
 }
 
 /// The arguments that all phases share; `image` is the installer to boot.
@@ -164,10 +165,10 @@ fn build_shared_arguments(
     if machine.ssh.port != 22 {
         say(&["--ssh-port", &machine.ssh.port.to_string()]);
     }
-    if let Some(port) =
-        forwarded_port(machine).filter(|_| !anywhere.extra_flags.iter().any(|flag| flag == INSTALLER_PORT))
+    if let Some(port) = forwarded_port(machine)
+        .filter(|_| !anywhere.extra_flags.iter().any(|flag| flag == INSTALLER_PORT_FLAG))
     {
-        say(&[INSTALLER_PORT, &port.to_string()]);
+        say(&[INSTALLER_PORT_FLAG, &port.to_string()]);
     }
     anywhere.extra_flags.iter().for_each(|flag| say(&[flag]));
     // The plan has decided what `auto` means.
@@ -179,14 +180,14 @@ fn build_shared_arguments(
 }
 
 fn build_command(machine: &Machine, argv: Vec<String>) -> Command {
-    let mut command = Command::here(argv, Duration::from_secs(3600)).reaching(machine);
+    let mut command = Command::local(argv, Duration::from_secs(3600)).with_ssh_target(machine);
     command.files.insert(format!("{PROGRAMS}/ssh"), render_ssh_wrapper(&machine.ssh));
     command.log = Some(machine.name.clone());
     command
 }
 
 /// The attributes of the script that partitions a machine's disks, and of its system.
-pub fn list_build_attributes(anywhere: &Anywhere) -> [&'static str; 2] {
+pub fn list_build_attributes(anywhere: &AnywhereSettings) -> [&'static str; 2] {
     let bare = anywhere.extra_flags.iter().any(|flag| flag == "--no-disko-deps");
     [if bare { "diskoScriptNoDeps" } else { "diskoScript" }, "toplevel"]
 }
@@ -231,7 +232,7 @@ pub enum Flag {
 
 /// The flags that users may add, with their number of arguments. `--force-kexec` is missing on purpose: 1.13
 /// swallows the argument after it.
-const TAKES: &[(&str, usize)] = &[
+const USER_FLAGS: &[(&str, usize)] = &[
     ("--post-kexec-ssh-port", 1),
     ("--kexec-extra-flags", 1),
     ("--ssh-store-setting", 2),
@@ -277,7 +278,7 @@ const RESERVED_FLAGS: &[(&str, &str)] = &[
 pub fn classify_flag(word: &str) -> Flag {
     let managed =
         RESERVED_FLAGS.iter().find(|(flag, _)| *flag == word).map(|(_, instead)| Flag::Managed(instead));
-    let takes = || TAKES.iter().find(|(flag, _)| *flag == word).map(|(_, count)| Flag::Takes(*count));
+    let takes = || USER_FLAGS.iter().find(|(flag, _)| *flag == word).map(|(_, count)| Flag::Takes(*count));
     managed.or_else(takes).unwrap_or(Flag::Unknown)
 }
 
@@ -301,7 +302,7 @@ mod tests {
     use insta::assert_snapshot;
 
     use super::*;
-    use crate::input::At;
+    use crate::input::DocumentPart;
     use crate::input::Source;
     use crate::input::load;
     use std::sync::Arc;
@@ -320,12 +321,13 @@ mod tests {
              clusters: {{ home: {{ version: \"1.34\", members: {{ w1: {{ node: w, ip: 10.0.0.1 }} }} }} }}\n\
              provisioning: {{ nixos-anywhere: {{ {anywhere} }} }}\n"
         );
-        let source = Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() };
+        let source =
+            Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes: text.into_bytes() };
         let fleet = load(&[source]).fleet.expect("the document is in order");
         let cluster = fleet.clusters.values().next().expect("there is one");
         let machine = cluster.machines.values().next().expect("there is one");
         let text = || "x".to_owned();
-        let mark = Mark { cluster: text(), machine: text(), installation: text(), booted: false };
+        let mark = IdentityMark { cluster: text(), machine: text(), installation: text(), booted: false };
         let secrets = match cluster.keeps_host_key(machine) {
             true => BTreeMap::new(),
             false => BTreeMap::from([(HOST_KEY.to_owned(), File::private("key"))]),
@@ -396,8 +398,11 @@ mod tests {
         let text = "nodes:\n  w: { role: control-plane, install: { disk: /dev/sda } }\n\
                     clusters: { home: { version: \"1.34\", members: { w1: { node: w, ip: 10.0.0.1 } } } }\n\
                     provisioning: { nixos-anywhere: { ssh: { user: me, sudo: passwordless, port: 2200 }, extraFlags: [--post-kexec-ssh-port, '2222'] } }\n";
-        let source =
-            Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.as_bytes().to_vec() };
+        let source = Source {
+            name: "nix8s.yaml".to_owned(),
+            at: DocumentPart::Document,
+            bytes: text.as_bytes().to_vec(),
+        };
         let fleet = load(&[source]).fleet.expect("the document is in order");
         let cluster = fleet.clusters.values().next().expect("there is one");
         let machine = cluster.machines.values().next().expect("there is one");
@@ -406,12 +411,12 @@ mod tests {
         let command = boot_installer(machine, cluster, system);
         assert_snapshot!(command.argv.join(" "), @"nixos-anywhere --store-paths /nix/store/d /nix/store/s --target-host me@10.0.0.1 --ssh-port 2200 --post-kexec-ssh-port 2222 --build-on local --phases kexec");
         assert_eq!(command.files.keys().collect::<Vec<_>>(), ["bin/ssh"], "nothing secret is needed yet");
-        let reached = |anywhere: &Anywhere| {
+        let reached = |anywhere: &AnywhereSettings| {
             let ssh = derive_installer_login(machine, anywhere).ssh;
             (ssh.user, ssh.port)
         };
         assert_eq!(reached(&cluster.anywhere), ("root".to_owned(), 2222));
-        let usual = Anywhere { extra_flags: Vec::new(), ..cluster.anywhere.clone() };
+        let usual = AnywhereSettings { extra_flags: Vec::new(), ..cluster.anywhere.clone() };
         assert_eq!(
             reached(&usual),
             ("root".to_owned(), 22),
@@ -428,7 +433,7 @@ mod tests {
 
     #[test]
     fn no_flag_of_the_user_is_also_set_by_nix8s() {
-        let twice: Vec<&str> = TAKES
+        let twice: Vec<&str> = USER_FLAGS
             .iter()
             .map(|(flag, _)| *flag)
             .filter(|flag| RESERVED_FLAGS.iter().any(|(managed, _)| managed == flag))

@@ -11,24 +11,25 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::Command;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use crate::model::ClusterName;
 
 /// Charts may have to be downloaded first.
-const LONG: Duration = Duration::from_secs(600);
+const RENDER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The charts that need no rendering: the name of each set, with the digest of the chart's input.
 pub type KnownCharts = BTreeSet<(String, String)>;
 
 /// Prints all objects of a cluster. For a known chart, only the chart's input is printed.
 pub fn print_objects(cluster: &ClusterName, known: &KnownCharts) -> Command {
-    let mut command = Command::here(["nix8s", "-o", "json", "objects", cluster.as_str(), "--reveal"], LONG);
+    let mut command =
+        Command::local(["nix8s", "-o", "json", "objects", cluster.as_str(), "--reveal"], RENDER_TIMEOUT);
     if known.is_empty() {
         return command;
     }
     command.argv.push("--skip-known".to_owned());
     // A small secret could be guessed from a digest in the arguments.
-    command.reading(json!(known).to_string())
+    command.with_stdin(json!(known).to_string())
 }
 
 /// The output of `nix8s objects`.
@@ -84,7 +85,8 @@ pub struct ChartInput {
 ///
 /// # Errors
 /// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
-pub fn parse_objects(stdout: &str) -> Result<Printed, NotUnderstood> {
-    let wrong = |_| NotUnderstood { program: "nix8s objects", why: "it is not a list of objects".to_owned() };
+pub fn parse_objects(stdout: &str) -> Result<Printed, UnexpectedOutput> {
+    let wrong =
+        |_| UnexpectedOutput { program: "nix8s objects", why: "it is not a list of objects".to_owned() };
     serde_json::from_str(stdout).map_err(wrong)
 }

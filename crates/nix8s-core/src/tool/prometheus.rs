@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use super::curl;
 use crate::model::MachineName;
 use crate::model::PromqlGate;
@@ -17,7 +17,7 @@ pub fn run_query(gate: &PromqlGate, machine: &MachineName) -> Command {
     let url = curl::quote_value(&format!("{}/api/v1/query", gate.url.trim_end_matches('/')));
     let query = curl::quote_value(&format!("query={query}"));
     let request = format!("url = {url}\nget\ndata-urlencode = {query}\nsilent\nshow-error\nmax-time = 30\n");
-    Command::here(["curl", "--config", "-"], SHORT).reading(request)
+    Command::local(["curl", "--config", "-"], SHORT_TIMEOUT).with_stdin(request)
 }
 
 /// Reads the number in the answer.

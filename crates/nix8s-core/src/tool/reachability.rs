@@ -9,13 +9,13 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
-use super::json;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
+use super::parse_json;
 
 /// The names and ports to check.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Knocks {
+pub struct Endpoints {
     /// Names to resolve.
     pub names: BTreeSet<String>,
     /// Ports to connect to, as `host:port` or `[IPv6]:port`.
@@ -44,15 +44,15 @@ pub enum PortState {
 }
 
 /// Runs the checks.
-pub fn try_endpoints(knocks: &Knocks) -> Command {
+pub fn try_endpoints(knocks: &Endpoints) -> Command {
     let text = serde_json::to_string(knocks).expect("two lists of strings");
-    Command::here(["nix8s", "-o", "json", "doctor", "--knock"], SHORT).reading(text)
+    Command::local(["nix8s", "-o", "json", "doctor", "--knock"], SHORT_TIMEOUT).with_stdin(text)
 }
 
 /// Reads what [`try_endpoints`] printed.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_reachability(stdout: &str) -> Result<Reachability, NotUnderstood> {
-    json("nix8s doctor --knock", stdout)
+pub fn parse_reachability(stdout: &str) -> Result<Reachability, UnexpectedOutput> {
+    parse_json("nix8s doctor --knock", stdout)
 }

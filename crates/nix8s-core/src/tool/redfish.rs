@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::Command;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use super::bmc::TIME_LIMIT;
 use super::curl::quote_value;
 use crate::model::Bmc;
@@ -159,7 +159,7 @@ impl Request {
         );
         lines.extend(bmc.ca.as_ref().map(|ca| format!("cacert = {}", quote_value(ca))));
         lines.extend(bmc.insecure.then(|| "insecure".to_owned()));
-        Command::here(["curl", "--disable", "--config", "-"], TIME_LIMIT * 2).reading(lines.join("\n"))
+        Command::local(["curl", "--disable", "--config", "-"], TIME_LIMIT * 2).with_stdin(lines.join("\n"))
     }
 }
 
@@ -174,11 +174,11 @@ pub fn split_address(address: &str) -> (&str, Option<&str>) {
 ///
 /// # Errors
 /// If the last line has no status code.
-pub fn parse_response(stdout: &str) -> Result<Response, NotUnderstood> {
+pub fn parse_response(stdout: &str) -> Result<Response, UnexpectedOutput> {
     let (body, last) = stdout.rsplit_once('\n').unwrap_or(("", stdout));
     let (status, etag) = last.split_once(' ').unwrap_or((last, ""));
     let status =
-        status.parse().map_err(|_| NotUnderstood { program: "curl", why: "no HTTP status".to_owned() })?;
+        status.parse().map_err(|_| UnexpectedOutput { program: "curl", why: "no HTTP status".to_owned() })?;
     // curl before 7.84 prints the unknown variable literally.
     let etag = Some(etag.to_owned()).filter(|etag| !etag.is_empty() && !etag.starts_with('%'));
     Ok(Response { status, etag, body: body.to_owned() })

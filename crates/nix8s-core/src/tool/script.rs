@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use super::Command;
 use super::FILES;
-use super::Host;
-use crate::model::Body;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::RunsOn;
 use crate::model::Script;
+use crate::model::ScriptBody;
 use crate::model::ScriptGate;
 use crate::secret::delivery::File;
 
@@ -44,7 +43,7 @@ pub const SETTINGS: &str = "NIX8S_SETTINGS";
 pub const HEALTH_CHECK: &str = "NIX8S_HEALTH_CHECK";
 
 /// The time limit of a condition, which only checks something.
-const CONDITION: Duration = Duration::from_secs(60);
+const CONDITION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a script runs for, and the state directory on this computer.
 #[derive(Debug, Clone, Copy)]
@@ -62,62 +61,62 @@ pub struct ScriptContext<'a> {
 /// Runs a script. Returns `None` if the script must run on a machine, but the context has no configured machine.
 pub fn run(script: &Script, about: ScriptContext<'_>) -> Option<Command> {
     let named = [(SCRIPT, script.name.clone()), ("NIX8S_WHEN", script.when.to_string())];
-    command(&script.body, script.place, about, named, script.timeout)
+    build_command(&script.body, script.place, about, named, script.timeout)
 }
 
 /// Runs a script's condition on this computer or on the machine, as `place` says.
 pub fn run_condition(
     script: &Script,
-    condition: &Body,
+    condition: &ScriptBody,
     place: RunsOn,
     about: ScriptContext<'_>,
 ) -> Option<Command> {
     let named = [(CONDITION_OF, script.name.clone()), ("NIX8S_WHEN", script.when.to_string())];
-    command(condition, place, about, named, CONDITION)
+    build_command(condition, place, about, named, CONDITION_TIMEOUT)
 }
 
 /// Runs a health check of the user; `None` as in [`run`].
 pub fn run_health_check(gate: &ScriptGate, timeout: Duration, about: ScriptContext<'_>) -> Option<Command> {
     let named = [(HEALTH_CHECK, "1".to_owned()), ("NIX8S_WHEN", "check-gates".to_owned())];
-    command(&gate.run, gate.place, about, named, timeout)
+    build_command(&gate.run, gate.place, about, named, timeout)
 }
 
 /// Runs a user's reconciler on this computer, either once or until it is stopped.
 pub fn run_reconciler(name: &str, argv: &[String], interval: Duration, about: ScriptContext<'_>) -> Command {
     let interval = ("RECONCILE_INTERVAL", interval.as_secs().to_string());
     let named = [(RECONCILER, name.to_owned()), interval];
-    let body = Body::Run(argv.to_vec());
-    command(&body, RunsOn::Local, about, named, Duration::MAX).expect("it runs on this computer")
+    let body = ScriptBody::Run(argv.to_vec());
+    build_command(&body, RunsOn::Local, about, named, Duration::MAX).expect("it runs on this computer")
 }
 
-fn command(
-    body: &Body,
+fn build_command(
+    body: &ScriptBody,
     place: RunsOn,
     about: ScriptContext<'_>,
     named: [(&str, String); 2],
     timeout: Duration,
 ) -> Option<Command> {
     let mut argv = vec!["env".to_owned()];
-    let variables = named.into_iter().chain(environment(place, about));
+    let variables = named.into_iter().chain(list_variables(place, about));
     argv.extend(variables.map(|(name, value)| format!("{name}={value}")));
     let mut files = BTreeMap::new();
     match body {
-        Body::Run(own) => argv.extend(own.iter().cloned()),
-        Body::Text(text) => {
+        ScriptBody::Run(own) => argv.extend(own.iter().cloned()),
+        ScriptBody::Text(text) => {
             argv.extend(["bash".to_owned(), format!("{FILES}/script")]);
             files.insert("script".to_owned(), File::private(format!("{PRELUDE}{text}\n")));
         }
     }
     let command = match (place, about.machine) {
-        (RunsOn::Local, _) => Command::here(argv, timeout),
-        (RunsOn::Node, Some(machine)) => Command::on(machine, argv, timeout),
+        (RunsOn::Local, _) => Command::local(argv, timeout),
+        (RunsOn::Node, Some(machine)) => Command::on_machine(machine, argv, timeout),
         (RunsOn::Node, None) => return None,
     };
     Some(Command { files, ..command })
 }
 
 /// The environment variables of every script.
-fn environment(place: RunsOn, about: ScriptContext<'_>) -> Vec<(&'static str, String)> {
+fn list_variables(place: RunsOn, about: ScriptContext<'_>) -> Vec<(&'static str, String)> {
     let ScriptContext { cluster, name, machine, state_dir } = about;
     let (state_dir, kubeconfig) = match place {
         RunsOn::Local => (state_dir.to_owned(), format!("{state_dir}/k8s/kubeconfig")),

@@ -9,11 +9,11 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
-use super::json;
+use super::parse_json;
 use super::ssh::PublicKey;
 use crate::model::ClusterName;
 use crate::model::Machine;
@@ -21,24 +21,24 @@ use crate::model::MachineName;
 use crate::redacted::Redacted;
 use crate::redacted::reference::USER_PREFIX;
 use crate::redacted::reference::UserSecrets;
-use crate::secret::NoSecret;
 use crate::secret::Secret;
+use crate::secret::UnknownSecretName;
 use crate::secret::delivery::File;
 use crate::secret::delivery::HOST_KEY;
 
 /// Lists the secrets and whether they exist.
 pub fn list_secrets(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "secrets", "check", cluster.as_str()], SHORT)
+    Command::local(["nix8s", "-o", "json", "secrets", "check", cluster.as_str()], SHORT_TIMEOUT)
 }
 
 /// Prints the public key of a private key file.
 pub fn derive_public_key(file: &str) -> Command {
-    Command::here(["ssh-keygen", "-y", "-P", "", "-f", file], SHORT)
+    Command::local(["ssh-keygen", "-y", "-P", "", "-f", file], SHORT_TIMEOUT)
 }
 
 /// Prints the public host key of a machine.
 pub fn read_host_key(machine: &Machine) -> Command {
-    Command::on(machine, ["cat".to_owned(), format!("/{HOST_KEY}.pub")], SHORT)
+    Command::on_machine(machine, ["cat".to_owned(), format!("/{HOST_KEY}.pub")], SHORT_TIMEOUT)
 }
 
 /// The output of `nix8s secrets check`.
@@ -62,13 +62,15 @@ pub const MISSING: &str = "missing";
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_existing_secrets(stdout: &str) -> Result<BTreeSet<Secret>, NotUnderstood> {
+pub fn parse_existing_secrets(stdout: &str) -> Result<BTreeSet<Secret>, UnexpectedOutput> {
     const PROGRAM: &str = "nix8s secrets check";
-    let Checked { secrets, .. } = json(PROGRAM, stdout)?;
+    let Checked { secrets, .. } = parse_json(PROGRAM, stdout)?;
     let there = secrets.iter().filter(|(name, state)| *state != MISSING && !name.starts_with(USER_PREFIX));
     let read = |(name, _): (&String, &String)| {
-        name.parse()
-            .map_err(|why: NoSecret| NotUnderstood { program: PROGRAM, why: format!("{name}: {why}") })
+        name.parse().map_err(|why: UnknownSecretName| UnexpectedOutput {
+            program: PROGRAM,
+            why: format!("{name}: {why}"),
+        })
     };
     there.map(read).collect()
 }
@@ -77,46 +79,46 @@ pub fn parse_existing_secrets(stdout: &str) -> Result<BTreeSet<Secret>, NotUnder
 pub fn generate(cluster: &ClusterName, missing: &BTreeSet<Secret>) -> Command {
     let missing = serde_json::to_string(missing).expect("a list of names");
     let argv = ["nix8s", "secrets", "generate", "--names-on-stdin", cluster.as_str()];
-    Command { changes_keys: true, ..Command::here(argv, SHORT).reading(missing) }
+    Command { changes_keys: true, ..Command::local(argv, SHORT_TIMEOUT).with_stdin(missing) }
 }
 
 /// Prints a machine's secret files, for the program that copies them. The host key of the machine's `installer` stays valid until
 /// [`forget_provisional_keys`].
-pub fn ask_files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
+pub fn request_files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
     let mut argv = vec!["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str()];
     argv.extend(installer.into_iter().flat_map(|key| ["--installer-key", key.as_str()]));
-    Command::here(argv, SHORT)
+    Command::local(argv, SHORT_TIMEOUT)
 }
 
-/// Prints the keys that unlock a machine's disks, in the format of [`ask_files`].
-pub fn ask_unlock_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
-    Command::here(
+/// Prints the keys that unlock a machine's disks, in the format of [`request_files`].
+pub fn request_unlock_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
+    Command::local(
         ["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str(), "--unlock"],
-        SHORT,
+        SHORT_TIMEOUT,
     )
 }
 
-/// A file as [`ask_files`] prints it.
+/// A file as [`request_files`] prints it.
 #[derive(Serialize, Deserialize)]
 struct Printed {
     mode: u32,
     text: String,
 }
 
-/// Renders the output of [`ask_files`].
-pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
+/// Renders the output of [`request_files`].
+pub fn render_files(files: &BTreeMap<String, File>) -> Redacted {
     let to_printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
     let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, to_printed(file))).collect();
     serde_json::to_string(&all).expect("strings and numbers").into()
 }
 
-/// Parses the output of [`ask_files`].
+/// Parses the output of [`request_files`].
 ///
 /// # Errors
 /// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
-pub fn parse_files(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnderstood> {
+pub fn parse_files(stdout: &Redacted) -> Result<BTreeMap<String, File>, UnexpectedOutput> {
     let wrong =
-        |_| NotUnderstood { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
+        |_| UnexpectedOutput { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
     let all: BTreeMap<String, Printed> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(|(path, file)| (path, File { text: file.text.into(), mode: file.mode })).collect())
 }
@@ -131,23 +133,23 @@ pub struct UserValues {
 }
 
 /// Prints the user's own secrets.
-pub fn ask_user_values(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "secrets", "values", cluster.as_str()], SHORT)
+pub fn request_user_values(cluster: &ClusterName) -> Command {
+    Command::local(["nix8s", "-o", "json", "secrets", "values", cluster.as_str()], SHORT_TIMEOUT)
 }
 
-/// Renders the output of [`ask_user_values`].
-pub fn print_user_values(values: &UserValues) -> Redacted {
+/// Renders the output of [`request_user_values`].
+pub fn render_user_values(values: &UserValues) -> Redacted {
     let secrets: BTreeMap<_, _> = values.secrets.iter().map(|(name, value)| (name, value.expose())).collect();
     serde_json::json!([secrets, values.salt.expose()]).to_string().into()
 }
 
-/// Parses the output of [`ask_user_values`].
+/// Parses the output of [`request_user_values`].
 ///
 /// # Errors
 /// If the output has another format. The error does not quote the output.
-pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, NotUnderstood> {
+pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, UnexpectedOutput> {
     let (secrets, salt): (BTreeMap<String, String>, String) =
-        serde_json::from_str(stdout.expose()).map_err(|_| NotUnderstood {
+        serde_json::from_str(stdout.expose()).map_err(|_| UnexpectedOutput {
             program: "nix8s secrets values",
             why: "it is not a map of secrets".to_owned(),
         })?;
@@ -159,57 +161,57 @@ pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, NotUnderstood>
 
 /// Forgets the host keys that were accepted for a machine before it got its generated key.
 pub fn forget_provisional_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
-    Command::here(["nix8s", "secrets", "settled", cluster.as_str(), machine.as_str()], SHORT)
+    Command::local(["nix8s", "secrets", "settled", cluster.as_str(), machine.as_str()], SHORT_TIMEOUT)
 }
 
 /// Prints the keys to log in with, for the ssh-agent of a run.
-pub fn ask_logins(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "secrets", "logins", cluster.as_str()], SHORT)
+pub fn request_login_keys(cluster: &ClusterName) -> Command {
+    Command::local(["nix8s", "-o", "json", "secrets", "logins", cluster.as_str()], SHORT_TIMEOUT)
 }
 
-/// Renders the output of [`ask_logins`].
-pub fn print_logins(keys: &[Redacted]) -> Redacted {
+/// Renders the output of [`request_login_keys`].
+pub fn render_login_keys(keys: &[Redacted]) -> Redacted {
     let all: Vec<&str> = keys.iter().map(Redacted::expose).collect();
     serde_json::to_string(&all).expect("strings").into()
 }
 
-/// Parses the output of [`ask_logins`].
+/// Parses the output of [`request_login_keys`].
 ///
 /// # Errors
 /// If the output has an unexpected format. The error does not quote the output, which may contain secrets.
-pub fn parse_logins(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
+pub fn parse_logins(stdout: &Redacted) -> Result<Vec<Redacted>, UnexpectedOutput> {
     let wrong =
-        |_| NotUnderstood { program: "nix8s secrets logins", why: "it is not a list of keys".to_owned() };
+        |_| UnexpectedOutput { program: "nix8s secrets logins", why: "it is not a list of keys".to_owned() };
     let all: Vec<String> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(Redacted::from).collect())
 }
 
 /// Prints the cloud-init user data for new virtual machines, which lets nix8s log in and sets a known host key.
-pub fn ask_first_boot(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
+pub fn request_first_boot_data(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
     let machines = serde_json::to_string(machines).expect("a list of names");
     let argv = ["nix8s", "-o", "json", "secrets", "first-boot", cluster.as_str()];
-    Command::here(argv, SHORT).reading(machines)
+    Command::local(argv, SHORT_TIMEOUT).with_stdin(machines)
 }
 
-/// Accepts the host keys that [`ask_first_boot`] gave to virtual machines which have just been created.
+/// Accepts the host keys that [`request_first_boot_data`] gave to virtual machines which have just been created.
 pub fn accept_first_boot_keys(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
     let machines = serde_json::to_string(machines).expect("a list of names");
     let argv = ["nix8s", "-o", "json", "secrets", "first-boot", cluster.as_str(), "--created"];
-    Command::here(argv, SHORT).reading(machines)
+    Command::local(argv, SHORT_TIMEOUT).with_stdin(machines)
 }
 
-/// Renders the output of [`ask_first_boot`].
-pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
+/// Renders the output of [`request_first_boot_data`].
+pub fn render_first_boot_data(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
     let all: BTreeMap<&MachineName, &str> = texts.iter().map(|(name, text)| (name, text.expose())).collect();
     serde_json::to_string(&all).expect("strings").into()
 }
 
-/// Parses the output of [`ask_first_boot`].
+/// Parses the output of [`request_first_boot_data`].
 ///
 /// # Errors
 /// If the output has an unexpected format. The error does not quote the output, which contains secrets.
-pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, NotUnderstood> {
-    let wrong = |_| NotUnderstood {
+pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, UnexpectedOutput> {
+    let wrong = |_| UnexpectedOutput {
         program: "nix8s secrets first-boot",
         why: "it is not a map of strings".to_owned(),
     };
@@ -228,13 +230,13 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[permanent(
 
 /// Compares the stored kubeconfig of a cluster with its API server.
 pub fn check_kubeconfig(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "kubeconfig", cluster.as_str(), "--check"], SHORT)
+    Command::local(["nix8s", "-o", "json", "kubeconfig", cluster.as_str(), "--check"], SHORT_TIMEOUT)
 }
 
 /// Parses the output of [`check_kubeconfig`].
 ///
 /// # Errors
 /// If the output is not `missing`, `stale` or `works`.
-pub fn parse_kubeconfig_check(stdout: &str) -> Result<crate::observed::KubeconfigSeen, NotUnderstood> {
-    json("nix8s kubeconfig --check", stdout)
+pub fn parse_kubeconfig_check(stdout: &str) -> Result<crate::observed::KubeconfigSeen, UnexpectedOutput> {
+    parse_json("nix8s kubeconfig --check", stdout)
 }

@@ -9,13 +9,13 @@ use serde_json::json;
 use super::Command;
 use super::FILES;
 use crate::images::ImageName;
-use crate::images::split_server;
+use crate::images::split_mirror_url;
 use crate::model::Architecture;
 use crate::redacted::Redacted;
 use crate::secret::delivery::File;
 
 /// Some images have several gigabytes.
-const COPY: Duration = Duration::from_secs(3600);
+const COPY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// skopeo's policy only concerns signatures, and many computers have no policy file.
 const SKOPEO: [&str; 2] = ["skopeo", "--insecure-policy"];
@@ -30,7 +30,7 @@ pub fn download_image(image: &ImageName, architecture: Option<Architecture>, dir
     };
     let places = [&format!("docker://{}", image.to_source()), &format!("dir:{directory}")];
     let argv = SKOPEO.into_iter().chain(["--override-os=linux"]).chain(COPY_UNCHANGED).chain([platform]);
-    Command::here(argv.chain(places.map(String::as_str)), COPY)
+    Command::local(argv.chain(places.map(String::as_str)), COPY_TIMEOUT)
 }
 
 /// A registry to which images are uploaded.
@@ -45,10 +45,10 @@ pub struct Destination<'a> {
 
 /// Uploads an image from the directory of [`download_image`]. The login is in a private file, and not in an argument.
 pub fn upload_image(image: &ImageName, directory: &str, to: &Destination<'_>) -> Command {
-    let mut command = Command::here(SKOPEO.into_iter().chain(COPY_UNCHANGED).chain(["--all"]), COPY);
+    let mut command = Command::local(SKOPEO.into_iter().chain(COPY_UNCHANGED).chain(["--all"]), COPY_TIMEOUT);
     if let Some((user, password)) = &to.login {
         let auth = BASE64_STANDARD.encode(format!("{user}:{}", password.expose().trim_end_matches('\n')));
-        let logins = json!({ "auths": { split_server(to.url).0: { "auth": auth } } });
+        let logins = json!({ "auths": { split_mirror_url(to.url).0: { "auth": auth } } });
         command.files.insert("auth.json".to_owned(), File::private(logins.to_string()));
         command.argv.push(format!("--dest-authfile={FILES}/auth.json"));
     }

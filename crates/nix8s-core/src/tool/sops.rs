@@ -5,22 +5,22 @@
 
 use super::Command;
 use super::Output;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use crate::redacted::Redacted;
 
 /// The files that sops reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct SopsFiles {
     /// A file with age identities; `None`: sops looks for identities itself, including other types of keys.
     pub identity: Option<String>,
     /// `.sops.yaml`; `None`: sops looks in the directory and its parents.
     pub config: Option<String>,
 }
 
-impl Places {
+impl SopsFiles {
     /// The start of every sops command line. `env` sets the variables for sops alone, because sops has no flag for the identity.
     /// No value here is secret.
-    fn begin(&self) -> Vec<String> {
+    fn build_argv_prefix(&self) -> Vec<String> {
         let mut argv = vec!["env".to_owned(), "SOPS_DISABLE_VERSION_CHECK=true".to_owned()];
         argv.extend(self.identity.iter().map(|path| format!("SOPS_AGE_KEY_FILE={path}")));
         argv.extend(self.config.iter().map(|path| format!("SOPS_CONFIG={path}")));
@@ -30,16 +30,16 @@ impl Places {
 }
 
 /// Decrypts a file and prints it.
-pub fn decrypt(places: &Places, file: &str) -> Command {
-    let mut argv = places.begin();
+pub fn decrypt(places: &SopsFiles, file: &str) -> Command {
+    let mut argv = places.build_argv_prefix();
     argv.extend(["decrypt", "--input-type", "yaml", "--output-type", "yaml", file].map(str::to_owned));
-    Command::here(argv, SHORT)
+    Command::local(argv, SHORT_TIMEOUT)
 }
 
 /// Encrypts a string as the content of a file with this name, and prints it. Recipients that are given override
 /// the rules in `.sops.yaml`.
-pub fn encrypt(places: &Places, file: &str, recipients: &[String], plain: Redacted) -> Command {
-    let mut argv = places.begin();
+pub fn encrypt(places: &SopsFiles, file: &str, recipients: &[String], plain: Redacted) -> Command {
+    let mut argv = places.build_argv_prefix();
     argv.push("encrypt".to_owned());
     if !recipients.is_empty() {
         argv.extend(["--age".to_owned(), recipients.join(",")]);
@@ -47,7 +47,7 @@ pub fn encrypt(places: &Places, file: &str, recipients: &[String], plain: Redact
     argv.extend(
         ["--input-type", "yaml", "--output-type", "yaml", "--filename-override", file].map(str::to_owned),
     );
-    Command::here(argv, SHORT).reading(plain)
+    Command::local(argv, SHORT_TIMEOUT).with_stdin(plain)
 }
 
 /// Whether a string is a YAML file that was encrypted by sops: it has the top-level key `sops`.
@@ -62,7 +62,7 @@ pub fn has_cipher_text(text: &str) -> bool {
 
 /// Why sops failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Why {
+pub enum SopsFailure {
     /// sops is not installed.
     NotInstalled,
     /// No identity on this computer can decrypt the file.
@@ -76,19 +76,19 @@ pub enum Why {
 }
 
 /// Interprets an exit status; 127 comes from `env`.
-pub fn classify_failure(output: &Output) -> Why {
+pub fn classify_failure(output: &Output) -> SopsFailure {
     match output.status {
-        127 => Why::NotInstalled,
-        128 => Why::NoIdentity,
+        127 => SopsFailure::NotInstalled,
+        128 => SopsFailure::NoIdentity,
         // 25: sops did not write one of the values.
-        25 | 51 | 52 => Why::Changed,
-        61 => Why::NoRecipients,
-        1 if output.stderr.contains("no matching creation rules") => Why::NoRecipients,
-        _ => Why::Other,
+        25 | 51 | 52 => SopsFailure::Changed,
+        61 => SopsFailure::NoRecipients,
+        1 if output.stderr.contains("no matching creation rules") => SopsFailure::NoRecipients,
+        _ => SopsFailure::Other,
     }
 }
 
-impl Why {
+impl SopsFailure {
     /// What to try.
     pub fn advice(self) -> Option<&'static str> {
         match self {
@@ -118,10 +118,10 @@ mod tests {
     #[test]
     fn command_lines_are_those_of_sops() {
         let places =
-            Places { identity: Some("/c/keys.txt".to_owned()), config: Some("/p/.sops.yaml".to_owned()) };
+            SopsFiles { identity: Some("/c/keys.txt".to_owned()), config: Some("/p/.sops.yaml".to_owned()) };
         assert_snapshot!(decrypt(&places, "secrets/a.yaml").argv.join(" "), @"env SOPS_DISABLE_VERSION_CHECK=true SOPS_AGE_KEY_FILE=/c/keys.txt SOPS_CONFIG=/p/.sops.yaml sops decrypt --input-type yaml --output-type yaml secrets/a.yaml");
         let recipients = ["age1a".to_owned(), "age1b".to_owned()];
-        let command = encrypt(&Places::default(), "secrets/a.yaml", &recipients, "hunter2".into());
+        let command = encrypt(&SopsFiles::default(), "secrets/a.yaml", &recipients, "hunter2".into());
         assert_snapshot!(command.argv.join(" "), @"env SOPS_DISABLE_VERSION_CHECK=true sops encrypt --age age1a,age1b --input-type yaml --output-type yaml --filename-override secrets/a.yaml");
         assert_eq!(command.stdin.unwrap().expose(), "hunter2");
     }
@@ -130,7 +130,16 @@ mod tests {
     fn exit_statuses_have_advice() {
         let output = |status| Output { status, stdout: String::new(), stderr: String::new() };
         let all = [127, 128, 25, 61, 1].map(|status| classify_failure(&output(status)));
-        assert_eq!(all, [Why::NotInstalled, Why::NoIdentity, Why::Changed, Why::NoRecipients, Why::Other]);
+        assert_eq!(
+            all,
+            [
+                SopsFailure::NotInstalled,
+                SopsFailure::NoIdentity,
+                SopsFailure::Changed,
+                SopsFailure::NoRecipients,
+                SopsFailure::Other
+            ]
+        );
     }
 
     #[test]

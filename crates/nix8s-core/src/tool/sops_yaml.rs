@@ -8,7 +8,7 @@ use crate::syntax::tree::Tree;
 
 /// Why the recipients in `.sops.yaml` cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unusable {
+pub enum SopsRuleError {
     /// The file is not YAML.
     #[error("{0}")]
     NotYaml(String),
@@ -32,45 +32,45 @@ pub enum Unusable {
 ///
 /// # Errors
 /// If there is no such rule, or it has other recipients than age keys.
-pub fn parse_recipients(text: &[u8], file: &str) -> Result<Vec<String>, Unusable> {
-    let mut report = Report::on(vec![Some("it".to_owned())]);
+pub fn parse_recipients(text: &[u8], file: &str) -> Result<Vec<String>, SopsRuleError> {
+    let mut report = Report::for_files(vec![Some("it".to_owned())]);
     let Some(tree) = parse_source(0, text, &mut report) else {
         let first = report.into_diagnostics().into_iter().next();
         let line = first.as_ref().and_then(|first| first.place.as_ref()).map_or(1, |place| place.line);
         let why =
             first.map_or_else(|| "it is empty".to_owned(), |first| format!("line {line}: {}", first.message));
-        return Err(Unusable::NotYaml(why));
+        return Err(SopsRuleError::NotYaml(why));
     };
     for rule in tree.get("creation_rules").map(Tree::items).unwrap_or_default() {
         if let Some(pattern) = rule.get("path_regex").and_then(Tree::text) {
-            let matches = Regex::new(&pattern).map_err(|_| Unusable::Pattern(pattern.to_string()))?;
+            let matches = Regex::new(&pattern).map_err(|_| SopsRuleError::Pattern(pattern.to_string()))?;
             if !matches.is_match(file) {
                 continue;
             }
         }
-        return of_rule(rule);
+        return parse_rule_recipients(rule);
     }
-    Err(Unusable::NoRule)
+    Err(SopsRuleError::NoRule)
 }
 
-fn of_rule(rule: &Tree) -> Result<Vec<String>, Unusable> {
-    let mut all = age(rule);
+fn parse_rule_recipients(rule: &Tree) -> Result<Vec<String>, SopsRuleError> {
+    let mut all = list_age_recipients(rule);
     let groups = rule.get("key_groups").map(Tree::items).unwrap_or_default();
     if groups.len() > 1 {
-        return Err(Unusable::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() });
+        return Err(SopsRuleError::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() });
     }
-    all.extend(groups.iter().flat_map(age));
+    all.extend(groups.iter().flat_map(list_age_recipients));
     let known = ["path_regex", "age", "key_groups"];
     let mut keys = rule.entries().iter().chain(groups.iter().flat_map(Tree::entries));
     match keys.find(|entry| !known.contains(&&*entry.key)) {
-        Some(entry) => Err(Unusable::OnlySops { feature: format!("`{}`", entry.key), age: all }),
-        None if all.is_empty() => Err(Unusable::NoRule),
+        Some(entry) => Err(SopsRuleError::OnlySops { feature: format!("`{}`", entry.key), age: all }),
+        None if all.is_empty() => Err(SopsRuleError::NoRule),
         None => Ok(all),
     }
 }
 
 /// Reads the key `age`, which is a list or a comma-separated string.
-fn age(keys: &Tree) -> Vec<String> {
+fn list_age_recipients(keys: &Tree) -> Vec<String> {
     let Some(age) = keys.get("age") else { return Vec::new() };
     let items = age.items().iter().filter_map(Tree::text);
     let texts: Vec<_> = age.text().into_iter().chain(items).collect();
@@ -96,18 +96,18 @@ mod tests {
             Ok(vec!["age1a".to_owned(), "age1b".to_owned()])
         );
         assert_eq!(parse_recipients(TEXT.as_bytes(), "secrets/other.yaml"), Ok(vec!["age1c".to_owned()]));
-        assert_eq!(parse_recipients(TEXT.as_bytes(), "elsewhere.yaml"), Err(Unusable::NoRule));
+        assert_eq!(parse_recipients(TEXT.as_bytes(), "elsewhere.yaml"), Err(SopsRuleError::NoRule));
         assert_eq!(
             parse_recipients(b"creation_rules: [{ path_regex: '(', age: x }]", "a"),
-            Err(Unusable::Pattern("(".to_owned()))
+            Err(SopsRuleError::Pattern("(".to_owned()))
         );
     }
 
     #[test]
     fn what_cannot_be_read_is_named_with_its_line() {
         let tab = parse_recipients(b"creation_rules:\n\t- age: a\n", "x");
-        assert_eq!(tab, Err(Unusable::NotYaml("line 2: there is a tab in the indentation".to_owned())));
-        assert_eq!(parse_recipients(b"", "x"), Err(Unusable::NotYaml("it is empty".to_owned())));
+        assert_eq!(tab, Err(SopsRuleError::NotYaml("line 2: there is a tab in the indentation".to_owned())));
+        assert_eq!(parse_recipients(b"", "x"), Err(SopsRuleError::NotYaml("it is empty".to_owned())));
     }
 
     #[test]
@@ -115,13 +115,13 @@ mod tests {
         let team = b"creation_rules: [{ key_groups: [{ age: [age1a], pgp: [ABCD] }] }]";
         assert_eq!(
             parse_recipients(team, "a"),
-            Err(Unusable::OnlySops { feature: "`pgp`".to_owned(), age: vec!["age1a".to_owned()] })
+            Err(SopsRuleError::OnlySops { feature: "`pgp`".to_owned(), age: vec!["age1a".to_owned()] })
         );
-        assert!(matches!(parse_recipients(TEXT.as_bytes(), "pgp.yaml"), Err(Unusable::OnlySops { .. })));
+        assert!(matches!(parse_recipients(TEXT.as_bytes(), "pgp.yaml"), Err(SopsRuleError::OnlySops { .. })));
         let shamir = "creation_rules: [{ key_groups: [{ age: [a] }, { age: [b] }] }]";
         assert_eq!(
             parse_recipients(shamir.as_bytes(), "x"),
-            Err(Unusable::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() })
+            Err(SopsRuleError::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() })
         );
     }
 }

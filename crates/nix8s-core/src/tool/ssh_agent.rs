@@ -1,7 +1,7 @@
 //! ssh-agent and ssh-add (ssh-agent(1), ssh-add(1)): keys that programs use without seeing them.
 
 use super::Command;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 use crate::redacted::Redacted;
 
 /// Starts an agent that runs as long as its stdin is open, and prints its process id.
@@ -15,5 +15,5 @@ pub fn build_start_argv(socket: &str) -> Vec<String> {
 /// Adds a key to an agent, through stdin.
 pub fn add_key(socket: &str, key: Redacted) -> Command {
     let socket = format!("SSH_AUTH_SOCK={socket}");
-    Command::here(["env", &socket, "ssh-add", "-q", "-"], SHORT).reading(key)
+    Command::local(["env", &socket, "ssh-add", "-q", "-"], SHORT_TIMEOUT).with_stdin(key)
 }

@@ -23,7 +23,7 @@ use serde_json::json;
 
 use super::Command;
 use super::FILES;
-use super::NotUnderstood;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
@@ -39,13 +39,13 @@ use crate::secret::delivery::File;
 use crate::setting::form;
 pub use cloud::CLOUDS;
 pub use cloud::Cloud;
-pub use cloud::RESERVED;
+pub use cloud::RESERVED_ARGUMENTS;
 pub use cloud::find_cloud;
 pub use cloud::is_private_server;
 
 /// A Terraform working directory, with the binary to run there.
 #[derive(Debug, Clone)]
-pub struct At {
+pub struct TerraformWorkdir {
     /// The binary: Terraform or OpenTofu.
     pub program: TerraformProgram,
     /// The directory with the Terraform files.
@@ -55,22 +55,22 @@ pub struct At {
 }
 
 /// The exit status of `plan -detailed-exitcode` if there is something to do.
-pub const CHANGES: i32 = 2;
+pub const EXIT_CODE_CHANGES: i32 = 2;
 
 /// The timeout of `apply`. A cloud needs minutes to create each machine, and Terraform creates ten at a time.
-const APPLY: Duration = Duration::from_secs(2 * 3600);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 /// How long Terraform may take to exit after an interrupt.
-const FINISH: Duration = Duration::from_secs(10 * 60);
+const INTERRUPT_GRACE: Duration = Duration::from_secs(10 * 60);
 
 /// The timeout of all other commands. Querying a cloud for every machine takes a while, and providers are downloaded first.
-const ASK: Duration = Duration::from_secs(20 * 60);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
-impl At {
-    fn command(&self, words: &[&str], timeout: Duration) -> Command {
+impl TerraformWorkdir {
+    fn build_command(&self, words: &[&str], timeout: Duration) -> Command {
         let mut argv = vec![self.program.as_str().to_owned(), format!("-chdir={}", self.dir)];
         argv.extend(words.iter().map(|word| (*word).to_owned()));
-        let mut command = Command::here(argv, timeout);
+        let mut command = Command::local(argv, timeout);
         // These variables turn off the update check, and Terraform's hints about commands that nix8s runs itself.
         for name in ["TF_IN_AUTOMATION", "CHECKPOINT_DISABLE"] {
             command.environment.insert(name.to_owned(), "1".to_owned());
@@ -80,7 +80,7 @@ impl At {
 
     /// Downloads the providers, and connects the directory with the state.
     pub fn init(&self) -> Command {
-        self.command(&["init", "-input=false", "-no-color"], ASK)
+        self.build_command(&["init", "-input=false", "-no-color"], QUERY_TIMEOUT)
     }
 
     /// Computes and saves a plan, without changing any resource.
@@ -90,7 +90,7 @@ impl At {
         machines: &BTreeMap<MachineName, VmSettings>,
         user_data: &BTreeMap<MachineName, Redacted>,
     ) -> Command {
-        let variables = format!("-var-file={FILES}/{VARIABLES}");
+        let variables = format!("-var-file={FILES}/{VARIABLES_FILE}");
         let out = format!("-out={}", self.plan);
         let words = [
             "plan",
@@ -103,35 +103,35 @@ impl At {
         ];
         let user_data: BTreeMap<_, _> = user_data.iter().map(|(name, text)| (name, text.expose())).collect();
         let text = json!({ "cluster": cluster, "machines": machines, "user_data": user_data }).to_string();
-        let mut command = self.command(&words, ASK);
-        command.files.insert(VARIABLES.to_owned(), File::private(text));
+        let mut command = self.build_command(&words, QUERY_TIMEOUT);
+        command.files.insert(VARIABLES_FILE.to_owned(), File::private(text));
         command
     }
 
     /// Prints the saved plan.
     pub fn show(&self) -> Command {
-        self.command(&["show", "-json", &self.plan], ASK)
+        self.build_command(&["show", "-json", &self.plan], QUERY_TIMEOUT)
     }
 
     /// Applies the saved plan. Terraform refuses if the state has changed since the plan was made.
     pub fn apply(&self) -> Command {
         let words = ["apply", "-input=false", "-no-color", "-lock-timeout=60s", &self.plan];
         // Terraform waits for the resources that are being created, and records them.
-        Command { finishes_in: Some(FINISH), ..self.command(&words, APPLY) }
+        Command { finishes_in: Some(INTERRUPT_GRACE), ..self.build_command(&words, APPLY_TIMEOUT) }
     }
 
     /// Prints the output `machines`, which has the machines' addresses.
     pub fn output(&self) -> Command {
-        self.command(&["output", "-no-color", "-json", "machines"], ASK)
+        self.build_command(&["output", "-no-color", "-json", "machines"], QUERY_TIMEOUT)
     }
 }
 
 /// The file with the variables, in [`Command::files`].
-pub const VARIABLES: &str = "machines.tfvars.json";
+pub const VARIABLES_FILE: &str = "machines.tfvars.json";
 
 /// The summary of a Terraform plan.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Shown {
+pub struct PlanSummary {
     /// The resources that the plan changes.
     pub changes: Vec<ResourceChange>,
     /// The machines that have at least one resource in the Terraform state.
@@ -139,16 +139,19 @@ pub struct Shown {
 }
 
 /// The JSON in an output: OpenTofu prints warnings about its own configuration before it.
-fn document(stdout: &str) -> &str {
+fn extract_json(stdout: &str) -> &str {
     let begin = if stdout.starts_with('{') { Some(0) } else { stdout.find("\n{") };
     begin.and_then(|begin| stdout.get(begin..)).unwrap_or(stdout)
 }
 
-/// The plan in the output of [`At::show`]. `is_machine` tells which keys of `for_each` are machines.
+/// The plan in the output of [`TerraformWorkdir::show`]. `is_machine` tells which keys of `for_each` are machines.
 ///
 /// # Errors
 /// If the output has another format.
-pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Result<Shown, NotUnderstood> {
+pub fn parse_plan(
+    stdout: &str,
+    is_machine: impl Fn(&MachineName) -> bool,
+) -> Result<PlanSummary, UnexpectedOutput> {
     #[derive(Deserialize)]
     struct Plan {
         #[serde(default)]
@@ -171,11 +174,11 @@ pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Re
     struct Change {
         actions: Vec<String>,
     }
-    let plan: Plan = super::json("terraform show", document(stdout))?;
-    let mut shown = Shown::default();
+    let plan: Plan = super::parse_json("terraform show", extract_json(stdout))?;
+    let mut shown = PlanSummary::default();
     let counts = |resource: &Resource| resource.mode != "data" && resource.deposed.is_none();
     for resource in plan.resource_changes.into_iter().filter(counts) {
-        let machine = keys(&resource.address).find(&is_machine);
+        let machine = parse_for_each_keys(&resource.address).find(&is_machine);
         let actions: Vec<&str> = resource.change.actions.iter().map(String::as_str).collect();
         let does = match actions.as_slice() {
             ["create"] => Some(ResourceAction::Create),
@@ -196,7 +199,7 @@ pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Re
 }
 
 /// The names in the address of a resource, which may be keys of machines: `module.vm["prod-w1"].vm_disk.main`.
-fn keys(address: &str) -> impl Iterator<Item = MachineName> {
+fn parse_for_each_keys(address: &str) -> impl Iterator<Item = MachineName> {
     address.split("[\"").skip(1).filter_map(|rest| rest.split_once("\"]")?.0.parse().ok())
 }
 
@@ -209,18 +212,18 @@ pub fn find_undeclared_variable(planned: &str) -> Option<&'static str> {
         .find(|name| text.contains(&format!("does not declare a variable named \"{name}\"")))
 }
 
-/// The addresses in the output of [`At::output`].
+/// The addresses in the output of [`TerraformWorkdir::output`].
 ///
 /// # Errors
 /// If the output has another format.
-pub fn parse_addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, NotUnderstood> {
+pub fn parse_addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, UnexpectedOutput> {
     const PROGRAM: &str = "terraform output machines";
-    let Value::Object(places) = super::json(PROGRAM, document(stdout))? else {
+    let Value::Object(places) = super::parse_json(PROGRAM, extract_json(stdout))? else {
         let why = "the output must be a map from machine names to addresses: `{ for name, vm in … : name => vm.ip }`";
-        return Err(NotUnderstood { program: PROGRAM, why: why.to_owned() });
+        return Err(UnexpectedOutput { program: PROGRAM, why: why.to_owned() });
     };
     let parse_entry = |(name, place): (&String, &Value)| {
-        name.parse().ok().zip(parse_address(place)).ok_or_else(|| NotUnderstood {
+        name.parse().ok().zip(parse_address(place)).ok_or_else(|| UnexpectedOutput {
         program: PROGRAM,
         why: format!("{name:?} is {place}; expected a machine's name with an IP address, or with `ip`, `host` and `port`"),
     })
@@ -321,7 +324,7 @@ mod tests {
             { "address": "data.image.debian", "mode": "data", "change": { "actions": ["read"] } },
         ] });
         let is_machine = |machine: &MachineName| machine.as_str().starts_with("c-");
-        let Shown { changes, known } = parse_plan(&stdout.to_string(), is_machine).unwrap();
+        let PlanSummary { changes, known } = parse_plan(&stdout.to_string(), is_machine).unwrap();
         let change = |address: &str, machine: Option<&str>, does| ResourceChange {
             address: address.to_owned(),
             machine: machine.map(name),
@@ -338,13 +341,17 @@ mod tests {
             ]
         );
         assert_eq!(known.into_iter().collect::<Vec<_>>(), [name("c-w1"), name("c-w2")]);
-        assert_eq!(parse_plan("{}", |_| true).unwrap(), Shown::default());
+        assert_eq!(parse_plan("{}", |_| true).unwrap(), PlanSummary::default());
         assert!(parse_plan("no", |_| true).is_err());
     }
 
     #[test]
     fn the_lock_is_released_in_the_directory_of_the_state() {
-        let at = At { program: TerraformProgram::Tofu, dir: "infra".to_owned(), plan: "plan".to_owned() };
+        let at = TerraformWorkdir {
+            program: TerraformProgram::Tofu,
+            dir: "infra".to_owned(),
+            plan: "plan".to_owned(),
+        };
         let stderr = "╷\n│ Error: Error acquiring the state lock\n│ \n│ Error message: HTTP remote state already locked\n│ Lock Info:\n│   ID:        5c0a62c6-07\n│   Path:      \n╵\n";
         assert_eq!(
             suggest_unlock_command(&at.show(), stderr).as_deref(),

@@ -45,7 +45,7 @@ pub fn enrol_disks(
     let argv = ["sh", "-c", run, &script, &recovery, &passphrase, marker.unwrap_or_default()];
     let mut files = keys.clone();
     files.retain(|name, _| name == RECOVERY_KEY || name == PASSPHRASE);
-    Command { files, ..Command::on(machine, argv, Duration::from_secs(600)) }
+    Command { files, ..Command::on_machine(machine, argv, Duration::from_secs(600)) }
 }
 
 /// Asks the initrd whether a disk waits for its key. No key is sent.
@@ -56,7 +56,7 @@ pub fn ask_initrd(machine: &Machine, keys: &UnlockKeys) -> Option<Command> {
 /// Sends the recovery key to the initrd.
 pub fn send_key(machine: &Machine, keys: &UnlockKeys) -> Option<Command> {
     let key = format!("{}\n", keys.get(RECOVERY_KEY)?.text.expose());
-    Some(connect_to_initrd(machine, keys, "unlock")?.reading(key))
+    Some(connect_to_initrd(machine, keys, "unlock")?.with_stdin(key))
 }
 
 /// The initrd has no shell for nix8s's usual commands, so this is a plain call of ssh that accepts one host key.
@@ -89,5 +89,5 @@ fn connect_to_initrd(machine: &Machine, keys: &UnlockKeys, request: &str) -> Opt
         ("key".to_owned(), keys.get(INITRD_KEY)?.clone()),
         (KNOWN_HOSTS.to_owned(), File::private(format!("initrd {public}"))),
     ];
-    Some(Command { files: files.into(), ..Command::here(argv, Duration::from_secs(180)) })
+    Some(Command { files: files.into(), ..Command::local(argv, Duration::from_secs(180)) })
 }

@@ -3,13 +3,13 @@
 use serde::Deserialize;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
 
 /// Lists a block device with its partitions and other children.
 pub fn inspect_device(device: &str) -> Command {
     let columns = "PATH,TYPE,SIZE,MODEL,RO,RM,HOTPLUG,TRAN,MOUNTPOINTS";
-    Command::here(["lsblk", "--json", "--bytes", "--output", columns, "--", device], SHORT)
+    Command::local(["lsblk", "--json", "--bytes", "--output", columns, "--", device], SHORT_TIMEOUT)
 }
 
 /// A block device with its partitions and other children.
@@ -43,23 +43,23 @@ pub struct Device {
 ///
 /// # Errors
 /// If the output has another format, or lists no device.
-pub fn parse_device(stdout: &str) -> Result<Device, NotUnderstood> {
+pub fn parse_device(stdout: &str) -> Result<Device, UnexpectedOutput> {
     #[derive(Deserialize)]
     struct Listed {
         blockdevices: Vec<Device>,
     }
-    let none = || NotUnderstood { program: "lsblk", why: "it lists no device".to_owned() };
-    super::json::<Listed>("lsblk", stdout)?.blockdevices.into_iter().next().ok_or_else(none)
+    let none = || UnexpectedOutput { program: "lsblk", why: "it lists no device".to_owned() };
+    super::parse_json::<Listed>("lsblk", stdout)?.blockdevices.into_iter().next().ok_or_else(none)
 }
 
 /// The mount points of a running system. A disk with one of these is a system disk of this computer.
-const SYSTEM: &[&str] =
+const SYSTEM_MOUNT_POINTS: &[&str] =
     &["/", "/boot", "/boot/efi", "/efi", "/home", "/nix", "/nix/store", "/usr", "/var", "[SWAP]"];
 
 /// Why an image must not be written to a device, with what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each is what its sentence says")]
-pub enum NotWritten {
+pub enum UnsuitableDevice {
     #[error("{path} is a {kind}, not a whole disk: name the disk")]
     NoDisk { path: String, kind: String },
     #[error("{path} is a system disk of this computer: it contains {place}")]
@@ -89,23 +89,23 @@ impl Device {
     ///
     /// # Errors
     /// If the device is not a whole disk, or is in use, read-only or too small.
-    pub fn takes(&self, image: u64) -> Result<(), NotWritten> {
+    pub fn ensure_writable(&self, image: u64) -> Result<(), UnsuitableDevice> {
         let path = self.path.clone();
-        let places = self.places();
-        if let Some(place) = places.iter().find(|place| SYSTEM.contains(&place.as_str())) {
-            return Err(NotWritten::SystemDisk { path, place: place.clone() });
+        let places = self.list_mount_points();
+        if let Some(place) = places.iter().find(|place| SYSTEM_MOUNT_POINTS.contains(&place.as_str())) {
+            return Err(UnsuitableDevice::SystemDisk { path, place: place.clone() });
         }
         if self.kind != "disk" {
-            return Err(NotWritten::NoDisk { path, kind: self.kind.clone() });
+            return Err(UnsuitableDevice::NoDisk { path, kind: self.kind.clone() });
         }
         if let Some(place) = places.first() {
-            return Err(NotWritten::InUse { path, place: place.clone() });
+            return Err(UnsuitableDevice::InUse { path, place: place.clone() });
         }
         if self.ro {
-            return Err(NotWritten::ReadOnly { path });
+            return Err(UnsuitableDevice::ReadOnly { path });
         }
         if self.size < image {
-            return Err(NotWritten::TooSmall {
+            return Err(UnsuitableDevice::TooSmall {
                 path,
                 has: self.size / 1_000_000,
                 needs: image.div_ceil(1_000_000),
@@ -115,9 +115,9 @@ impl Device {
     }
 
     /// The mount points of the device and of everything on the device.
-    fn places(&self) -> Vec<String> {
+    fn list_mount_points(&self) -> Vec<String> {
         let own = self.mountpoints.iter().flatten().cloned();
-        own.chain(self.children.iter().flat_map(Self::places)).collect()
+        own.chain(self.children.iter().flat_map(Self::list_mount_points)).collect()
     }
 }
 
@@ -144,10 +144,10 @@ mod tests {
     fn images_go_to_whole_disks_that_nothing_uses() {
         const GB: u64 = 1_000_000_000;
         let stick = device("disk", 16 * GB, &json!([]));
-        assert_eq!(stick.takes(2 * GB), Ok(()));
+        assert_eq!(stick.ensure_writable(2 * GB), Ok(()));
         assert_eq!(stick.describe(), "SanDisk Ultra, 16 GB");
         assert!(!stick.is_removable() && Device { tran: Some("usb".to_owned()), ..stick }.is_removable());
-        let refusal_of = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
+        let refusal_of = |device: Device| device.ensure_writable(2 * GB).unwrap_err().to_string();
         assert_eq!(
             refusal_of(device("disk", 16 * GB, &on("/"))),
             "/dev/sdb is a system disk of this computer: it contains /"

@@ -2,13 +2,13 @@
 
 use super::Command;
 use super::Output;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
 
 /// The components of a version, the most significant first. `1.2.0` is newer than `1.2`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Number(pub Vec<u32>);
+pub struct ProgramVersion(pub Vec<u32>);
 
-impl std::fmt::Display for Number {
+impl std::fmt::Display for ProgramVersion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let parts: Vec<String> = self.0.iter().map(ToString::to_string).collect();
         f.write_str(&parts.join("."))
@@ -17,17 +17,17 @@ impl std::fmt::Display for Number {
 
 /// Asks a program for its version.
 pub fn print_version(argv: &[&str]) -> Command {
-    Command::here(argv.iter().copied(), SHORT)
+    Command::local(argv.iter().copied(), SHORT_TIMEOUT)
 }
 
 /// The first version number in the output of a program, on stdout or, for ssh, on stderr: `nix (Nix) 2.24.9`,
 /// `OpenSSH_9.2p1 Debian-2, OpenSSL 3.0.9`, `git version 2.39.5`.
-pub fn parse_version(output: &Output) -> Option<Number> {
-    [&output.stdout, &output.stderr].into_iter().find_map(|text| first(text))
+pub fn parse_version(output: &Output) -> Option<ProgramVersion> {
+    [&output.stdout, &output.stderr].into_iter().find_map(|text| find_first_version(text))
 }
 
 /// Finds the first version number outside parentheses: text in parentheses is not about the program's own version.
-fn first(text: &str) -> Option<Number> {
+fn find_first_version(text: &str) -> Option<ProgramVersion> {
     let mut depth = 0_u32;
     let text: String = text
         .chars()
@@ -49,7 +49,7 @@ fn first(text: &str) -> Option<Number> {
         .filter(|part| !part.is_empty())
         .map(|part| part.parse().ok())
         .collect::<Option<_>>()
-        .map(Number)
+        .map(ProgramVersion)
 }
 
 #[cfg(test)]
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn versions_are_compared_by_their_numbers() {
-        let number = |parts: &[u32]| Number(parts.to_vec());
+        let number = |parts: &[u32]| ProgramVersion(parts.to_vec());
         assert!(number(&[2, 9]) < number(&[2, 18]));
         assert!(number(&[2, 18, 1]) > number(&[2, 18]));
     }

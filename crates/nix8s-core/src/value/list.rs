@@ -11,7 +11,7 @@ pub struct List(Vec<String>);
 
 impl List {
     /// Makes a list from an iterator, in its order.
-    pub fn of<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> Self {
+    pub fn new<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> Self {
         Self(items.into_iter().map(|item| item.to_string()).collect())
     }
 
@@ -23,7 +23,7 @@ impl List {
 
 impl<T: fmt::Display> FromIterator<T> for List {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        Self::of(items)
+        Self::new(items)
     }
 }
 
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn the_last_one_comes_after_an_and() {
-        let text = |items: &[&str]| List::of(items).to_string();
+        let text = |items: &[&str]| List::new(items).to_string();
         assert_eq!(
             [text(&[]), text(&["a"]), text(&["a", "b"]), text(&["a", "b", "c"])],
             ["", "a", "a and b", "a, b and c"]

@@ -29,11 +29,11 @@ struct Label {
 }
 
 /// How many bytes the head of a label has.
-const HEAD: usize = size_of::<u128>();
+const HEAD_BYTES: usize = size_of::<u128>();
 
 impl Label {
     fn new(text: &str) -> Self {
-        let mut head = [0; HEAD];
+        let mut head = [0; HEAD_BYTES];
         head.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
         Self { head: u128::from_be_bytes(head), text: text.into() }
     }
@@ -43,7 +43,7 @@ impl Ord for Label {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match self.head.cmp(&other.head) {
-            Ordering::Equal if self.text.len() >= HEAD => self.text.cmp(&other.text),
+            Ordering::Equal if self.text.len() >= HEAD_BYTES => self.text.cmp(&other.text),
             order => order,
         }
     }
@@ -55,7 +55,7 @@ impl PartialOrd for Label {
     }
 }
 
-fn label(text: &str) -> Result<Arc<Label>, NotALabel> {
+fn parse_label(text: &str) -> Result<Arc<Label>, NotALabel> {
     let bytes = text.as_bytes();
     let inner = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-';
     let good = (1..=63).contains(&bytes.len())
@@ -85,7 +85,7 @@ macro_rules! label_type {
         impl FromStr for $name {
             type Err = NotALabel;
             fn from_str(text: &str) -> Result<Self, NotALabel> {
-                label(text).map(Self)
+                parse_label(text).map(Self)
             }
         }
 

@@ -40,7 +40,7 @@ impl Networks {
     }
 
     /// Whether one of the networks has the IP version of this address.
-    pub fn is_spoken_by(&self, ip: IpAddr) -> bool {
+    pub fn has_family_of(&self, ip: IpAddr) -> bool {
         self.iter().any(|net| net.addr().is_ipv4() == ip.is_ipv4())
     }
 }

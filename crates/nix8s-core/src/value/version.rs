@@ -72,7 +72,7 @@ impl Version {
     /// The placeholder for a Node whose kubelet reports no Kubernetes version, such as a kwok Node.
     pub const NONE: Self = Self { major: 1, minor: 0, patch: None, build: None };
 
-    fn key(&self) -> (u32, u32, Option<u32>, Option<&str>) {
+    fn sort_key(&self) -> (u32, u32, Option<u32>, Option<&str>) {
         (self.major, self.minor, self.patch, self.build.as_deref())
     }
 
@@ -95,7 +95,7 @@ impl Version {
 
 impl Ord for Version {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.key().cmp(&other.key())
+        self.sort_key().cmp(&other.sort_key())
     }
 }
 

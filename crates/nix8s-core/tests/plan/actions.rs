@@ -32,7 +32,7 @@ fn asked(action: Action) -> World {
 }
 
 fn wanted(world: &World) -> System {
-    world.seen.wanted.known().unwrap()[&name("w1")].clone()
+    world.seen.wanted.as_option().unwrap()[&name("w1")].clone()
 }
 
 /// Applies the plan to the observed state of the machine.

@@ -18,7 +18,7 @@ fn a_server_with_sqlite_is_updated_if_outages_are_approved() {
     let mut world = alone(&["cp1", "w1"]);
     world.new_kernel();
     world.copy_all();
-    let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.history("w1").good = Some(wanted.path.clone());
     world.probe("w1").running = Some(wanted);
     assert_snapshot!(world.planned(), @r"
@@ -48,7 +48,7 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
         change(&mut world);
         world.new_kernel();
         world.copy_all();
-        let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+        let wanted = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
         world.history("w1").good = Some(wanted.path.clone());
         world.probe("w1").running = Some(wanted);
         let plan = world.plan();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use insta::assert_snapshot;
 use jiff::SignedDuration;
 use nix8s_core::backup::Manifest;
-use nix8s_core::backup::check_restorable;
+use nix8s_core::backup::find_restore_obstacle;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::history::Occurrences;
 use nix8s_core::model::Backup;
@@ -15,7 +15,7 @@ use nix8s_core::model::Transition;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::plan_way_back;
+use nix8s_core::procedure_plan::plan_downgrade;
 
 use crate::world::*;
 
@@ -89,7 +89,7 @@ fn no_backup_is_made_in_the_middle_of_an_upgrade() {
 #[test]
 fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
     let mut world = ready(K3s, &["cp1", "cp2", "w1"]);
-    let back = |world: &World| plan_way_back(&world.cluster, &world.seen, &name("cp1"));
+    let back = |world: &World| plan_downgrade(&world.cluster, &world.seen, &name("cp1"));
     let empty = Plan { waits: Vec::new(), ..world.plan() };
     let show = |steps: &[Step]| show(&Plan { steps: steps.to_vec(), ..empty.clone() });
     // Nothing is later than configured.
@@ -101,7 +101,7 @@ fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
     let steps = format!("{}\n{}", show(&both.prepare), show(&both.switch));
     assert_snapshot!(steps);
     // Those that an interrupted restore has switched stay as they are.
-    let earlier = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+    let earlier = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.probe("w1").running = Some(earlier);
     assert!(!show(&back(&world).unwrap().switch).contains("w1"));
     world.silence("cp2");
@@ -152,7 +152,7 @@ fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
         machine: "prod-cp1".parse().unwrap(),
     };
     let installed = "v1.34.3".parse().unwrap();
-    let why = |manifest: &Manifest| check_restorable(manifest, &cluster, &installed).unwrap_or_default();
+    let why = |manifest: &Manifest| find_restore_obstacle(manifest, &cluster, &installed).unwrap_or_default();
     assert_eq!(why(&fits), "");
     let of_another = Manifest { cluster: "test".parse().unwrap(), ..fits.clone() };
     assert_eq!(why(&of_another), "it is a backup of test, not of prod");

@@ -140,7 +140,7 @@ fn an_interrupted_upgrade_of_components_is_repeated() {
     let Known::Known(api) = &mut world.seen.api else { panic!("there is an API") };
     api.kubeadm = Some(new.clone());
     assert_eq!(planned(&world), Some(("cp1".to_owned(), false)), "it may have failed at the add-ons");
-    let system = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
+    let system = world.seen.wanted.as_option().unwrap()[&name("cp1")].clone();
     world.history("cp1").good = Some(system.path.clone());
     world.probe("cp1").running = Some(system);
     assert_ne!(planned(&world), Some(("cp1".to_owned(), false)), "its kubelet is starting");
@@ -156,7 +156,7 @@ fn kubeadm_upgrades_a_worker_before_its_kubelet() {
     world.node("cp1").version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     world.copy_all();
-    let system = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
+    let system = world.seen.wanted.as_option().unwrap()[&name("cp1")].clone();
     let probe = world.probe("cp1");
     (probe.components, probe.running) = (system.version.clone(), Some(system.clone()));
     world.history("cp1").good = Some(system.path);
@@ -245,7 +245,7 @@ fn a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
     let before = world.probe("w1").running.clone().unwrap();
     world.new_kernel();
     world.copy_all();
-    let bad = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+    let bad = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.history("w1").bad.insert(bad.path.clone(), "node w1 did not become Ready".to_owned());
     let probe = world.probe("w1");
     probe.running = Some(bad);

@@ -21,7 +21,7 @@ fn leaves(hooks: Vec<Script>) -> World {
 
 fn is_removed(world: &mut World, machine: &str) {
     world.cluster.machines.remove(&name(machine));
-    let digest = nix8s_core::membership::render(&world.cluster, world.seen.api.known()).digest;
+    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     world.probe("cp1").membership = Some(digest);
 }
 
@@ -50,7 +50,7 @@ fn the_remaining_node_of_a_cleaned_first_server_does_not_count_as_a_join() {
     let mut world =
         with(ready(K3s, &["cp1", "cp2", "cp3"]), vec![of_machines(script("post", after(Transition::Join)))]);
     done(&mut world, Effect::Init { machine: name("cp1") });
-    let joins = |world: &mut World| world.history("cp1").happened(Transition::Join);
+    let joins = |world: &mut World| world.history("cp1").count_transitions(Transition::Join);
     assert_eq!(joins(&mut world), 1);
     // Deleting its Node failed: the next observation finds it, after the membership was forgotten.
     done(&mut world, Effect::Clean { machine: name("cp1"), orphan: false });
@@ -66,7 +66,7 @@ fn an_initialisation_with_a_lost_answer_counts_as_a_join_once_its_node_exists() 
     happens(&mut world, What::Started { effect: Effect::Init { machine: name("cp1") } });
     let seen = What::Joined { machine: name("cp1"), uid: "uid-cp1".to_owned(), role: Role::ControlPlane };
     happens(&mut world, seen);
-    assert_eq!(world.history("cp1").happened(Transition::Join), 1);
+    assert_eq!(world.history("cp1").count_transitions(Transition::Join), 1);
 }
 
 #[test]

@@ -8,8 +8,8 @@ use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::SshReachability;
 
 use crate::world::*;
 
@@ -33,7 +33,7 @@ fn a_machine_with_another_address_in_the_configuration_is_not_called_lost() {
         world.node(machine).ip = ip;
     }
     world.machine("w1").ip = Some("10.0.0.99".parse().unwrap());
-    world.seen.machines.insert(name("w1"), MachineSeen { reach: Reach::TimedOut, probe: None });
+    world.seen.machines.insert(name("w1"), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
     let plan = world.planned();
     assert!(
         plan.contains("w1 does not answer at 10.0.0.99, but at 10.0.0.2") && !plan.contains("--lost"),
@@ -55,7 +55,7 @@ fn upgraded_control_planes() -> World {
     world.evaluate("a");
     world.copy_all();
     for n in ["cp1", "cp2", "cp3", "w3"] {
-        let system = world.seen.wanted.known().unwrap()[&name(n)].clone();
+        let system = world.seen.wanted.as_option().unwrap()[&name(n)].clone();
         world.probe(n).running = Some(system.clone());
         if n.starts_with("cp") {
             world.node(n).version = "v1.35.0".parse().unwrap();
@@ -79,7 +79,7 @@ fn a_configuration_that_nix_cannot_evaluate_changes_no_machine() {
     let waits: Vec<_> = plan.waits.iter().map(|wait| (wait.cause, wait.text.as_str())).collect();
     let text = "the configuration cannot be evaluated: attribute 'disk' missing";
     assert_eq!(waits, [(Cause::NoSystem, text)]);
-    assert_eq!(Cause::NoSystem.ends(), ResolvedBy::Outside);
+    assert_eq!(Cause::NoSystem.resolved_by(), ResolvedBy::Outside);
     // Before the first installation it is reported once, too.
     let mut new = blank(K3s, &["cp1", "w1"]);
     new.seen.wanted = Known::Unknown;
@@ -130,7 +130,7 @@ fn control_planes_wait_for_a_worker_that_is_rolling_back() {
     world.cluster.upgrade.max_unavailable = 3;
     world.evaluate("b");
     world.copy_all();
-    let before = world.seen.wanted.known().unwrap()[&name("w2")].clone();
+    let before = world.seen.wanted.as_option().unwrap()[&name("w2")].clone();
     world.probe("w2").running = Some(before.clone());
     world.history("w2").good = Some(before.path);
     world.probe("w1").pending = true;
@@ -143,7 +143,7 @@ fn a_system_that_booted_during_an_interrupted_run_is_confirmed_by_the_next_one()
     let mut world = ready(K3s, &FIVE);
     world.evaluate("b");
     world.copy_all();
-    let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     let probe = world.probe("w1");
     (probe.running, probe.pending) = (Some(wanted), true);
     assert_eq!(steps_of(&world, "w1"), [] as [&str; 0], "the result of its activation is unknown");
@@ -196,7 +196,7 @@ fn a_machine_that_rolled_back_skips_no_minor_version_even_if_its_node_reports_th
     world.cluster.version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     for n in ["cp2", "cp3"] {
-        let wanted = world.seen.wanted.known().unwrap()[&name(n)].clone();
+        let wanted = world.seen.wanted.as_option().unwrap()[&name(n)].clone();
         world.history(n).good = Some(wanted.path.clone());
         world.probe(n).running = Some(wanted);
     }
@@ -215,7 +215,7 @@ fn a_control_plane_is_not_changed_while_one_that_was_restarted_is_not_back_in_et
     world.evaluate("a");
     world.copy_all();
     // It was upgraded, and restarted since.
-    let wanted = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("cp1")].clone();
     world.history("cp1").good = Some(wanted.path.clone());
     world.probe("cp1").running = Some(wanted);
     world.node("cp1").version = "v1.35.0".parse().unwrap();
@@ -236,7 +236,7 @@ fn a_control_plane_is_not_changed_while_one_that_is_being_switched_is_not_back_i
     world.copy_all();
     // nix8s was killed while the machine rebooted. The user had cordoned it before, and its Node is still
     // Ready.
-    let wanted = world.seen.wanted.known().unwrap()[&name("cp2")].path.clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("cp2")].path.clone();
     world.history("cp2").updating = Some(wanted);
     world.node("cp2").cordon = Cordon::Foreign;
     world.silence("cp2");
@@ -263,7 +263,7 @@ fn a_control_plane_with_an_interrupted_join_and_an_old_version_is_updated_before
     world.evaluate("a");
     world.copy_all();
     assert_eq!(steps_of(&world, "cp4"), ["switch:cp4"]);
-    let wanted = world.seen.wanted.known().unwrap()[&name("cp4")].path.clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("cp4")].path.clone();
     world.history("cp4").bad.insert(wanted, "the machine rolled back to the previous system".to_owned());
     assert_eq!(steps_of(&world, "cp4"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp4"), Some(Cause::FailedSystem));
@@ -306,7 +306,7 @@ fn failures_on_a_removed_machine_block_no_other() {
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
     world.evaluate("b");
     world.copy_all();
-    let bad = world.seen.wanted.known().unwrap()[&name("w2")].clone();
+    let bad = world.seen.wanted.as_option().unwrap()[&name("w2")].clone();
     world.history("w2").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
     assert_eq!(wait_of(&world, "w1"), Some(Cause::Halted));
     world.not_joined("w2");
@@ -375,7 +375,7 @@ fn a_cluster_is_not_changed_into_another_one() {
         assert_eq!(plan.steps, [], "{}", world.planned());
         assert_eq!(plan.waits.len(), 1, "{}", world.planned());
         assert_eq!(
-            (plan.waits[0].cause, plan.waits[0].cause.ends()),
+            (plan.waits[0].cause, plan.waits[0].cause.resolved_by()),
             (Cause::OtherCluster, ResolvedBy::Outside)
         );
         assert!(plan.waits[0].text.starts_with(says), "{}", plan.waits[0].text);

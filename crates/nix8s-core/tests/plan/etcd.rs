@@ -6,12 +6,12 @@ use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::List;
+use nix8s_core::observed::DiskSpace;
 use nix8s_core::observed::EtcdData;
 use nix8s_core::observed::EtcdMember;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::Reach;
-use nix8s_core::observed::Space;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
@@ -74,7 +74,7 @@ fn control_planes_join_after_the_previous_one_has_a_vote() {
     world.not_joined("cp4");
     assert_eq!(steps(&world), ["join:cp4"]);
     learns(&mut world, "cp3");
-    let reason = Reason::MembersAreIll { name: name("cp4"), ill: List::of(["cp3"]) };
+    let reason = Reason::MembersAreIll { name: name("cp4"), ill: List::new(["cp3"]) };
     assert_eq!(reason_of(&world, "cp4"), reason);
     // A member from an earlier attempt whose etcd never started: joining again continues with it.
     change(&mut world, "cp3", |member| member.name.clear());
@@ -219,7 +219,7 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     assert_eq!(rejoins(&world), ["cp2 cp3", "cp3 cp2"]);
     // A virtual address leads to any control plane that is running.
     world.cluster.ha.vip = Some("10.0.0.10".parse().unwrap());
-    let digest = nix8s_core::membership::render(&world.cluster, world.seen.api.known()).digest;
+    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in FOUR {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -275,7 +275,10 @@ fn a_lost_majority_is_reported_with_the_command_for_recovery() {
     world.seen.api = Known::Unknown;
     for lost in ["cp2", "cp3"] {
         (world.history(lost).lost, world.history(lost).delete) = (true, true);
-        world.seen.machines.insert(name(lost), MachineSeen { reach: Reach::TimedOut, probe: None });
+        world
+            .seen
+            .machines
+            .insert(name(lost), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
     }
     world.probe("cp1").etcd = None;
     let plan = world.planned();
@@ -352,7 +355,7 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
     assert!(plan.contains("its database takes 900 MB for 100 MB of data"), "{plan}");
     // There is no space for the copy.
     world.probe("cp1").space =
-        vec![Space { path: "/var/lib/etcd".to_owned(), free: 50 << 20, size: 1 << 30 }];
+        vec![DiskSpace { path: "/var/lib/etcd".to_owned(), free: 50 << 20, size: 1 << 30 }];
     assert!(world.planned().contains("defragment:cp2"), "{}", world.planned());
     world.probe("cp1").space.clear();
     // Its vote is needed.

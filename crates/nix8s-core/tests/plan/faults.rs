@@ -155,7 +155,7 @@ fn nothing_is_initialised_while_a_control_plane_is_silent() {
     let plan = world.plan();
     assert!(plan.steps.iter().all(|s| s.effect.kind() != EffectKind::Init), "{}", show(&plan));
     assert!(
-        plan.waits.iter().any(|w| w.reason == Some(Reason::NotAllWereSeen { silent: List::of(["cp3"]) })),
+        plan.waits.iter().any(|w| w.reason == Some(Reason::NotAllWereSeen { silent: List::new(["cp3"]) })),
         "{}",
         show(&plan)
     );

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use insta::assert_snapshot;
 use nix8s_core::effect::Cause;
 use nix8s_core::hardware::*;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::Distribution::K3s;
@@ -60,8 +60,11 @@ fn configure(world: &mut World, settings: &str) {
          clusters: {{ c: {{ version: '1.34', members: {{ m: {{ node: n, ip: 10.0.0.2 }} }} }} }}\n\
          provisioning: {{ nixos-anywhere: {{}} }}\n"
     );
-    let loaded =
-        load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() }]);
+    let loaded = load(&[Source {
+        name: "nix8s.yaml".to_owned(),
+        at: DocumentPart::Document,
+        bytes: text.into_bytes(),
+    }]);
     let fleet = loaded.fleet.expect("the settings are valid");
     let machine = fleet.clusters.values().next().unwrap().machines.values().next().unwrap();
     world.machine("w1").requirements = Arc::clone(&machine.requirements);

@@ -16,7 +16,7 @@ use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::SetSeen;
+use nix8s_core::objects::ObservedObjectSet;
 use nix8s_core::observed::Known;
 
 use crate::scripts::happens;
@@ -25,7 +25,7 @@ use crate::world::name;
 use crate::world::ready;
 
 fn set(name: &str) -> ObjectSet {
-    ObjectSet { wait: Some(Duration::from_secs(60)), ..ObjectSet::of_feature(name, Vec::new()) }
+    ObjectSet { wait: Some(Duration::from_secs(60)), ..ObjectSet::for_feature(name, Vec::new()) }
 }
 
 fn id(api: &str, kind: &str) -> ObjectId {
@@ -37,12 +37,17 @@ fn change(does: ObjectAction) -> ObjectChange {
     ObjectChange { object: id("apps/v1", "Deployment"), does, fields: Vec::new() }
 }
 
-fn applied() -> SetSeen {
-    SetSeen { digest: Some("d1".to_owned()), settled: true, prune: true, ..SetSeen::default() }
+fn applied() -> ObservedObjectSet {
+    ObservedObjectSet {
+        digest: Some("d1".to_owned()),
+        settled: true,
+        prune: true,
+        ..ObservedObjectSet::default()
+    }
 }
 
 /// A running cluster with these states of its object sets.
-fn world(sets: &[(&str, SetSeen)]) -> World {
+fn world(sets: &[(&str, ObservedObjectSet)]) -> World {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.settle_metadata();
     world.cluster.objects = sets.iter().map(|(name, _)| set(name)).collect();
@@ -52,7 +57,7 @@ fn world(sets: &[(&str, SetSeen)]) -> World {
     world
 }
 
-fn see(world: &mut World, name: &str, seen: SetSeen) {
+fn see(world: &mut World, name: &str, seen: ObservedObjectSet) {
     let Known::Known(api) = &mut world.seen.api else { panic!("the API is silent") };
     api.objects.insert(name.to_owned(), seen);
 }
@@ -63,20 +68,20 @@ fn steps(world: &World) -> Vec<String> {
 
 #[test]
 fn only_sets_with_changes_are_applied() {
-    let differs = SetSeen { changes: vec![change(ObjectAction::Create)], ..applied() };
+    let differs = ObservedObjectSet { changes: vec![change(ObjectAction::Create)], ..applied() };
     let world = world(&[("manifests.a", applied()), ("manifests.b", differs)]);
     assert_eq!(steps(&world), ["apply-objects:manifests.b"]);
-    let kept = SetSeen { changes: vec![change(ObjectAction::Keep)], ..applied() };
+    let kept = ObservedObjectSet { changes: vec![change(ObjectAction::Keep)], ..applied() };
     assert_eq!(steps(&self::world(&[("manifests.a", kept.clone())])), [""; 0]);
     // An apply that was killed before it had recorded everything.
-    let killed = SetSeen { settled: false, ..kept };
+    let killed = ObservedObjectSet { settled: false, ..kept };
     assert_eq!(steps(&self::world(&[("manifests.a", killed)])), ["apply-objects:manifests.a"]);
 }
 
 #[test]
 fn replacing_a_deployment_interrupts() {
     let risk = |does| {
-        let world = world(&[("a", SetSeen { changes: vec![change(does)], ..applied() })]);
+        let world = world(&[("a", ObservedObjectSet { changes: vec![change(does)], ..applied() })]);
         world.plan().steps[0].risk
     };
     assert_eq!(risk(ObjectAction::Create), Risk::None);
@@ -86,19 +91,19 @@ fn replacing_a_deployment_interrupts() {
 #[test]
 fn objects_that_left_the_configuration_are_deleted_except_namespaces_and_data() {
     let gone = vec![id("apps/v1", "Deployment"), id("v1", "Namespace"), id("v1", "PersistentVolumeClaim")];
-    let mut world = world(&[("manifests.a", SetSeen { gone: gone.clone(), ..applied() })]);
+    let mut world = world(&[("manifests.a", ObservedObjectSet { gone: gone.clone(), ..applied() })]);
     let effect = world.plan().steps.remove(0).effect;
     let Effect::DeleteObjects { objects, stay, ends: false, .. } = effect else { panic!("{effect:?}") };
     assert_eq!((objects.as_slice(), stay.as_slice()), (&gone[..1], &gone[1..]));
 
-    see(&mut world, "manifests.a", SetSeen { gone: gone.clone(), prune: false, ..applied() });
+    see(&mut world, "manifests.a", ObservedObjectSet { gone: gone.clone(), prune: false, ..applied() });
     let effect = world.plan().steps.remove(0).effect;
     assert!(
         matches!(effect, Effect::DeleteObjects { objects, stay, .. } if objects.is_empty() && stay == gone)
     );
 
     // Configured objects are applied first.
-    let both = SetSeen { gone, changes: vec![change(ObjectAction::Change)], ..applied() };
+    let both = ObservedObjectSet { gone, changes: vec![change(ObjectAction::Change)], ..applied() };
     see(&mut world, "manifests.a", both);
     assert_eq!(steps(&world), ["apply-objects:manifests.a"]);
     assert_eq!(world.foreseen(), ["delete-objects:manifests.a"]);
@@ -109,15 +114,17 @@ fn a_set_that_left_the_configuration_is_deleted_with_its_inventory() {
     let mut world = world(&[("manifests.a", applied())]);
     world.cluster.objects.clear();
     assert!(matches!(&world.plan().steps[0].effect, Effect::DeleteObjects { ends: true, .. }));
-    see(&mut world, "manifests.a", SetSeen { problems: vec!["no".to_owned()], ..applied() });
+    see(&mut world, "manifests.a", ObservedObjectSet { problems: vec!["no".to_owned()], ..applied() });
     assert_eq!(steps(&world), [""; 0]);
 }
 
 #[test]
 fn a_problem_blocks_only_its_own_set_and_those_that_depend_on_it() {
-    let new = || SetSeen { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
-    let refused = SetSeen { problems: vec!["Deployment shop/web: no such field".to_owned()], ..new() };
-    let lacks = SetSeen { lacks: vec!["there is no namespace shop".to_owned()], ..new() };
+    let new =
+        || ObservedObjectSet { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
+    let refused =
+        ObservedObjectSet { problems: vec!["Deployment shop/web: no such field".to_owned()], ..new() };
+    let lacks = ObservedObjectSet { lacks: vec!["there is no namespace shop".to_owned()], ..new() };
     let mut world = world(&[("a", refused), ("b", new()), ("c", new()), ("d", lacks)]);
     world.cluster.objects[1].after = Some("a".to_owned());
     assert_snapshot!(world.planned(), @r"
@@ -130,7 +137,7 @@ fn a_problem_blocks_only_its_own_set_and_those_that_depend_on_it() {
 
 #[test]
 fn objects_wait_for_ready_nodes_unless_the_nodes_wait_for_a_pod_network() {
-    let new = SetSeen { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
+    let new = ObservedObjectSet { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
     let mut world = world(&[("a", new)]);
     for node in ["cp1", "w1"] {
         world.node(node).ready = false;
@@ -144,7 +151,8 @@ fn objects_wait_for_ready_nodes_unless_the_nodes_wait_for_a_pod_network() {
 
 /// A cluster whose pod network is configured, and not installed yet.
 fn without_network() -> World {
-    let new = || SetSeen { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
+    let new =
+        || ObservedObjectSet { settled: false, changes: vec![change(ObjectAction::Create)], ..applied() };
     let mut world = world(&[("helm.cilium", new()), ("manifests.a", new())]);
     let network = &mut world.cluster.network;
     (network.connects_pods, network.cni) = (false, "cilium".to_owned());
@@ -211,7 +219,7 @@ fn a_pod_network_that_came_later_is_not_deleted_with_its_line() {
 
 #[test]
 fn a_failed_set_is_retried_only_after_a_change_or_a_request() {
-    let new = |digest: &str| SetSeen {
+    let new = |digest: &str| ObservedObjectSet {
         digest: Some(digest.to_owned()),
         changes: vec![change(ObjectAction::Create)],
         ..applied()
@@ -235,21 +243,21 @@ fn a_failed_set_is_retried_only_after_a_change_or_a_request() {
 }
 
 /// A set that creates objects of these kinds.
-fn creating(kinds: &[&str]) -> SetSeen {
+fn creating(kinds: &[&str]) -> ObservedObjectSet {
     let api = |kind: &str| if kind == "CustomResourceDefinition" { "apiextensions.k8s.io/v1" } else { "v1" };
     let changes =
         kinds.iter().map(|kind| ObjectChange { object: id(api(kind), kind), ..change(ObjectAction::Create) });
-    SetSeen { settled: false, changes: changes.collect(), ..applied() }
+    ObservedObjectSet { settled: false, changes: changes.collect(), ..applied() }
 }
 
 #[test]
 fn uninstalling_a_chart_and_pruning_a_workload_need_the_approval_for_removals() {
-    let losing = |api, kind| SetSeen { gone: vec![id(api, kind)], ..applied() };
+    let losing = |api, kind| ObservedObjectSet { gone: vec![id(api, kind)], ..applied() };
     let method = ApplyMethod::Upgrade { hooks: Vec::new(), deletes: Vec::new() };
     let mut world = world(&[
         ("manifests.database", losing("postgresql.cnpg.io/v1", "Cluster")),
         ("manifests.settings", losing("v1", "ConfigMap")),
-        ("helm.upgraded", SetSeen { settled: false, method, ..losing("apps/v1", "StatefulSet") }),
+        ("helm.upgraded", ObservedObjectSet { settled: false, method, ..losing("apps/v1", "StatefulSet") }),
     ]);
     see(&mut world, "helm.removed", losing("v1", "ConfigMap"));
     assert_eq!(world.plan().steps.iter().filter(|step| step.risk == Risk::Removes).count(), 3);
@@ -261,7 +269,7 @@ fn uninstalling_a_chart_and_pruning_a_workload_need_the_approval_for_removals() 
 #[test]
 fn crds_break_the_cycle_between_storage_and_the_monitoring_that_uses_the_storage() {
     let needs = || ["monitoring".to_owned()].into();
-    let storage = SetSeen { needs: needs(), providers: needs(), ..creating(&["StorageClass"]) };
+    let storage = ObservedObjectSet { needs: needs(), providers: needs(), ..creating(&["StorageClass"]) };
     let mut world = world(&[
         ("monitoring", creating(&["CustomResourceDefinition", "StatefulSet"])),
         ("storage", storage),
@@ -272,9 +280,13 @@ fn crds_break_the_cycle_between_storage_and_the_monitoring_that_uses_the_storage
     ");
     assert_eq!(world.foreseen(), ["apply-objects:storage", "apply-objects:monitoring"]);
     see(&mut world, "monitoring", creating(&["StatefulSet"]));
-    see(&mut world, "storage", SetSeen { providers: needs(), ..creating(&["StorageClass"]) });
+    see(&mut world, "storage", ObservedObjectSet { providers: needs(), ..creating(&["StorageClass"]) });
     assert_eq!(steps(&world), ["apply-objects:storage"]);
-    see(&mut world, "storage", SetSeen { problems: vec!["no".to_owned()], ..creating(&["StorageClass"]) });
+    see(
+        &mut world,
+        "storage",
+        ObservedObjectSet { problems: vec!["no".to_owned()], ..creating(&["StorageClass"]) },
+    );
     assert_eq!(steps(&world), ["apply-objects:monitoring"], "broken storage blocks nothing else");
 }
 
@@ -285,8 +297,8 @@ fn an_operator_is_removed_after_its_custom_resources() {
         ..id("apiextensions.k8s.io/v1", "CustomResourceDefinition")
     };
     let mut world = world(&[
-        ("operator", SetSeen { gone: vec![crd], ..applied() }),
-        ("shop", SetSeen { gone: vec![id("example.com/v1", "Shelf")], ..applied() }),
+        ("operator", ObservedObjectSet { gone: vec![crd], ..applied() }),
+        ("shop", ObservedObjectSet { gone: vec![id("example.com/v1", "Shelf")], ..applied() }),
     ]);
     world.cluster.objects.clear();
     assert_eq!(steps(&world), ["delete-objects:shop"]);

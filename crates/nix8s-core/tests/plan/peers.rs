@@ -25,7 +25,7 @@ fn list_copies(world: &World) -> String {
 }
 
 fn give_system(world: &mut World, machine: &str) {
-    let system = world.seen.wanted.known().unwrap()[&name(machine)].path.clone();
+    let system = world.seen.wanted.as_option().unwrap()[&name(machine)].path.clone();
     world.probe(machine).copied.insert(system);
 }
 

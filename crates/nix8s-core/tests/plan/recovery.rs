@@ -31,7 +31,10 @@ pub fn take_survey(world: &mut World, lost: &[&str]) -> Survey {
         let probe = world.probe(machine).clone();
         let log_end =
             probe.datastore.then_some(LogEnd { term: 2, index: if machine == "cp2" { 20 } else { 10 } });
-        Present { log_end, ..Present::new(Arc::clone(&world.cluster.machines[&name(machine)]), probe) }
+        SurveyedMachine {
+            log_end,
+            ..SurveyedMachine::new(Arc::clone(&world.cluster.machines[&name(machine)]), probe)
+        }
     });
     Survey {
         at: now(),
@@ -65,7 +68,7 @@ fn restore(world: &mut World, made_at: &str) -> ProcedurePlan {
         has_keys: false,
         token: BackupToken::Current,
         chosen: None,
-        way_back: WayBack::default(),
+        way_back: DowngradeSteps::default(),
     };
     let restore = plan_restore(&world.cluster, &survey, &world.seen.history, request).unwrap();
     assert_eq!(check_procedure(&world.cluster, &survey, &restore.plan), []);

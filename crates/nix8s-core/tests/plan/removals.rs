@@ -13,7 +13,7 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 
@@ -23,7 +23,7 @@ fn without(names: &[&str], gone: &str) -> World {
     let mut world = ready(K3s, names);
     world.cluster.machines.remove(&name(gone));
     world.evaluate("a");
-    let digest = nix8s_core::membership::render(&world.cluster, world.seen.api.known()).digest;
+    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in names.iter().filter(|n| **n != gone) {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -105,7 +105,7 @@ fn a_role_changes_only_when_named() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.machine("cp3").role = Role::Worker;
     world.evaluate("a");
-    let digest = nix8s_core::membership::render(&world.cluster, world.seen.api.known()).digest;
+    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in ["cp1", "cp2", "cp3", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -123,7 +123,7 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
     api.nodes.insert(name("w9"), node);
     let plan = world.planned();
     assert!(plan.contains("write-membership:w1"), "members know unmanaged nodes, too: {plan}");
-    let digest = nix8s_core::membership::render(&world.cluster, world.seen.api.known()).digest;
+    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in ["cp1", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -161,7 +161,7 @@ fn another_machine_at_the_address_of_a_lost_one_does_not_block_its_removal() {
                     forget:w1: it has left  after delete-node:w1\n";
     assert_eq!(world.planned(), expected);
     world.seen.machines.get_mut(&name("w1")).unwrap().reach =
-        Reach::WrongKey { fingerprint: "SHA256:x".to_owned() };
+        SshReachability::WrongKey { fingerprint: "SHA256:x".to_owned() };
     assert_eq!(world.planned(), expected);
 }
 

@@ -68,7 +68,7 @@ fn new_control_planes_join_through_those_that_are_removed_afterwards() {
     let mut seen = installed.seen.machines[&name("cp2")].clone();
     let probe = seen.probe.as_mut().unwrap();
     (probe.kubelet, probe.datastore, probe.distribution_state, probe.etcd) = (false, false, false, None);
-    probe.running = world.seen.wanted.known().unwrap().get(&name("cp2")).cloned();
+    probe.running = world.seen.wanted.as_option().unwrap().get(&name("cp2")).cloned();
     world.seen.machines.insert(name("cp2"), seen);
     let plan = world.planned();
     assert!(plan.contains("join:cp2") && !leaves(&world, "cp1"), "{plan}");

@@ -25,9 +25,10 @@ use crate::world::*;
 fn survey_cluster(distribution: Distribution, former: bool) -> (World, Survey) {
     let mut world = ready(distribution, &["cp1", "cp2", "cp3", "w1"]);
     let mut survey = take_survey(&mut world, &[]);
-    survey
-        .workers
-        .push(Present::new(Arc::clone(&world.cluster.machines[&name("w1")]), world.probe("w1").clone()));
+    survey.workers.push(SurveyedMachine::new(
+        Arc::clone(&world.cluster.machines[&name("w1")]),
+        world.probe("w1").clone(),
+    ));
     for present in survey.control_planes.iter_mut().chain(&mut survey.workers) {
         present.trust = Some(Trust { signs: "first".to_owned(), former });
     }

@@ -59,7 +59,7 @@ fn drain(n: &str) -> Vec<Effect> {
 }
 
 fn switch(world: &World, n: &str) -> Effect {
-    let system = world.seen.wanted.known().unwrap()[&name(n)].path.clone();
+    let system = world.seen.wanted.as_option().unwrap()[&name(n)].path.clone();
     Effect::Switch { machine: name(n), system, reboot: Reboot::Auto, action: Action::Switch, restarts: false }
 }
 
@@ -199,7 +199,7 @@ fn rules_7_and_16_failed_systems_stop_the_rollout_and_are_not_repeated() {
     let mut world = ready(K3s, &FIVE);
     world.new_kernel();
     world.copy_all();
-    let bad = world.seen.wanted.known().unwrap()[&name("w1")].path.clone();
+    let bad = world.seen.wanted.as_option().unwrap()[&name("w1")].path.clone();
     world.history("w1").bad.insert(bad, "not Ready".to_owned());
     assert_eq!(broken(&world, vec![switch(&world, "w2")]), [Rule::RollHalts]);
     assert!(broken(&world, vec![switch(&world, "w1")]).contains(&Rule::FailedSystems));

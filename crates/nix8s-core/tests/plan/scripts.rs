@@ -20,7 +20,7 @@ use nix8s_core::observed::Known;
 use crate::world::*;
 
 /// A script of the cluster that runs on this computer.
-pub fn script(name: &str, when: Moment) -> Script {
+pub fn script(name: &str, when: ScriptTrigger) -> Script {
     Script {
         name: name.to_owned(),
         when,
@@ -28,7 +28,7 @@ pub fn script(name: &str, when: Moment) -> Script {
         nodes: None,
         on: None,
         place: RunsOn::Local,
-        body: Body::Text("true".to_owned()),
+        body: ScriptBody::Text("true".to_owned()),
         deps: BTreeSet::new(),
         condition: None,
         timeout: Duration::from_secs(300),
@@ -43,22 +43,22 @@ pub fn of_machines(script: Script) -> Script {
     Script { scope: Scope::Node, ..script }
 }
 
-fn phase(name: &str) -> Moment {
-    let order = BUILT_IN.iter().find(|(built_in, _)| *built_in == name).unwrap().1;
-    Moment::Phase { name: name.to_owned(), order }
+fn phase(name: &str) -> ScriptTrigger {
+    let order = BUILT_IN_PHASES.iter().find(|(built_in, _)| *built_in == name).unwrap().1;
+    ScriptTrigger::Phase { name: name.to_owned(), order }
 }
 
-pub fn before(transition: Transition) -> Moment {
-    Moment::Before(transition)
+pub fn before(transition: Transition) -> ScriptTrigger {
+    ScriptTrigger::Before(transition)
 }
 
-pub fn after(transition: Transition) -> Moment {
-    Moment::After(transition)
+pub fn after(transition: Transition) -> ScriptTrigger {
+    ScriptTrigger::After(transition)
 }
 
 /// Adds scripts in the order in which the configuration's resolution returns them.
 pub fn with(mut world: World, scripts: Vec<Script>) -> World {
-    let hooks = scripts.iter().filter(|s| matches!(s.when, Moment::After(_) | Moment::OnError));
+    let hooks = scripts.iter().filter(|s| matches!(s.when, ScriptTrigger::After(_) | ScriptTrigger::OnError));
     let names = hooks.map(|s| s.name.clone()).collect();
     world.cluster.bootstrap.scripts = scripts;
     happens(&mut world, What::HooksKnown { names });
@@ -169,7 +169,7 @@ fn hooks_for_drains_run_inside_of_hooks_for_updates() {
 #[test]
 fn a_hook_runs_once_even_if_its_step_is_retried() {
     let mut world = blank(K3s, &["cp1"]);
-    world.seen.secrets = Known::Known(ready(K3s, &["cp1"]).seen.secrets.known().unwrap().clone());
+    world.seen.secrets = Known::Known(ready(K3s, &["cp1"]).seen.secrets.as_option().unwrap().clone());
     let mut world = with(world, vec![of_machines(script("pre", before(Transition::Provision)))]);
     assert!(ids(&world).starts_with(&["script:pre:cp1".to_owned(), "install:cp1".to_owned()]));
     run_scripts(&mut world);
@@ -237,7 +237,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
         done(&mut world, step.effect.clone());
     }
     assert_eq!(steps[3].id, "script:post:w1");
-    let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
+    let wanted = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.probe("w1").running = Some(wanted);
     world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
     fails(&mut world, "script:post:w1");
@@ -391,7 +391,7 @@ fn scripts_run_after_their_dependencies() {
 #[test]
 fn an_external_provisioner_starts_only_a_new_silent_machine() {
     for (world, count) in [(blank(K3s, &["cp1", "w1"]), 1), (ready(K3s, &["cp1", "w1"]), 0)] {
-        let mut world = with(world, vec![of_machines(script("create", Moment::Absent))]);
+        let mut world = with(world, vec![of_machines(script("create", ScriptTrigger::Absent))]);
         world.silence("w1");
         assert!(
             !ids(&world).iter().any(|id| id.starts_with("script:")),
@@ -407,7 +407,8 @@ fn an_external_provisioner_starts_only_a_new_silent_machine() {
 
 #[test]
 fn an_error_runs_its_hooks_once() {
-    let hooks = vec![of_machines(script("alarm", Moment::OnError)), script("all", Moment::OnError)];
+    let hooks =
+        vec![of_machines(script("alarm", ScriptTrigger::OnError)), script("all", ScriptTrigger::OnError)];
     let mut world = with(ready(K3s, &["cp1", "w1"]), hooks);
     assert_eq!(world.planned(), "");
     let failure =

@@ -8,11 +8,11 @@ use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Provisioner;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::ObservedMachine;
 use nix8s_core::observed::Os;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 
 use crate::world::*;
 
@@ -32,8 +32,8 @@ fn row_3_a_skipped_machine_is_left_alone() {
 #[test]
 fn row_4_another_host_key_blocks_the_machine() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    let reach = Reach::WrongKey { fingerprint: "SHA256:abc".to_owned() };
-    world.seen.machines.insert(name("w1"), MachineSeen { reach, probe: None });
+    let reach = SshReachability::WrongKey { fingerprint: "SHA256:abc".to_owned() };
+    world.seen.machines.insert(name("w1"), ObservedMachine { reach, probe: None });
     assert_snapshot!(about_w1(&world), @"- WrongKey: the SSH host key of w1 has changed to SHA256:abc: if you changed it, run again with `--accept-host-key w1=SHA256:abc`. If not, another machine may be using its address");
 }
 
@@ -47,7 +47,7 @@ fn row_6_an_installed_machine_that_does_not_answer_is_reported_as_silent() {
 #[test]
 fn row_7_a_new_machine_that_does_not_answer_is_waited_for() {
     let mut world = blank(K3s, &["cp1", "w1"]);
-    world.seen.machines.insert(name("w1"), MachineSeen { reach: Reach::Refused, probe: None });
+    world.seen.machines.insert(name("w1"), ObservedMachine { reach: SshReachability::Refused, probe: None });
     assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: boot any Linux with SSH on it, for example a NixOS installer, reachable at its address");
 }
 
@@ -240,7 +240,7 @@ fn a_manual_machine_without_checks_is_not_waited_for() {
 fn an_installation_interrupted_before_its_first_boot_is_repeated_without_approval() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     let (cluster, machine) = ("prod".to_owned(), "w1".to_owned());
-    let mark = Mark { cluster, machine, installation: "begun".to_owned(), booted: false };
+    let mark = IdentityMark { cluster, machine, installation: "begun".to_owned(), booted: false };
     world.probe("w1").mark = Some(mark);
     assert!(about_w1(&world).starts_with("- NeedsErase"), "nix8s did not begin it: {}", about_w1(&world));
     world.history("w1").installing = Some("begun".to_owned());
@@ -267,7 +267,7 @@ fn a_machine_of_another_cluster_is_left_alone() {
     let probe = world.probe("w1");
     probe.os = Os::NixOs { release: "26.05".to_owned() };
     let (cluster, machine) = ("other".to_owned(), "w1".to_owned());
-    probe.mark = Some(Mark { cluster, machine, installation: "x".to_owned(), booted: true });
+    probe.mark = Some(IdentityMark { cluster, machine, installation: "x".to_owned(), booted: true });
     assert!(about_w1(&world).starts_with("- NotOurMachine"), "{}", about_w1(&world));
 }
 

@@ -10,8 +10,8 @@ use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::SecretFile;
+use nix8s_core::observed::DiskSpace;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::Space;
 use nix8s_core::plan::Reason;
 
 use crate::world::*;
@@ -78,7 +78,7 @@ fn certificates_do_not_wait_for_a_stopped_rollout() {
     let mut world = ready(Kubeadm, &["cp1", "cp2", "cp3", "w1"]);
     world.new_kernel();
     world.copy_all();
-    let bad = world.seen.wanted.known().unwrap()[&name("w1")].path.clone();
+    let bad = world.seen.wanted.as_option().unwrap()[&name("w1")].path.clone();
     world.history("w1").bad.insert(bad, "its unit failed".to_owned());
     world.probe("cp2").certificates_end = Some(days(3));
     assert_eq!(renewed(&world), "cp2");
@@ -150,7 +150,7 @@ fn certificates_are_renewed_when_the_user_asks() {
 /// With kubeadm the node stays Ready when etcd stops, and with k3s no restart helps.
 #[test]
 fn a_full_disk_is_named_and_nothing_is_restarted() {
-    let full = |path: &str| vec![Space { path: path.to_owned(), free: 0, size: 1 << 30 }];
+    let full = |path: &str| vec![DiskSpace { path: path.to_owned(), free: 0, size: 1 << 30 }];
     let reasons = |world: &World| world.plan().waits.into_iter().map(|wait| wait.reason).collect::<Vec<_>>();
     let reason =
         |machine, path: &str| Some(Reason::DiskIsFull { name: name(machine), path: path.to_owned() });

@@ -41,7 +41,8 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
     let machines: BTreeMap<MachineName, Arc<Machine>> =
         names.iter().enumerate().map(|(i, n)| (name(n), Arc::new(machine(n, i)))).collect();
     let version: Version = "v1.34.1".parse().unwrap();
-    let cluster = Cluster { distribution, version: version.clone(), ..Cluster::bare("prod", machines) };
+    let cluster =
+        Cluster { distribution, version: version.clone(), ..Cluster::with_defaults("prod", machines) };
     let mut world = World {
         seen: Observed {
             at: now(),
@@ -55,7 +56,7 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
             secrets: Known::Known(BTreeSet::new()),
             kubeconfig: Known::Known(KubeconfigSeen::Missing),
             created: Default::default(),
-            backup: nix8s_core::backup::Times::default(),
+            backup: nix8s_core::backup::BackupTimes::default(),
             history: History::default(),
         },
         cluster,
@@ -66,7 +67,7 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
         world
             .seen
             .machines
-            .insert(name(n), MachineSeen { reach: Reach::Answered, probe: Some(installer(n)) });
+            .insert(name(n), ObservedMachine { reach: SshReachability::Answered, probe: Some(installer(n)) });
     }
     world.evaluate("a");
     world
@@ -76,10 +77,10 @@ fn machine(n: &str, i: usize) -> Machine {
     let role = if n.starts_with("cp") { Role::ControlPlane } else { Role::Worker };
     Machine {
         ip: Some(std::net::Ipv4Addr::from(0x0a00_0001 + i as u32).into()),
-        ssh: Ssh::root_at(Some(format!("10.0.0.{}", i + 1))),
+        ssh: Ssh::for_root(Some(format!("10.0.0.{}", i + 1))),
         disks: Arc::new(Disks { main: Some("/dev/disk/by-id/main".to_owned()), ..Disks::default() }),
-        parts: Arc::new(Parts::each(|what| format!("{what}-1"))),
-        ..Machine::bare(name(n), n.parse().unwrap(), role)
+        parts: Arc::new(Parts::from_fn(|what| format!("{what}-1"))),
+        ..Machine::with_defaults(name(n), n.parse().unwrap(), role)
     }
 }
 
@@ -95,25 +96,25 @@ fn hardware(n: &str) -> Hardware {
 }
 
 fn installer(n: &str) -> Probe {
-    Probe::bare(Os::Installer, hardware(n))
+    Probe::new(Os::Installer, hardware(n))
 }
 
 /// A cluster that has converged: its machines are installed, joined and Ready.
 pub fn ready(distribution: Distribution, names: &[&str]) -> World {
     let mut world = blank(distribution, names);
     let version: Version = "v1.34.1".parse().unwrap();
-    let membership = nix8s_core::membership::render(&world.cluster, None).digest;
+    let membership = nix8s_core::membership::render_membership(&world.cluster, None).digest;
     let etcd: Vec<EtcdMember> = names
         .iter()
         .filter(|n| n.starts_with("cp"))
         .map(|n| EtcdMember { id: (*n).to_owned(), name: (*n).to_owned(), healthy: true, learner: false })
         .collect();
     let kubeadm = (distribution == Distribution::Kubeadm).then(|| version.clone());
-    let mut api = ApiSeen { kubeadm, ..ApiSeen::default() };
+    let mut api = ObservedApi { kubeadm, ..ObservedApi::default() };
     for n in names {
         let control_plane = n.starts_with("cp");
-        let system = world.seen.wanted.known().unwrap()[&name(n)].clone();
-        let history = world.seen.history.machine(&name(n));
+        let system = world.seen.wanted.as_option().unwrap()[&name(n)].clone();
+        let history = world.seen.history.machine_mut(&name(n));
         let (installation, uuid) = (format!("id-{n}"), Some(format!("uuid-{n}")));
         history.provisioned = Some(Provisioned { installation: installation.clone(), uuid, at: now() });
         let role = if control_plane { Role::ControlPlane } else { Role::Worker };
@@ -121,7 +122,7 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
         history.good = Some(system.path.clone());
         let probe = Probe {
             os: Os::NixOs { release: "26.05".to_owned() },
-            mark: Some(Mark {
+            mark: Some(IdentityMark {
                 cluster: "prod".to_owned(),
                 machine: (*n).to_owned(),
                 installation,
@@ -137,9 +138,12 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
             etcd: control_plane.then(|| etcd.clone()),
             ..installer(n)
         };
-        world.seen.machines.insert(name(n), MachineSeen { reach: Reach::Answered, probe: Some(probe) });
+        world
+            .seen
+            .machines
+            .insert(name(n), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) });
         let ip = world.cluster.machines[&name(n)].ip;
-        api.nodes.insert(name(n), NodeSeen { ip, ..node(n, control_plane, &version) });
+        api.nodes.insert(name(n), ObservedNode { ip, ..node(n, control_plane, &version) });
     }
     world.seen.history.first_server = Some(name(names[0]));
     world.seen.history.initialized = Some(now());
@@ -152,8 +156,8 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
     world
 }
 
-fn node(n: &str, control_plane: bool, version: &Version) -> NodeSeen {
-    NodeSeen {
+fn node(n: &str, control_plane: bool, version: &Version) -> ObservedNode {
+    ObservedNode {
         uid: format!("uid-{n}"),
         ready: true,
         ip: None,
@@ -178,7 +182,7 @@ impl World {
             let path = format!("/nix/store/{}-{}-{full}-{rest}-nixos-system", m.name, m.parts.kernel);
             let parts = Arc::new(Parts { rest, kubernetes: full.to_string(), ..(*m.parts).clone() });
             let version = (m.role != Role::None).then(|| full.clone());
-            let foundation = Some(Foundation::of(&self.cluster)).filter(|_| m.role != Role::None);
+            let foundation = Some(Foundation::from_cluster(&self.cluster)).filter(|_| m.role != Role::None);
             (
                 m.name.clone(),
                 System { path: StorePath::new(&path), parts, version, foundation, layout: None, needs: None },
@@ -203,7 +207,7 @@ impl World {
 
     /// Copies every wanted system to its machine.
     pub fn copy_all(&mut self) {
-        let wanted = self.seen.wanted.known().unwrap().clone();
+        let wanted = self.seen.wanted.as_option().unwrap().clone();
         for (n, system) in wanted {
             if let Some(probe) = self.seen.machines.get_mut(&n).and_then(|m| m.probe.as_mut()) {
                 probe.copied.insert(system.path);
@@ -223,7 +227,7 @@ impl World {
         }
     }
 
-    pub fn node(&mut self, n: &str) -> &mut NodeSeen {
+    pub fn node(&mut self, n: &str) -> &mut ObservedNode {
         let Known::Known(api) = &mut self.seen.api else { panic!("the API is silent") };
         api.nodes.get_mut(&name(n)).unwrap()
     }
@@ -237,11 +241,11 @@ impl World {
     }
 
     pub fn history(&mut self, n: &str) -> &mut MachineHistory {
-        self.seen.history.machine(&name(n))
+        self.seen.history.machine_mut(&name(n))
     }
 
     pub fn silence(&mut self, n: &str) {
-        self.seen.machines.insert(name(n), MachineSeen { reach: Reach::TimedOut, probe: None });
+        self.seen.machines.insert(name(n), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
         self.history(n).silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
     }
 

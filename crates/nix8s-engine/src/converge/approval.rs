@@ -8,7 +8,7 @@ use nix8s_core::plan::Step;
 
 /// Asks the user, or policy, whether a plan may be carried out.
 #[async_trait]
-pub trait Approves: Send {
+pub trait PlanApprover: Send {
     /// Asks whether to carry out this plan and the steps that are expected to follow. `risk` is the highest risk of all these
     /// steps.
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer;
@@ -35,7 +35,7 @@ pub enum Answer {
 pub struct PreApproved(pub Risk);
 
 #[async_trait]
-impl Approves for PreApproved {
+impl PlanApprover for PreApproved {
     async fn ask(
         &mut self,
         _plan: &Plan,

@@ -5,8 +5,8 @@ use std::io;
 use futures_util::future::join_all;
 use nix8s_core::reconcile;
 
-use super::records::Records;
-use crate::execute::fetched_kubeconfig;
+use super::records::RecordWriter;
+use crate::execute::read_admin_kubeconfig;
 use crate::observe::machine;
 use crate::observe::observe;
 use crate::progress::Observer;
@@ -25,7 +25,7 @@ pub async fn find_kubeconfig(world: &World) -> Option<String> {
     let members =
         installed.filter_map(|(name, seen)| Some((name, seen.probe.filter(|probe| probe.datastore)?)));
     let (name, _) = members.min_by_key(|(_, probe)| !probe.sees_quorum())?;
-    fetched_kubeconfig(world, name).await.ok()
+    read_admin_kubeconfig(world, name).await.ok()
 }
 
 /// Observes the cluster once, and writes the files that `status` and the `node` commands read.
@@ -40,6 +40,6 @@ pub async fn record_overview(
     let mut sharing = Sharing::open(world, journal, Direction::Import)?;
     let seen = observe(world, journal, &mut sharing, hear).await?;
     let plan = reconcile::plan(&world.cluster, &seen, world.ports.clock.now(), &world.approval);
-    Records::default().write(world, &seen, &plan, hear);
+    RecordWriter::default().write(world, &seen, &plan, hear);
     Ok(())
 }

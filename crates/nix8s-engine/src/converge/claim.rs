@@ -11,38 +11,38 @@ use jiff::SignedDuration;
 use jiff::Timestamp;
 use tokio::task::JoinHandle;
 
-use crate::port::Claimed;
 use crate::port::KubeError;
+use crate::port::LeaseOutcome;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::layout;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// How long a Lease lasts after its last renewal.
-const DURATION: SignedDuration = SignedDuration::from_secs(60);
+const LEASE_DURATION: SignedDuration = SignedDuration::from_secs(60);
 
 /// How often the Lease is renewed. A control plane that restarts may cost one or two renewals.
-const PERIOD: Duration = Duration::from_secs(10);
+const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long the last known holder of the Lease is respected while the API server does not answer: the holder may be restarting the
 /// API server.
-const SILENCE: SignedDuration = SignedDuration::from_mins(10);
+const API_OUTAGE_GRACE: SignedDuration = SignedDuration::from_mins(10);
 
 /// The timeout for releasing the Lease. It is short, because the API server may have been destroyed with the cluster.
-const RELEASE: Duration = Duration::from_secs(3);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The claim of a run to change the cluster.
 #[derive(Default)]
 pub(super) struct Claim {
     held: Option<HeldLease>,
-    other: Option<Other>,
+    other: Option<OtherHolder>,
     /// Whether the user was warned that the API server refuses the Lease.
     has_warned: bool,
 }
 
 /// Another run that has the Lease.
-struct Other {
+struct OtherHolder {
     host: String,
     /// The version of the Lease, and when it was first seen.
     version: String,
@@ -75,7 +75,7 @@ impl Claim {
     ///
     /// # Errors
     /// When the state directory cannot be read or written.
-    pub async fn take(
+    pub async fn acquire(
         &mut self,
         world: &World,
         is_served: bool,
@@ -87,36 +87,37 @@ impl Claim {
         self.held = None;
         let (store, now) = (&world.ports.store, world.ports.clock.now());
         if !is_served {
-            return Ok(self.without_answer(now));
+            return Ok(self.decide_without_api(now));
         }
         let known = store.read(layout::ID)?.and_then(|id| String::from_utf8(id).ok());
         let id = known.clone().unwrap_or_else(|| world.run.clone());
         let me = format!("{}/{id}", rustix::system::uname().nodename().to_string_lossy());
-        let outlived = self.other.as_ref().filter(|other| now.duration_since(other.since) >= DURATION);
+        let outlived = self.other.as_ref().filter(|other| now.duration_since(other.since) >= LEASE_DURATION);
         let outlived = outlived.map(|other| other.version.as_str());
-        match world.kube(REQUEST, world.ports.kube.claim(&me, outlived)).await {
-            Ok(Claimed::Others { host, version }) => {
+        match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.acquire_lease(&me, outlived)).await {
+            Ok(LeaseOutcome::Others { host, version }) => {
                 if self.other.as_ref().is_none_or(|before| before.version != version) {
-                    self.other = Some(Other { host: host.clone(), version, since: now });
+                    self.other = Some(OtherHolder { host: host.clone(), version, since: now });
                 }
                 Ok(LeaseState::HeldBy(host))
             }
-            Ok(Claimed::ByThisRun { after_another }) => {
+            Ok(LeaseOutcome::ByThisRun { after_another }) => {
                 if known.is_none() {
                     store.write(layout::ID, id.as_bytes())?;
                 }
-                self.held = Some(HeldLease { renewal: tokio::spawn(renew(world.clone(), me.clone())), me });
+                self.held =
+                    Some(HeldLease { renewal: tokio::spawn(keep_renewing(world.clone(), me.clone())), me });
                 self.other = None;
                 Ok(if after_another { LeaseState::Regained } else { LeaseState::Kept })
             }
-            Ok(Claimed::NotNeeded) => Ok(LeaseState::Kept),
-            Err(KubeError::Unreachable | KubeError::NotReached { .. }) => Ok(self.without_answer(now)),
+            Ok(LeaseOutcome::NotNeeded) => Ok(LeaseState::Kept),
+            Err(KubeError::Unreachable | KubeError::NotReached { .. }) => Ok(self.decide_without_api(now)),
             Err(refused) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let text = format!(
                         "could not acquire the Lease kube-system/nix8s, so runs on other computers are not locked out: {refused}"
                     );
-                    hear.hear(&Progress::Warning { text });
+                    hear.on_progress(&Progress::Warning { text });
                 }
                 Ok(LeaseState::Kept)
             }
@@ -125,8 +126,8 @@ impl Claim {
 
     /// Decides the state of the Lease while the API server does not answer. The run continues unless another holder was seen
     /// recently, because the API server itself may need repair.
-    fn without_answer(&self, now: Timestamp) -> LeaseState {
-        let other = self.other.as_ref().filter(|other| now.duration_since(other.since) < SILENCE);
+    fn decide_without_api(&self, now: Timestamp) -> LeaseState {
+        let other = self.other.as_ref().filter(|other| now.duration_since(other.since) < API_OUTAGE_GRACE);
         other.map_or(LeaseState::Kept, |other| LeaseState::HeldBy(other.host.clone()))
     }
 
@@ -134,50 +135,50 @@ impl Claim {
     pub async fn release(&mut self, world: &World) {
         if let Some(held) = self.held.take() {
             held.renewal.abort();
-            let _ = world.kube(RELEASE, world.ports.kube.release(&held.me)).await;
+            let _ = world.call_api(RELEASE_TIMEOUT, world.ports.kube.release_lease(&held.me)).await;
         }
     }
 }
 
 /// How often a command checks whether another run has released the Lease.
-const POLL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The Lease of a command that changes a cluster outside of the loop, such as a restore.
-pub struct Exclusive {
+pub struct ExclusiveLease {
     claim: Claim,
     world: World,
 }
 
-impl Exclusive {
+impl ExclusiveLease {
     /// Acquires the Lease, and waits while a run on another computer holds it.
     ///
     /// # Errors
     /// When the state directory cannot be read or written.
-    pub async fn wait(world: World, hear: &mut dyn Observer) -> io::Result<Self> {
+    pub async fn acquire(world: World, hear: &mut dyn Observer) -> io::Result<Self> {
         let (mut claim, mut has_reported) = (Claim::default(), false);
-        while let LeaseState::HeldBy(host) = claim.take(&world, true, hear).await? {
+        while let LeaseState::HeldBy(host) = claim.acquire(&world, true, hear).await? {
             if !std::mem::replace(&mut has_reported, true) {
                 let text =
                     format!("nix8s on {host} is changing {}: waiting for it to finish", world.cluster.name);
-                hear.hear(&Progress::Warning { text });
+                hear.on_progress(&Progress::Warning { text });
             }
-            world.sleep(POLL).await;
+            world.sleep(POLL_INTERVAL).await;
         }
         Ok(Self { claim, world })
     }
 
     /// Releases the Lease.
-    pub async fn end(mut self) {
+    pub async fn release(mut self) {
         self.claim.release(&self.world).await;
     }
 }
 
 /// Renews the Lease until a renewal comes too late and another run takes the Lease over.
-async fn renew(world: World, me: String) {
+async fn keep_renewing(world: World, me: String) {
     loop {
-        world.sleep(PERIOD).await;
-        let answer = world.kube(REQUEST, world.ports.kube.claim(&me, None)).await;
-        if matches!(answer, Ok(Claimed::Others { .. })) {
+        world.sleep(RENEW_INTERVAL).await;
+        let answer = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.acquire_lease(&me, None)).await;
+        if matches!(answer, Ok(LeaseOutcome::Others { .. })) {
             return;
         }
     }

@@ -18,7 +18,7 @@ use super::PreApproved;
 use super::Report;
 use super::Run;
 use super::Settings;
-use super::patience::next_observation;
+use super::patience::compute_next_observation;
 use super::webhook;
 use super::webhook::Notifier;
 use crate::ending::Ending;
@@ -52,9 +52,9 @@ pub async fn keep_converged(
     hear: &mut dyn Observer,
     is_rolling: &AtomicBool,
 ) -> io::Result<LoopEnd> {
-    let (tell, messages) = mpsc::channel(user_reconcilers::MESSAGES);
+    let (tell, messages) = mpsc::channel(user_reconcilers::QUEUED_MESSAGES_MAX);
     let (sender, settled) = watch::channel(BTreeSet::new());
-    let (queue, queued) = mpsc::channel(webhook::QUEUE);
+    let (queue, queued) = mpsc::channel(webhook::QUEUE_CAPACITY);
     let notified = webhook::send_notifications(world, queued, tell.clone());
     let supervised = user_reconcilers::supervise_reconcilers(world, settled, wake.touches(), tell);
     let kept = async {
@@ -79,23 +79,24 @@ async fn run_loop(
     let mut run = Run::new(world, &settings, &journal)?;
     run.wake = Some(wake.clone());
     loop {
-        if wake.is_reload() {
-            run.close(&mut journal, &Ending::Interrupted, hear).await?;
+        if wake.is_reload_requested() {
+            run.finish(&mut journal, &Ending::Interrupted, hear).await?;
             return Ok(LoopEnd::Reconfigured);
         }
         run.deadline = clock.now() + world.cluster.reconciler.timeout;
-        let Some(ending) = run.cycle(&mut journal, &mut PreApproved(Risk::Erases), stop, hear).await? else {
+        let Some(ending) = run.run_cycle(&mut journal, &mut PreApproved(Risk::Erases), stop, hear).await?
+        else {
             continue;
         };
         match &ending {
             Ending::Interrupted => {
-                run.close(&mut journal, &ending, hear).await?;
-                hear.hear(&Progress::Ended { ending });
+                run.finish(&mut journal, &ending, hear).await?;
+                hear.on_progress(&Progress::Ended { ending });
                 return Ok(LoopEnd::Stopped);
             }
             Ending::Converged | Ending::Bug { .. } => {
-                run.close(&mut journal, &ending, hear).await?;
-                run.report = Report::nothing();
+                run.finish(&mut journal, &ending, hear).await?;
+                run.report = Report::empty();
             }
             // The run stays open: the machines that it has affected still count (rule 17).
             Ending::InPart { .. }
@@ -105,9 +106,9 @@ async fn run_loop(
             | Ending::Outdated { .. }
             | Ending::Refused { .. } => {}
         }
-        if run.rest(ending, stop, hear).await.is_some() {
-            run.close(&mut journal, &Ending::Interrupted, hear).await?;
-            hear.hear(&Progress::Ended { ending: Ending::Interrupted });
+        if run.pause_until_next_observation(ending, stop, hear).await.is_some() {
+            run.finish(&mut journal, &Ending::Interrupted, hear).await?;
+            hear.on_progress(&Progress::Ended { ending: Ending::Interrupted });
             return Ok(LoopEnd::Stopped);
         }
     }
@@ -118,11 +119,16 @@ pub const COMMAND: &str = "run";
 
 impl Run<'_> {
     /// Pauses until something may have changed.
-    async fn rest(&mut self, ending: Ending, stop: &mut Stop, hear: &mut dyn Observer) -> Option<Ending> {
+    async fn pause_until_next_observation(
+        &mut self,
+        ending: Ending,
+        stop: &mut Stop,
+        hear: &mut dyn Observer,
+    ) -> Option<Ending> {
         let now = self.world.ports.clock.now();
         let waits: &[Wait] = self.plan.as_deref().map_or(&[], |plan| &plan.waits);
-        let until = next_observation(waits, now, self.world.cluster.reconciler.interval);
-        hear.hear(&Progress::Rested { ending, until });
+        let until = compute_next_observation(waits, now, self.world.cluster.reconciler.interval);
+        hear.on_progress(&Progress::Rested { ending, until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use approval::Answer;
-pub use approval::Approves;
+pub use approval::PlanApprover;
 pub use approval::PreApproved;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
@@ -57,19 +57,19 @@ use crate::world::World;
 pub use catch_up::find_kubeconfig;
 pub use catch_up::record_overview;
 use claim::Claim;
-pub use claim::Exclusive;
+pub use claim::ExclusiveLease;
 use claim::LeaseState;
 pub use keep::LoopEnd;
 pub use keep::keep_converged;
 use nix8s_core::approval::Task;
 use patience::Patience;
+use patience::choose_ending_after_waits;
+use patience::compute_next_observation;
 use patience::decide_patience;
-use patience::given_up;
-use patience::next_observation;
-use patience::schedule_next_observation;
+use patience::schedule_early_observation;
 use patience::to_signed_duration;
-use records::Records;
-use waiting::Waiting;
+use records::RecordWriter;
+use waiting::OpenWaits;
 
 /// How a run ended, and what it did.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -92,7 +92,7 @@ pub struct Report {
 
 impl Report {
     /// The report of a run that has done nothing yet.
-    fn nothing() -> Self {
+    fn empty() -> Self {
         Self {
             ending: Ending::Interrupted,
             cycles: 0,
@@ -127,36 +127,36 @@ const WINDOW_LARGE_MAX: Duration = Duration::from_secs(3600);
 pub async fn converge(
     world: &World,
     settings: &Settings,
-    approver: &mut dyn Approves,
+    approver: &mut dyn PlanApprover,
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> io::Result<Report> {
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone())?;
     let mut run = Run::new(world, settings, &journal)?;
-    run.open(&mut journal)?;
+    run.record_start(&mut journal)?;
     let ending = loop {
-        if let Some(ending) = run.cycle(&mut journal, approver, stop, hear).await? {
+        if let Some(ending) = run.run_cycle(&mut journal, approver, stop, hear).await? {
             break ending;
         }
     };
-    run.close(&mut journal, &ending, hear).await?;
+    run.finish(&mut journal, &ending, hear).await?;
     let approval = &world.approval;
     let whole =
         approval.nodes.is_none() && approval.phase.is_none() && !approval.destroy && approval.task.is_none();
     if ending == Ending::Converged && whole {
-        run.report.reconcilers = reconcilers(world, hear).await;
+        run.report.reconcilers = run_one_shot_reconcilers(world, hear).await;
     }
-    hear.hear(&Progress::Ended { ending });
+    hear.on_progress(&Progress::Ended { ending });
     Ok(run.report)
 }
 
 /// Runs users' one-shots once: their work is part of the desired state.
-async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
-    let (tell, mut messages) = mpsc::channel(user_reconcilers::MESSAGES);
+async fn run_one_shot_reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
+    let (tell, mut messages) = mpsc::channel(user_reconcilers::QUEUED_MESSAGES_MAX);
     let outcome = user_reconcilers::run_one_shots(world, &tell).await;
     while let Ok(text) = messages.try_recv() {
-        hear.hear(&Progress::Warning { text });
+        hear.on_progress(&Progress::Warning { text });
     }
     outcome
 }
@@ -177,8 +177,8 @@ struct Run<'a> {
     /// Why the platform was not ready at the last observation.
     platform: Option<Reason>,
     /// The recorded waits.
-    waiting: Waiting,
-    records: Records,
+    waiting: OpenWaits,
+    records: RecordWriter,
     claim: Claim,
     sharing: Sharing,
     /// How many times in a row the same steps were planned.
@@ -205,30 +205,30 @@ impl<'a> Run<'a> {
             moved: now,
             waited: Vec::new(),
             platform: None,
-            waiting: Waiting::default(),
-            records: Records::default(),
+            waiting: OpenWaits::default(),
+            records: RecordWriter::default(),
             claim: Claim::default(),
             repeats: 0,
             is_held_back: false,
             plan: None,
             wake: None,
-            report: Report::nothing(),
+            report: Report::empty(),
         })
     }
 
     /// Records the start of the run, unless it is recorded already.
-    fn open(&mut self, journal: &mut Journal) -> io::Result<()> {
+    fn record_start(&mut self, journal: &mut Journal) -> io::Result<()> {
         if self.began.is_none() {
             journal.record([What::RunStarted { command: self.command.to_owned() }])?;
             self.began = Some(self.world.ports.clock.now());
             // Waits from here on belong to this run.
-            self.waiting = Waiting::default();
+            self.waiting = OpenWaits::default();
         }
         Ok(())
     }
 
     /// Releases the Lease, and records how the run ended if its start was recorded.
-    async fn close(
+    async fn finish(
         &mut self,
         journal: &mut Journal,
         ending: &Ending,
@@ -246,14 +246,14 @@ impl<'a> Run<'a> {
         // The control planes have received the record of a shutdown before they stopped.
         if self.sharing.has_failed() && self.world.approval.task != Some(Task::Shutdown) {
             let text = "no control plane has accepted the shared record, so other computers do not know about this run yet";
-            hear.hear(&Progress::Warning { text: text.to_owned() });
+            hear.on_progress(&Progress::Warning { text: text.to_owned() });
         }
         journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
-        self.waiting = Waiting::default();
+        self.waiting = OpenWaits::default();
         self.report.ending = ending.clone();
         summary::write_summary(&self.world, self.command, began, &self.report, self.plan.as_deref(), hear);
-        if let Err(error) = journal.keep_snapshot() {
-            hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::SNAPSHOT) });
+        if let Err(error) = journal.save_snapshot_if_due() {
+            hear.on_progress(&Progress::Warning { text: format!("writing {}: {error}", layout::SNAPSHOT) });
         }
         Ok(())
     }
@@ -264,13 +264,13 @@ impl<'a> Run<'a> {
         self.claim.release(&self.world).await;
         let called = async {
             match &mut self.wake {
-                Some(wake) => wake.called().await,
+                Some(wake) => wake.wait_for_request().await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             biased;
-            () = stop.reaches(Level::AfterRunning) => Some(Ending::Interrupted),
+            () = stop.wait_for_level(Level::AfterRunning) => Some(Ending::Interrupted),
             () = called => None,
             () = self.world.sleep(pause) => None,
         }
@@ -281,25 +281,25 @@ impl<'a> Run<'a> {
     async fn share_events(&mut self, journal: &mut Journal, stop: &mut Stop) -> io::Result<bool> {
         tokio::select! {
             biased;
-            () = stop.reaches(Level::Now) => Ok(false),
+            () = stop.wait_for_level(Level::Now) => Ok(false),
             // A dropped exchange is repeated by the next run.
             result = self.sharing.publish_changes(&mut self.world, journal) => result,
         }
     }
 
     /// Observes the cluster once, plans, and runs the planned steps. Returns the ending if the run is over.
-    async fn cycle(
+    async fn run_cycle(
         &mut self,
         journal: &mut Journal,
-        approver: &mut dyn Approves,
+        approver: &mut dyn PlanApprover,
         stop: &mut Stop,
         hear: &mut dyn Observer,
     ) -> io::Result<Option<Ending>> {
-        self.world = self.world.relocated()?;
-        marker::take_in(&*self.world.ports.store, &self.world.cluster, journal)?;
+        self.world = self.world.with_created_addresses()?;
+        marker::record_markers(&*self.world.ports.store, &self.world.cluster, journal)?;
         let seen = tokio::select! {
             biased;
-            () = stop.reaches(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
+            () = stop.wait_for_level(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
             seen = observe(&mut self.world, journal, &mut self.sharing, hear) => seen?,
         };
         if self.share_events(journal, stop).await? {
@@ -311,29 +311,29 @@ impl<'a> Run<'a> {
         self.report.cycles += 1;
         let cycle = self.report.cycles;
         let before = self.plan.replace(plan.clone());
-        hear.hear(&Progress::CycleBegan { cycle, plan: plan.clone() });
+        hear.on_progress(&Progress::CycleBegan { cycle, plan: plan.clone() });
         if let Some(ending) = self.check_plan(&seen, &plan).await {
             return Ok(Some(ending));
         }
         // Waits are recorded even if no step is planned: users search the log for the reason why the loop waits.
         if self.began.is_some() || plan.steps.is_empty() {
-            journal.record(self.waiting.changes(&plan.waits, now))?;
+            journal.record(self.waiting.update(&plan.waits, now))?;
         }
         self.records.write(world, &seen, &plan, hear);
         if plan.steps.is_empty() {
-            return Ok(self.wait(&plan, seen.at, now, stop, hear).await);
+            return Ok(self.wait_or_end(&plan, seen.at, now, stop, hear).await);
         }
         if now >= self.deadline {
             return Ok(Some(Ending::TimedOut { waits: plan.waits.clone() }));
         }
-        if self.is_repeated(before.as_deref(), &plan) {
-            return Ok(self.hold_back(stop).await);
+        if self.should_back_off(before.as_deref(), &plan) {
+            return Ok(self.back_off(stop).await);
         }
-        let covered = match self.approved_risk(&plan, &seen, approver).await {
+        let covered = match self.obtain_approval(&plan, &seen, approver).await {
             Ok(covered) => covered,
             Err(ending) => return Ok(Some(ending)),
         };
-        match self.claim.take(world, seen.api.known().is_some(), hear).await? {
+        match self.claim.acquire(world, seen.api.as_option().is_some(), hear).await? {
             LeaseState::Kept => {}
             LeaseState::Regained => {
                 self.plan = None;
@@ -343,13 +343,16 @@ impl<'a> Run<'a> {
                 let waits = vec![Wait::new(None, Reason::ChangedElsewhere { host }, None)];
                 let plan = Arc::new(Plan { steps: Vec::new(), waits, ..(*plan).clone() });
                 self.plan = Some(plan.clone());
-                return Ok(self.wait(&plan, seen.at, now, stop, hear).await);
+                return Ok(self.wait_or_end(&plan, seen.at, now, stop, hear).await);
             }
         }
-        self.open(journal)?;
-        journal.record(self.waiting.changes(&plan.waits, now))?;
-        let limits =
-            Limits { covered, deadline: self.deadline, window: window(seen.at, now, seen.machines.len()) };
+        self.record_start(journal)?;
+        journal.record(self.waiting.update(&plan.waits, now))?;
+        let limits = Limits {
+            covered,
+            deadline: self.deadline,
+            window: compute_start_window(seen.at, now, seen.machines.len()),
+        };
         let carried = execute(world, journal, &plan, limits, stop, hear).await?;
         self.share_events(journal, stop).await?;
         self.report.done += carried.done;
@@ -370,15 +373,15 @@ impl<'a> Run<'a> {
         (!differences.is_empty()).then_some(Ending::Outdated { differences })
     }
 
-    async fn approved_risk(
+    async fn obtain_approval(
         &mut self,
         plan: &Plan,
         seen: &Observed,
-        approver: &mut dyn Approves,
+        approver: &mut dyn PlanApprover,
     ) -> Result<Risk, Ending> {
         let risk_now = plan.steps.iter().map(|step| step.risk).max().unwrap_or(Risk::None);
-        let is_shown_first =
-            plan.steps.iter().any(|step| step.effect.is_shown_first()) || approver.must_ask_again(plan);
+        let is_shown_first = plan.steps.iter().any(|step| step.effect.needs_separate_approval())
+            || approver.must_ask_again(plan);
         if let Some(covered) = self.covered.filter(|covered| risk_now <= *covered && !is_shown_first) {
             return Ok(covered);
         }
@@ -398,7 +401,7 @@ impl<'a> Run<'a> {
 
     /// Whether to back off before running this plan: it repeats the steps of the previous plan, which changed nothing, and was not
     /// delayed yet.
-    fn is_repeated(&mut self, before: Option<&Plan>, plan: &Plan) -> bool {
+    fn should_back_off(&mut self, before: Option<&Plan>, plan: &Plan) -> bool {
         if before.is_none_or(|before| before.steps != plan.steps) {
             self.repeats = 0;
             self.is_held_back = false;
@@ -409,7 +412,7 @@ impl<'a> Run<'a> {
     }
 
     /// Pauses before the next observation: twice as long each time, up to the interval.
-    async fn hold_back(&mut self, stop: &mut Stop) -> Option<Ending> {
+    async fn back_off(&mut self, stop: &mut Stop) -> Option<Ending> {
         let interval = self.world.cluster.reconciler.interval;
         let pause = Duration::from_secs(1 << self.repeats.min(10)).min(interval);
         self.repeats += 1;
@@ -417,7 +420,7 @@ impl<'a> Run<'a> {
     }
 
     /// Handles a plan without steps: ends the run, or pauses until another observation can help.
-    async fn wait(
+    async fn wait_or_end(
         &mut self,
         plan: &Plan,
         probed: Timestamp,
@@ -447,17 +450,17 @@ impl<'a> Run<'a> {
                 return Some(if waits.is_empty() { Ending::Converged } else { Ending::InPart { waits } });
             }
             Patience::For(limit) if now.duration_since(self.moved) >= to_signed_duration(limit) => {
-                return Some(given_up(plan.waits.clone()));
+                return Some(choose_ending_after_waits(plan.waits.clone()));
             }
             Patience::For(_) | Patience::UntilTimeout => {}
         }
         if now >= self.deadline {
             return Some(Ending::TimedOut { waits: plan.waits.clone() });
         }
-        let until = next_observation(&plan.waits, now, settings.interval).min(self.deadline);
-        let until =
-            schedule_next_observation(&plan.waits, self.moved, probed, now).map_or(until, |at| at.min(until));
-        hear.hear(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
+        let until = compute_next_observation(&plan.waits, now, settings.interval).min(self.deadline);
+        let until = schedule_early_observation(&plan.waits, self.moved, probed, now)
+            .map_or(until, |at| at.min(until));
+        hear.on_progress(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }
 }
@@ -465,7 +468,7 @@ impl<'a> Run<'a> {
 /// Computes the window in which the steps of one plan may start. Observing a large fleet takes a while, and should take at most a
 /// twentieth of a run. The share is smaller for larger fleets, as long as no step that has become possible waits longer than
 /// [`WINDOW_LARGE_MAX`].
-fn window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
+fn compute_start_window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
     let observation = Duration::try_from(now.duration_since(probed)).unwrap_or_default();
     let large = u32::try_from(machines / 200).unwrap_or(u32::MAX);
     let longer = observation.saturating_mul(large.saturating_add(20)).min(WINDOW_LARGE_MAX);

@@ -15,12 +15,12 @@ use crate::ending::Ending;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The shortest pause between two observations while a machine is expected. No machine boots faster.
-const EXPECTED_MIN: SignedDuration = SignedDuration::from_secs(2);
+const MACHINE_POLL_MIN: SignedDuration = SignedDuration::from_secs(2);
 
 /// The ending of a run that has stopped waiting.
-pub(super) fn given_up(waits: Vec<Wait>) -> Ending {
-    let needs_permit = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Approval);
-    let outside = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Outside);
+pub(super) fn choose_ending_after_waits(waits: Vec<Wait>) -> Ending {
+    let needs_permit = waits.iter().any(|wait| wait.cause.resolved_by() == ResolvedBy::Approval);
+    let outside = waits.iter().any(|wait| wait.cause.resolved_by() == ResolvedBy::Outside);
     if needs_permit && !outside { Ending::NeedsApproval { waits } } else { Ending::WaitsOutside { waits } }
 }
 
@@ -61,7 +61,7 @@ pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Dura
     }
     let mut longest = Patience::NoneLeft;
     for wait in waits {
-        let limit = match (wait.cause.ends(), wait.until) {
+        let limit = match (wait.cause.resolved_by(), wait.until) {
             (ResolvedBy::Info, _) => continue,
             // A maintenance window may be days away, and the loop must keep repairing meanwhile.
             _ if wait.cause == Cause::Window => Duration::ZERO,
@@ -70,7 +70,7 @@ pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Dura
             // listed.
             (ResolvedBy::Time, None) => interval * 2,
             (ResolvedBy::Approval, _) => Duration::ZERO,
-            (ResolvedBy::Outside, _) if follows_from_machines(wait) => Duration::ZERO,
+            (ResolvedBy::Outside, _) if depends_on_machine_waits(wait) => Duration::ZERO,
             (ResolvedBy::Outside, _) if resolves_itself(wait.cause) => patience,
             (ResolvedBy::Outside, _) => Duration::ZERO,
         };
@@ -84,7 +84,7 @@ pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Dura
 
 /// Whether the cluster only waits for machines that have waits of their own. Those waits set the limit: a machine that is
 /// booting is worth waiting for, and a machine with an unknown host key is not.
-fn follows_from_machines(wait: &Wait) -> bool {
+fn depends_on_machine_waits(wait: &Wait) -> bool {
     matches!(wait.reason, Some(Reason::NotAllWereSeen { .. } | Reason::HoldersAreSilent { .. }))
 }
 
@@ -138,7 +138,7 @@ pub(super) fn to_signed_duration(duration: Duration) -> SignedDuration {
 
 /// When to observe again while machines are expected: soon after the last change, then less and less often, so that
 /// observing takes at most half of the time. `None` if no machine is expected, or its time is known.
-pub(super) fn schedule_next_observation(
+pub(super) fn schedule_early_observation(
     waits: &[Wait],
     moved: Timestamp,
     probed: Timestamp,
@@ -146,7 +146,7 @@ pub(super) fn schedule_next_observation(
 ) -> Option<Timestamp> {
     let comes =
         |wait: &Wait| (wait.until.is_none() && resolves_itself(wait.cause)) || awaits_starting_node(wait);
-    let pause = (now.duration_since(moved) / 2).max(now.duration_since(probed)).max(EXPECTED_MIN);
+    let pause = (now.duration_since(moved) / 2).max(now.duration_since(probed)).max(MACHINE_POLL_MIN);
     waits.iter().any(comes).then(|| now + pause)
 }
 
@@ -165,8 +165,8 @@ fn awaits_starting_node(wait: &Wait) -> bool {
 
 /// When to observe again: after the interval, or when the earliest wait ends, whichever is first. The interval is
 /// ignored only if every wait has a known end.
-pub(super) fn next_observation(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
-    let open = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
+pub(super) fn compute_next_observation(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
+    let open = |wait: &&Wait| wait.cause.resolved_by() != ResolvedBy::Info;
     let earliest = waits.iter().filter(open).filter_map(|wait| wait.until).min();
     let all_timed = waits.iter().filter(open).all(|wait| wait.until.is_some() && wait.cause != Cause::Window);
     let at = match earliest {
@@ -188,7 +188,7 @@ mod tests {
         let (name, now): (MachineName, _) = ("cp2".parse().unwrap(), Timestamp::UNIX_EPOCH);
         let reason = Reason::MayRecover { name: name.clone(), why: nix8s_core::plan::Purpose::NotReady };
         let wait = Wait::new(Some(name), reason, Some(now + Duration::from_secs(30)));
-        assert_eq!(schedule_next_observation(&[wait], now, now, now), Some(now + EXPECTED_MIN));
+        assert_eq!(schedule_early_observation(&[wait], now, now, now), Some(now + MACHINE_POLL_MIN));
     }
 
     #[test]

@@ -47,9 +47,9 @@ pub fn write_summary(
         report,
         plan: plan.filter(|_| broke_a_rule),
     };
-    let path = layout::run(&world.run);
+    let path = layout::run_summary_path(&world.run);
     let bytes = serde_json::to_vec_pretty(&summary).expect("a report has string keys");
     if let Err(error) = world.ports.store.write(&path, &bytes) {
-        hear.hear(&Progress::Warning { text: format!("writing {path}: {error}") });
+        hear.on_progress(&Progress::Warning { text: format!("writing {path}: {error}") });
     }
 }

@@ -15,12 +15,12 @@ use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 
 use super::patience::Patience;
+use super::patience::compute_next_observation;
 use super::patience::decide_patience;
-use super::patience::next_observation;
 use super::*;
 use crate::port::ExecError;
 use crate::port::Store;
-use crate::state::memory::Fate;
+use crate::state::memory::WriteOutcome;
 use crate::stop;
 use crate::testing::*;
 
@@ -35,12 +35,12 @@ fn silent() -> Fakes {
 
 fn answer(fakes: Fakes) -> Fakes {
     fakes.exec.on("on-node probe", [Reply::Error(ExecError::TimedOut)]);
-    fakes.exec.on("nix eval", [says("{}")]);
+    fakes.exec.on("nix eval", [succeed_with("{}")]);
     let there =
         ["token", "agent-token", "deploy-key", "host-key/cp1"].map(|name| format!(r#""{name}":"there""#));
     let there = format!(r#"{{"version":1,"secrets":{{{}}}}}"#, there.join(","));
-    fakes.exec.on("secrets check", [says(&there)]);
-    fakes.exec.on("kubeconfig c --check", [says(r#""missing""#)]);
+    fakes.exec.on("secrets check", [succeed_with(&there)]);
+    fakes.exec.on("kubeconfig c --check", [succeed_with(r#""missing""#)]);
     *fakes.api.is_away.lock().unwrap() = true;
     fakes
 }
@@ -48,13 +48,13 @@ fn answer(fakes: Fakes) -> Fakes {
 /// A cluster whose machines do not answer, and whose secrets must still be generated.
 fn blank() -> Fakes {
     let fakes = Fakes::new();
-    fakes.exec.on("secrets check", [says(r#"{"version":1,"secrets":{}}"#)]);
+    fakes.exec.on("secrets check", [succeed_with(r#"{"version":1,"secrets":{}}"#)]);
     answer(fakes)
 }
 
 async fn run(fakes: &Fakes, settings: &Settings, stop: &mut Stop) -> (Report, Vec<String>, Timestamp) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
-    let mut heard = Heard::default();
+    let mut heard = RecordingObserver::default();
     let mut given = PreApproved(Risk::None);
     let report = converge(&world, settings, &mut given, stop, &mut heard).await.unwrap();
     (report, heard.0, world.ports.clock.now())
@@ -65,7 +65,7 @@ fn outcomes(fakes: &Fakes) -> Vec<String> {
         What::RunEnded { outcome } => Some(outcome),
         _ => None,
     };
-    fakes.store.events().unwrap().into_iter().filter_map(outcome).collect()
+    fakes.store.read_events().unwrap().into_iter().filter_map(outcome).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,7 +98,7 @@ async fn a_waiting_run_stops_at_once() {
     let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(100)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let settings = settings();
     let ((report, heard, now), ()) = tokio::join!(run(&fakes, &settings, &mut stop), ask);
@@ -112,7 +112,7 @@ struct Asked {
 }
 
 #[async_trait]
-impl Approves for Asked {
+impl PlanApprover for Asked {
     async fn ask(
         &mut self,
         _plan: &Plan,
@@ -130,7 +130,9 @@ async fn asked(fakes: &Fakes, answer: Answer, covered: Option<Risk>) -> (Report,
     let mut approver = Asked { answer, times: 0 };
     let settings = Settings { covered, ..settings() };
     let report =
-        converge(&world, &settings, &mut approver, &mut Stop::never(), &mut Heard::default()).await.unwrap();
+        converge(&world, &settings, &mut approver, &mut Stop::never(), &mut RecordingObserver::default())
+            .await
+            .unwrap();
     (report, approver.times)
 }
 
@@ -140,7 +142,7 @@ async fn without_approval_nothing_is_done() {
     let (report, times) = asked(&fakes, Answer::No, None).await;
     assert!(matches!(report.ending, Ending::Refused { .. }), "{:?}", report.ending);
     assert_eq!((report.done, times), (0, 1));
-    assert!(fakes.exec.ran("secrets generate").is_empty());
+    assert!(fakes.exec.list_commands_with("secrets generate").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,9 +167,9 @@ async fn approval_given_in_advance_is_not_requested() {
 #[tokio::test(start_paused = true)]
 async fn a_state_directory_that_cannot_be_written_ends_the_run_and_nothing_is_done() {
     let fakes = blank();
-    fakes.store.set_faults(Some(Box::new(|_| Fate::Fails)));
+    fakes.store.set_faults(Some(Box::new(|_| WriteOutcome::Fails)));
     let world = fakes.world(cluster(Distribution::K3s, &[]));
-    let (mut approver, mut heard) = (PreApproved(Risk::Erases), Heard::default());
+    let (mut approver, mut heard) = (PreApproved(Risk::Erases), RecordingObserver::default());
     let result = converge(&world, &settings(), &mut approver, &mut Stop::never(), &mut heard).await;
     assert!(result.is_err());
     assert!(fakes.exec.ran.lock().unwrap().is_empty());
@@ -177,9 +179,9 @@ async fn a_state_directory_that_cannot_be_written_ends_the_run_and_nothing_is_do
 async fn exports_that_cannot_be_written_are_reported_and_stop_nothing() {
     let fakes = blank();
     let is_export = |path: &str| path != "events.jsonl";
-    fakes
-        .store
-        .set_faults(Some(Box::new(move |path| if is_export(path) { Fate::Fails } else { Fate::Whole })));
+    fakes.store.set_faults(Some(Box::new(move |path| {
+        if is_export(path) { WriteOutcome::Fails } else { WriteOutcome::Whole }
+    })));
     let settings = Settings { covered: Some(Risk::None), ..settings() };
     let (report, heard, _) = run(&fakes, &settings, &mut Stop::never()).await;
     assert!(report.done > 0);
@@ -212,7 +214,7 @@ fn patience_follows_what_could_still_happen() {
 fn an_expected_machine_is_checked_soon_and_then_less_often() {
     let at = |second: i64| Timestamp::from_second(second).unwrap();
     let after = |waits: &[Wait], probed: i64, now: i64| {
-        schedule_next_observation(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
+        schedule_early_observation(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
     };
     let boots = [wait(Cause::Silent, None), wait(Cause::Earlier, None)];
     assert_eq!([0, 3, 10, 60].map(|now| after(&boots, now, now)), [Some(2), Some(2), Some(5), Some(30)]);
@@ -223,7 +225,7 @@ fn an_expected_machine_is_checked_soon_and_then_less_often() {
 #[test]
 fn the_next_observation_is_when_something_may_have_changed() {
     let at = |second| Timestamp::from_second(second).unwrap();
-    let next = |waits: &[Wait]| next_observation(waits, at(0), Duration::from_secs(30));
+    let next = |waits: &[Wait]| compute_next_observation(waits, at(0), Duration::from_secs(30));
     assert_eq!(next(&[wait(Cause::Silent, None)]), at(30));
     assert_eq!(next(&[wait(Cause::Pause, Some(10)), wait(Cause::Silent, None)]), at(10));
     assert_eq!(next(&[wait(Cause::BackOff, Some(120)), wait(Cause::Silent, None)]), at(30));
@@ -236,7 +238,7 @@ async fn every_step_is_recorded_before_it_is_reported() {
     let fakes = blank();
     let settings = Settings { covered: Some(Risk::None), ..settings() };
     let (_, heard, _) = run(&fakes, &settings, &mut Stop::never()).await;
-    let events = fakes.store.events().unwrap();
+    let events = fakes.store.read_events().unwrap();
     let done = |effect: &Effect| format!("done {}", effect.id());
     let recorded = events
         .iter()
@@ -248,22 +250,22 @@ async fn every_step_is_recorded_before_it_is_reported() {
 
 async fn kept(
     fakes: &Fakes,
-    caller: &crate::wake::Caller,
+    caller: &crate::wake::WakeSender,
     stop: &mut Stop,
 ) -> (LoopEnd, Vec<String>, Timestamp) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
-    let mut heard = Heard::default();
-    let kept = keep_converged(&world, &caller.listen(), stop, &mut heard, &false.into()).await.unwrap();
+    let mut heard = RecordingObserver::default();
+    let kept = keep_converged(&world, &caller.subscribe(), stop, &mut heard, &false.into()).await.unwrap();
     (kept, heard.0, world.ports.clock.now())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_loop_continues_where_apply_would_end_and_records_no_idle_runs() {
     let fakes = silent();
-    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::channel());
+    let (caller, (stopper, mut stop)) = (crate::wake::WakeSender::new(), stop::channel());
     let ask = async {
         tokio::time::sleep(Duration::from_secs(100_000)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let ((kept, heard, now), ()) = tokio::join!(kept(&fakes, &caller, &mut stop), ask);
     assert_eq!((kept, now.as_second()), (LoopEnd::Stopped, 100_000));
@@ -271,7 +273,7 @@ async fn a_loop_continues_where_apply_would_end_and_records_no_idle_runs() {
     let observations = heard.iter().filter(|line| line.starts_with("cycle")).count();
     assert!((3000..=3400).contains(&observations), "{observations} observations, one every 30 s");
     assert_eq!(outcomes(&fakes), [""; 0]);
-    let events = fakes.store.events().unwrap();
+    let events = fakes.store.read_events().unwrap();
     assert!(events.len() < 10);
     let waits = events.iter().filter(|event| matches!(event.what, What::WaitBegan { .. })).count();
     assert!(waits > 0, "what it waits for is on record, once");
@@ -280,12 +282,12 @@ async fn a_loop_continues_where_apply_would_end_and_records_no_idle_runs() {
 #[tokio::test(start_paused = true)]
 async fn a_loop_is_woken_and_begins_again_with_another_configuration() {
     let fakes = silent();
-    let (caller, mut stop) = (crate::wake::Caller::new(), Stop::never());
+    let (caller, mut stop) = (crate::wake::WakeSender::new(), Stop::never());
     let call = async {
         tokio::time::sleep(Duration::from_secs(1000)).await;
-        caller.inspect();
+        caller.request_observation();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        caller.reload();
+        caller.request_reload();
     };
     let ((kept, heard, now), ()) = tokio::join!(kept(&fakes, &caller, &mut stop), call);
     assert_eq!((kept, now.as_second()), (LoopEnd::Reconfigured, 1001));
@@ -296,14 +298,14 @@ async fn a_loop_is_woken_and_begins_again_with_another_configuration() {
 #[tokio::test(start_paused = true)]
 async fn the_work_of_a_loop_is_recorded() {
     let fakes = blank();
-    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::channel());
+    let (caller, (stopper, mut stop)) = (crate::wake::WakeSender::new(), stop::channel());
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1000)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let ((_, heard, _), ()) = tokio::join!(kept(&fakes, &caller, &mut stop), ask);
     let started = |what: &What| matches!(what, What::RunStarted { command } if command == "run");
-    assert_eq!(fakes.store.events().unwrap().iter().filter(|e| started(&e.what)).count(), 1);
+    assert_eq!(fakes.store.read_events().unwrap().iter().filter(|e| started(&e.what)).count(), 1);
     assert_eq!(outcomes(&fakes), ["interrupted"]);
     assert_eq!(heard.last().unwrap(), "ended: interrupted");
 }

@@ -10,7 +10,7 @@ use nix8s_core::plan::Wait;
 /// Groups the causes that count as one wait: a machine that waits for its turn has one wait, whichever machine is ahead
 /// of it and for whatever reason. Otherwise a rollout over a thousand machines would record a thousand changes for each
 /// of them.
-fn kind(cause: Cause) -> Cause {
+fn group_cause(cause: Cause) -> Cause {
     match cause {
         Cause::Earlier | Cause::Unavailable | Cause::Quorum | Cause::Pause => Cause::Earlier,
         other => other,
@@ -19,12 +19,12 @@ fn kind(cause: Cause) -> Cause {
 
 /// The recorded waits of a run, sorted. They end with the run.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
-    open: Vec<Open>,
+pub(super) struct OpenWaits {
+    open: Vec<OpenWait>,
 }
 
 #[derive(Debug, Clone)]
-struct Open {
+struct OpenWait {
     machine: Option<MachineName>,
     kind: Cause,
     /// The cause when the wait began.
@@ -32,14 +32,14 @@ struct Open {
     since: Timestamp,
 }
 
-impl Waiting {
+impl OpenWaits {
     /// Updates the open waits and returns the events to record: first for the waits that ended, then for the waits that began.
     /// Informational waits are ignored.
-    pub(super) fn changes(&mut self, waits: &[Wait], now: Timestamp) -> Vec<What> {
+    pub(super) fn update(&mut self, waits: &[Wait], now: Timestamp) -> Vec<What> {
         let mut seen: Vec<(Option<&MachineName>, Cause, &Wait)> = waits
             .iter()
-            .filter(|wait| wait.cause.ends() != ResolvedBy::Info)
-            .map(|wait| (wait.machine.as_ref(), kind(wait.cause), wait))
+            .filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info)
+            .map(|wait| (wait.machine.as_ref(), group_cause(wait.cause), wait))
             .collect();
         seen.sort_by_key(|(machine, kind, _)| (*machine, *kind));
         seen.dedup_by_key(|(machine, kind, _)| (*machine, *kind));
@@ -57,13 +57,13 @@ impl Waiting {
             let Wait { machine, cause, text, until: _, reason: _ } = wait;
             let (machine, cause) = (machine.clone(), *cause);
             began.push(What::WaitBegan { machine: machine.clone(), cause, text: text.clone() });
-            open.push(Open { machine, kind, cause, since: now });
+            open.push(OpenWait { machine, kind, cause, since: now });
         }
         ended.extend(before);
         self.open = open;
         let took = |since: Timestamp| u64::try_from(now.duration_since(since).as_millis()).unwrap_or(0);
         let ended = ended.into_iter().map(|open| {
-            let Open { machine, kind: _, cause, since } = open;
+            let OpenWait { machine, kind: _, cause, since } = open;
             What::WaitEnded { machine, cause, took_ms: took(since) }
         });
         ended.chain(began).collect()
@@ -84,8 +84,8 @@ mod tests {
         }
     }
 
-    fn describe_changes(waiting: &mut Waiting, at: i64, waits: &[Wait]) -> Vec<String> {
-        let changes = waiting.changes(waits, Timestamp::from_second(at).unwrap());
+    fn describe_changes(waiting: &mut OpenWaits, at: i64, waits: &[Wait]) -> Vec<String> {
+        let changes = waiting.update(waits, Timestamp::from_second(at).unwrap());
         let line = |what: What| match what {
             What::WaitBegan { machine, cause, .. } => format!("{} begins {cause:?}", machine.unwrap()),
             What::WaitEnded { machine, cause, took_ms } => {
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn a_change_of_the_cause_is_recorded_and_another_observation_is_not() {
-        let mut waiting = Waiting::default();
+        let mut waiting = OpenWaits::default();
         let silent = |text| wait("w1", Cause::Silent, text);
         assert_eq!(describe_changes(&mut waiting, 0, &[silent("for 1m")]), ["w1 begins Silent"]);
         assert!(
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn waiting_for_its_turn_is_one_wait_and_information_is_none() {
-        let mut waiting = Waiting::default();
+        let mut waiting = OpenWaits::default();
         let skipped = wait("w2", Cause::Skipped, "");
         assert_eq!(
             describe_changes(&mut waiting, 0, &[wait("w1", Cause::Unavailable, ""), skipped.clone()]),

@@ -23,7 +23,7 @@ use crate::user_secrets::resolve_with;
 use crate::world::World;
 
 /// How many notifications wait for a slow webhook. Further notifications are dropped.
-pub const QUEUE: usize = 16;
+pub const QUEUE_CAPACITY: usize = 16;
 
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
@@ -69,7 +69,7 @@ impl<'a> Notifier<'a> {
 }
 
 impl Observer for Notifier<'_> {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         match progress {
             Progress::StepStarted { step, .. } if !self.is_rolling.load(Ordering::Relaxed) => {
                 let kinds = [EffectKind::Install, EffectKind::Switch, EffectKind::ApplyObjects];
@@ -97,7 +97,7 @@ impl Observer for Notifier<'_> {
             Progress::Waiting { waits, .. } => self.report_new_problems(waits),
             _ => {}
         }
-        self.next.hear(progress);
+        self.next.on_progress(progress);
     }
 }
 
@@ -127,7 +127,7 @@ async fn post(world: &World, url: &str, event: &str, text: &str) -> Result<(), S
         quote_value(url.expose().trim()),
         quote_value(&body.to_string())
     );
-    let command = Command::here(["curl", "-q", "--config", "-"], TIME_LIMIT * 2).reading(config);
+    let command = Command::local(["curl", "-q", "--config", "-"], TIME_LIMIT * 2).with_stdin(config);
     // curl's own message may quote the URL, which is often the only credential of a webhook.
     let output = world.exec(&command).await.map_err(|error| error.to_string())?;
     match output.status {

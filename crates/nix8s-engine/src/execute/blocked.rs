@@ -34,7 +34,7 @@ pub struct ObstacleReporter {
 }
 
 /// How long an obstacle must last before it is reported: pods take time to end, and nodes to become Ready.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REPORT_DELAY: Duration = Duration::from_secs(30);
 
 impl ObstacleReporter {
     /// Creates a reporter for a step that is not blocked yet.
@@ -43,13 +43,13 @@ impl ObstacleReporter {
     }
 
     /// Sets the current obstacle, and reports it once if it has persisted.
-    pub fn is(&mut self, why: &str, now: Timestamp) {
+    pub fn set_obstacle(&mut self, why: &str, now: Timestamp) {
         StepPhase::enter(why);
         let since = match self.since.take() {
             Some((before, since)) if before == why => since,
             Some(_) | None => now,
         };
-        let lasts = now.duration_since(since).unsigned_abs() >= PATIENCE;
+        let lasts = now.duration_since(since).unsigned_abs() >= REPORT_DELAY;
         if lasts && self.last_obstacle.as_deref() != Some(why) {
             self.last_obstacle = Some(why.to_owned());
             // The receiver is gone when the run is being stopped.

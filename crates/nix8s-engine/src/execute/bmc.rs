@@ -18,7 +18,7 @@ use nix8s_core::tool::redfish::Request;
 use nix8s_core::tool::redfish::Resource;
 use nix8s_core::tool::redfish::Response;
 
-use super::failure::no_answer;
+use super::failure::from_exec_error;
 use super::failure::permanent;
 use super::failure::transient;
 use super::failure::with_hint;
@@ -27,7 +27,7 @@ use crate::world::World;
 
 /// The exit statuses of curl for a timeout, and for a certificate that it does not trust.
 const CURL_TIMED_OUT: i32 = 28;
-const CURL_DISTRUSTS: i32 = 60;
+const CURL_UNTRUSTED_CERTIFICATE: i32 = 60;
 
 /// A server has a few network interfaces, and every request to a BMC is slow.
 const INTERFACES_MAX: usize = 32;
@@ -65,7 +65,7 @@ impl<'a> Session<'a> {
     }
 
     /// Whether the BMC proves that it belongs to the machine. A BMC that belongs to another machine is an error.
-    pub async fn identify(&self, machine: &Machine, uuid: Option<&str>) -> Result<bool, Failure> {
+    pub async fn verify_identity(&self, machine: &Machine, uuid: Option<&str>) -> Result<bool, Failure> {
         let of_bmc = match self.bmc.protocol {
             BmcProtocol::Redfish => self.system.uuid.clone().unwrap_or_default(),
             // A BMC need not implement this IPMI command.
@@ -94,9 +94,9 @@ impl<'a> Session<'a> {
     }
 
     /// Asks the BMC to power the machine on, power-cycle it, or boot it from the network once.
-    pub async fn request(&self, action: BmcAction) -> Result<(), Failure> {
+    pub async fn request_action(&self, action: BmcAction) -> Result<(), Failure> {
         if self.bmc.protocol == BmcProtocol::Ipmi {
-            return self.run_ipmitool(bmc::describe_ipmi_action(action)).await.map(drop);
+            return self.run_ipmitool(bmc::list_ipmi_arguments(action)).await.map(drop);
         }
         let kind = match action {
             BmcAction::NetbootOnce => return self.select_netboot().await,
@@ -154,7 +154,7 @@ impl<'a> Session<'a> {
     async fn get(&self, path: &str) -> Result<Resource, Failure> {
         let response = self.send(Request::get(path)).await?;
         let mut resource: Resource = serde_json::from_str(&response.body)
-            .map_err(|error| self.explain(&format!("is not a Redfish service: {error}")))?;
+            .map_err(|error| self.build_failure(&format!("is not a Redfish service: {error}")))?;
         resource.etag = response.etag.or(resource.etag);
         Ok(resource)
     }
@@ -167,7 +167,7 @@ impl<'a> Session<'a> {
             request = adapted;
         }
         let Response { status, body, .. } = &response;
-        let failure = self.explain(&format!(
+        let failure = self.build_failure(&format!(
             "answered {} {} with HTTP {status}: {}",
             request.method,
             request.path,
@@ -189,17 +189,18 @@ impl<'a> Session<'a> {
         match output.status {
             0 => redfish::parse_response(&output.stdout).map_err(|error| transient(error.to_string())),
             CURL_TIMED_OUT => {
-                Err(self.explain(&format!("did not answer within {} seconds", bmc::TIME_LIMIT.as_secs())))
+                Err(self
+                    .build_failure(&format!("did not answer within {} seconds", bmc::TIME_LIMIT.as_secs())))
             }
-            CURL_DISTRUSTS => {
+            CURL_UNTRUSTED_CERTIFICATE => {
                 let cause = output.stderr.lines().next().unwrap_or_default();
                 let advice = "set `power.ca` to a certificate that names the host in `power.address`, or set `power.insecure: true`";
                 Err(with_hint(
-                    self.explain(&format!("has a TLS certificate that is not trusted: {cause}")),
+                    self.build_failure(&format!("has a TLS certificate that is not trusted: {cause}")),
                     advice,
                 ))
             }
-            _ => Err(self.explain(&format!("could not be reached: {}", last_lines(&output.stderr)))),
+            _ => Err(self.build_failure(&format!("could not be reached: {}", last_lines(&output.stderr)))),
         }
     }
 
@@ -209,21 +210,25 @@ impl<'a> Session<'a> {
             0 => Ok(output.stdout),
             _ if bmc::is_ipmi_login_refused(&output.stderr) => Err(self.explain_refused_login()),
             _ if output.stderr.contains("Unable to establish") => {
-                Err(self.explain(&bmc::find_ipmi_session_error(&output.stderr).map_or_else(
+                Err(self.build_failure(&bmc::find_ipmi_session_error(&output.stderr).map_or_else(
                     || "did not answer".to_owned(),
                     |error| format!("refused the session: {error}"),
                 )))
             }
-            _ => Err(self.explain(&format!("refused `{}`: {}", words.join(" "), last_lines(&output.stderr)))),
+            _ => Err(self.build_failure(&format!(
+                "refused `{}`: {}",
+                words.join(" "),
+                last_lines(&output.stderr)
+            ))),
         }
     }
 
     async fn run(&self, command: &Command) -> Result<Output, Failure> {
         let doing = format!("asking the BMC at {}", self.bmc.address);
-        self.world.exec(command).await.map_err(|error| no_answer(&doing, &error))
+        self.world.exec(command).await.map_err(|error| from_exec_error(&doing, &error))
     }
 
-    fn explain(&self, problem: &str) -> Failure {
+    fn build_failure(&self, problem: &str) -> Failure {
         transient(format!("the BMC at {} {problem}", self.bmc.address))
     }
 

@@ -17,17 +17,17 @@ use nix8s_core::tool::secrets;
 use super::StepResult;
 use super::access::find_machine;
 use super::failure::from_kube;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use super::join::set_rejoin_server;
 use crate::observe;
 use crate::state::layout::BACKUP;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Generates the missing secrets.
 pub async fn generate_secrets(world: &World, missing: &BTreeSet<Secret>) -> StepResult {
-    run(world, "generating secrets", &secrets::generate(&world.cluster.name, missing)).await?;
+    run_checked(world, "generating secrets", &secrets::generate(&world.cluster.name, missing)).await?;
     Ok(None)
 }
 
@@ -44,7 +44,7 @@ pub async fn write_membership(
     }
     let command =
         on_node::write_file(find_machine(world, name)?, on_node::MEMBERSHIP_FILE, membership.content.clone());
-    run(world, "writing membership data", &command).await?;
+    run_checked(world, "writing membership data", &command).await?;
     if let Some(server) = server {
         set_rejoin_server(world, name, server).await?;
     }
@@ -53,7 +53,7 @@ pub async fn write_membership(
 
 /// Sets labels, taints and annotations as configured.
 pub async fn set_metadata(world: &World, name: &MachineName, patch: &MetadataPatch) -> StepResult {
-    let result = world.kube(REQUEST, world.ports.kube.set_metadata(name, patch)).await;
+    let result = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_metadata(name, patch)).await;
     result.map_err(|e| from_kube("setting labels, taints and annotations", &e))?;
     if let Some(machine) = world.machine(name).filter(|_| world.cluster.distribution == Distribution::K3s) {
         // A failure is ignored, because the Node of a machine that is down can be labelled too. The next label change retries the
@@ -66,9 +66,10 @@ pub async fn set_metadata(world: &World, name: &MachineName, patch: &MetadataPat
 /// Creates a backup, and records it in the state directory.
 pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
     let output =
-        run(world, "backing up the cluster", &backup::create_backup(&world.cluster.name, via)).await?;
+        run_checked(world, "backing up the cluster", &backup::create_backup(&world.cluster.name, via))
+            .await?;
     let made = backup::parse_created_backup(&output.stdout).map_err(|error| transient(error.to_string()))?;
-    let last = record_backup(observe::last_backup(world), made);
+    let last = record_backup(observe::read_last_backup(world), made);
     save_last_backup(world, &last)
         .map_err(|error| transient(format!("the backup was created, but could not be recorded: {error}")))?;
     Ok(Some(format!("{} in {}", last.name, last.places.join(" and "))))
@@ -76,10 +77,11 @@ pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
 
 /// Checks the newest backup, and records that it is good.
 pub async fn check_backup(world: &World) -> StepResult {
-    let output = run(world, "checking the newest backup", &backup::check_newest(&world.cluster.name)).await?;
+    let output =
+        run_checked(world, "checking the newest backup", &backup::check_newest(&world.cluster.name)).await?;
     let checked = backup::parse_backup_check(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let message = format!("{} can be restored: {} keys", checked.name, checked.keys);
-    let last = record_check(observe::last_backup(world), checked);
+    let last = record_check(observe::read_last_backup(world), checked);
     let noted = last.map_or(Ok(()), |last| save_last_backup(world, &last));
     noted.map_err(|error| {
         transient(format!("the backup is valid, but the result could not be recorded: {error}"))

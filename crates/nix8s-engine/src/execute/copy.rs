@@ -14,7 +14,7 @@ use nix8s_core::tool::nix::Transfer;
 
 use super::StepResult;
 use super::access::find_machine;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use crate::world::World;
 
@@ -22,7 +22,7 @@ use crate::world::World;
 const TRANSFER_BYTES_MIN: u64 = 1 << 20;
 
 /// The ports for transfers end where Kubernetes' NodePorts begin, and are below the kernel's ephemeral ports.
-const PORTS: Range<u16> = 28000..30000;
+const TRANSFER_PORTS: Range<u16> = 28000..30000;
 
 /// Copies a system's closure to its machine. The copy from this computer always runs, so a failed transfer fails no step.
 pub async fn copy_system(
@@ -41,7 +41,7 @@ pub async fn copy_system(
         }),
         None => None,
     };
-    run(world, "copying its system", &nix::copy_system(receiver, system)).await?;
+    run_checked(world, "copying its system", &nix::copy_system(receiver, system)).await?;
     Ok(note)
 }
 
@@ -53,12 +53,15 @@ async fn transfer_from_peer(
     system: &StorePath,
 ) -> StepResult {
     let sender = find_machine(world, peer)?;
-    let port = PORTS.start + u16::try_from(world.ports.rng.next() % PORTS.len() as u64).expect("a remainder");
+    let port = TRANSFER_PORTS.start
+        + u16::try_from(world.ports.rng.next_u64() % TRANSFER_PORTS.len() as u64).expect("a remainder");
     let (source, target) = (find_address(sender, port)?, find_address(receiver, port)?);
-    let described = run(world, "listing the files of the system", &nix::describe_closure(system)).await?;
+    let described =
+        run_checked(world, "listing the files of the system", &nix::describe_closure(system)).await?;
     let closure = nix::parse_closure(&described.stdout).map_err(|error| transient(error.to_string()))?;
     let ask = async |machine: &Machine| {
-        run(world, &format!("asking {}", machine.name), &nix::list_missing_paths(machine, &closure)).await
+        run_checked(world, &format!("asking {}", machine.name), &nix::list_missing_paths(machine, &closure))
+            .await
     };
     let (of_sender, of_receiver) = try_join(ask(sender), ask(receiver)).await?;
     let paths = nix::select_paths(&closure, [&of_sender.stdout, &of_receiver.stdout]);
@@ -66,11 +69,11 @@ async fn transfer_from_peer(
     if bytes < TRANSFER_BYTES_MIN {
         return Ok(None);
     }
-    let key: Redacted = [(); 4].map(|()| format!("{:016x}", world.ports.rng.next())).concat().into();
+    let key: Redacted = [(); 4].map(|()| format!("{:016x}", world.ports.rng.next_u64())).concat().into();
     let send = nix::send_paths(sender, &Transfer { own: source, peer: target, paths: paths.clone() }, &key);
     let receive = nix::receive_paths(receiver, &Transfer { own: target, peer: source, paths }, &key);
     // If one end fails, the other command is dropped, which ends its process on the machine.
-    try_join(run(world, "receiving", &receive), run(world, "sending", &send)).await?;
+    try_join(run_checked(world, "receiving", &receive), run_checked(world, "sending", &send)).await?;
     Ok(Some(format!("{} MiB came from {peer}", bytes >> 20)))
 }
 

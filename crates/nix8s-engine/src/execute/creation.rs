@@ -18,16 +18,16 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::error_messages::find_known_message;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::terraform;
-use nix8s_core::tool::terraform::At;
-use nix8s_core::tool::terraform::CHANGES;
+use nix8s_core::tool::terraform::EXIT_CODE_CHANGES;
+use nix8s_core::tool::terraform::TerraformWorkdir;
 use nix8s_core::tool::terraform::find_cloud;
 
 use super::StepResult;
-use super::failure::no_answer;
+use super::failure::from_exec_error;
+use super::failure::from_exit_status;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
-use super::failure::unknown_output;
 use super::failure::with_hint;
 use crate::state::created;
 use crate::state::layout;
@@ -44,16 +44,16 @@ pub async fn plan_machines(
     digest: &str,
     machines: &BTreeMap<MachineName, VmSettings>,
 ) -> StepResult {
-    let terraform = terraform_of(world)?;
+    let terraform = require_terraform(world)?;
     let at = locate_files(world, terraform);
     let machines = prepare_files(world, terraform, machines)?;
     let names: BTreeSet<&MachineName> = machines.keys().collect();
     run_terraform(world, "preparing Terraform", &at.init(), &[0]).await?;
-    let command = secrets::ask_first_boot(&world.cluster.name, &names);
-    let output = run(world, "generating the keys of new machines", &command).await?;
+    let command = secrets::request_first_boot_data(&world.cluster.name, &names);
+    let output = run_checked(world, "generating the keys of new machines", &command).await?;
     let user_data = secrets::parse_first_boot(&output.stdout.into()).map_err(|e| transient(e.to_string()))?;
     let planning = at.plan(&world.cluster.name, &machines, &user_data);
-    let planned = run_terraform(world, "planning with Terraform", &planning, &[0, CHANGES]).await?;
+    let planned = run_terraform(world, "planning with Terraform", &planning, &[0, EXIT_CODE_CHANGES]).await?;
     if let Some(variable) = terraform::find_undeclared_variable(&planned.stdout) {
         let message = format!(
             "the Terraform files do not declare the variable {variable}, without which nix8s cannot log in to the machines"
@@ -61,7 +61,7 @@ pub async fn plan_machines(
         return Err(permanent(message));
     }
     let asked = Some(world.ports.clock.now());
-    if planned.status == CHANGES {
+    if planned.status == EXIT_CODE_CHANGES {
         let shown = run_terraform(world, "reading Terraform's plan", &at.show(), &[0]).await?;
         let known = read_record(world)?.machines;
         let is_machine = |name: &MachineName| machines.contains_key(name) || known.contains_key(name);
@@ -88,7 +88,7 @@ pub async fn plan_machines(
 
 /// Applies Terraform's saved plan, and records the machines' addresses. After a failure, Terraform has to plan again.
 pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> StepResult {
-    let at = locate_files(world, terraform_of(world)?);
+    let at = locate_files(world, require_terraform(world)?);
     if read_record(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
         return Err(transient("Terraform's plan has changed since it was checked"));
     }
@@ -108,7 +108,7 @@ pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<Machine
 /// Records the addresses of Terraform's machines, and accepts the host keys of new machines.
 async fn record_outputs(
     world: &World,
-    at: &At,
+    at: &TerraformWorkdir,
     machines: &BTreeMap<MachineName, VmSettings>,
 ) -> Result<(), Failure> {
     let output = run_terraform(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
@@ -139,7 +139,7 @@ pub(super) async fn accept_host_keys(world: &World) -> Result<(), Failure> {
     if there.is_empty() {
         return Ok(());
     }
-    run(
+    run_checked(
         world,
         "accepting the host keys of new machines",
         &secrets::accept_first_boot_keys(&world.cluster.name, &there),
@@ -148,19 +148,19 @@ pub(super) async fn accept_host_keys(world: &World) -> Result<(), Failure> {
     update_record(world, |record| record.ordered.retain(|name| !there.contains(name)))
 }
 
-fn terraform_of(world: &World) -> Result<&Terraform, Failure> {
+fn require_terraform(world: &World) -> Result<&Terraform, Failure> {
     let terraform = world.cluster.terraform.as_ref();
     terraform.ok_or_else(|| permanent("no machine of the configuration is created by Terraform"))
 }
 
 /// The directory in which Terraform works, and the file with its plan.
-fn locate_files(world: &World, terraform: &Terraform) -> At {
+fn locate_files(world: &World, terraform: &Terraform) -> TerraformWorkdir {
     let state = world.state_dir();
     let dir = match &terraform.files {
         TerraformFiles::Own { dir, .. } => dir.clone(),
         TerraformFiles::Written { .. } => format!("{state}/{}", layout::TERRAFORM),
     };
-    At { program: terraform.program, dir, plan: format!("{state}/{}", layout::TERRAFORM_PLAN) }
+    TerraformWorkdir { program: terraform.program, dir, plan: format!("{state}/{}", layout::TERRAFORM_PLAN) }
 }
 
 /// Writes the Terraform files, unless the user provides them. Returns the machines' settings in the form that the files expect.
@@ -184,8 +184,8 @@ fn prepare_files(
     let cloud = find_cloud(provider)
         .ok_or_else(|| permanent(format!("there are no Terraform files for {provider}")))?;
     let machines: BTreeMap<_, _> =
-        machines.iter().map(|(name, settings)| (name.clone(), cloud.settings(settings))).collect();
-    written(layout::TERRAFORM_FILE, cloud.file(backend.as_ref(), machines.values()).as_bytes())?;
+        machines.iter().map(|(name, settings)| (name.clone(), cloud.translate_settings(settings))).collect();
+    written(layout::TERRAFORM_FILE, cloud.render_main_file(backend.as_ref(), machines.values()).as_bytes())?;
     Ok(machines)
 }
 
@@ -203,15 +203,15 @@ fn add_role_and_ip(world: &World, name: &MachineName, settings: &VmSettings) -> 
 
 pub(super) fn read_record(world: &World) -> Result<Created, Failure> {
     created::read(&*world.ports.store)
-        .map_err(|error| transient(format!("reading {}: {error}", layout::CREATED)))
+        .map_err(|error| transient(format!("reading {}: {error}", layout::CREATED_MACHINES)))
 }
 
-/// Reads, changes and saves the record of created machines. It is read anew because steps for other machines change it too.
+/// Reads, changes and saves the record of created machines. Each call reads it, because steps for other machines change it too.
 pub(super) fn update_record(world: &World, change: impl FnOnce(&mut Created)) -> Result<(), Failure> {
     let mut record = read_record(world)?;
     change(&mut record);
     created::save(&*world.ports.store, &record)
-        .map_err(|error| transient(format!("writing {}: {error}", layout::CREATED)))
+        .map_err(|error| transient(format!("writing {}: {error}", layout::CREATED_MACHINES)))
 }
 
 /// Gives Terraform the secrets that the backend refers to.
@@ -242,13 +242,13 @@ async fn run_terraform(
     let command = &add_backend_secrets(world, command.clone())
         .await
         .map_err(|why| transient(format!("{doing}: {why}")))?;
-    let output = world.exec(command).await.map_err(|error| no_answer(doing, &error))?;
+    let output = world.exec(command).await.map_err(|error| from_exec_error(doing, &error))?;
     if good.contains(&output.status) {
         return Ok(output);
     }
     let failure = match terraform::find_first_error(&output.stderr) {
         Some(error) => transient(format!("{doing}: {error}")),
-        None => unknown_output(doing, &output),
+        None => from_exit_status(doing, &output),
     };
     Err(match find_known_message(command, &output) {
         Some(known) => {

@@ -36,7 +36,7 @@ pub fn with_hint(failure: Failure, hint: impl Into<String>) -> Failure {
 }
 
 /// Creates the failure of a command that has no exit status. The command's effect is unknown until the next observation.
-pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
+pub fn from_exec_error(doing: &str, error: &ExecError) -> Failure {
     let message = format!("{doing}: {error}");
     match error {
         ExecError::Missing { program } => {
@@ -80,11 +80,11 @@ pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
 pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
     let failure = match nix::find_evaluation_error(&output.stderr) {
         Some(error) => transient(format!("{doing}: {error}")),
-        None => unknown_output(doing, output),
+        None => from_exit_status(doing, output),
     };
     match find_known_message(command, output) {
         Some(known) => Failure { class: known.class, ..with_hint(failure, known.hint) },
-        None if nix::is_refused(&output.stderr) => {
+        None if nix::is_permanent_evaluation_error(&output.stderr) => {
             let failure = Failure { class: FailureClass::Permanent, ..failure };
             with_hint(failure, "fix the configuration or its modules, then `nix8s node retry`")
         }
@@ -93,7 +93,7 @@ pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
 }
 
 /// The failure of a command that exited with an error, with the last lines of its output.
-pub fn unknown_output(doing: &str, output: &Output) -> Failure {
+pub fn from_exit_status(doing: &str, output: &Output) -> Failure {
     let tail = last_lines(&output.stderr);
     let message = match tail.as_str() {
         "" => format!("{doing}: exit code {}", output.status),
@@ -106,11 +106,11 @@ pub fn unknown_output(doing: &str, output: &Output) -> Failure {
 ///
 /// # Errors
 /// When the command cannot run, or exits with an error.
-pub async fn run(world: &World, doing: &str, command: &Command) -> Result<Output, Failure> {
+pub async fn run_checked(world: &World, doing: &str, command: &Command) -> Result<Output, Failure> {
     StepPhase::enter(doing);
     match world.exec(command).await {
         Ok(output) if output.status == 0 => Ok(output),
         Ok(output) => Err(from_output(doing, command, &output)),
-        Err(error) => Err(no_answer(doing, &error)),
+        Err(error) => Err(from_exec_error(doing, &error)),
     }
 }

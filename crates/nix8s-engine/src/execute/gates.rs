@@ -29,7 +29,7 @@ use super::failure::bad_system;
 use super::failure::transient;
 use super::failure::with_hint;
 use crate::user_secrets;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The result of one health check, or of all of them together.
@@ -144,7 +144,7 @@ pub(super) async fn wait_for_checks(world: &World, machine: &Machine, hold: &mut
             return answer;
         }
         if let Answer::No(why) | Answer::NotAsked(why) = &answer {
-            hold.is(why, world.ports.clock.now());
+            hold.set_obstacle(why, world.ports.clock.now());
         }
         world.sleep(POLL).await;
     }
@@ -201,7 +201,7 @@ async fn run_checks_on_machine(world: &World, machine: &Machine) -> Result<BTree
 }
 
 async fn check_node_ready(world: &World, machine: &Machine) -> Answer {
-    match world.kube(REQUEST, world.ports.kube.node(&machine.name)).await {
+    match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.get_node(&machine.name)).await {
         Ok(Some(node)) if node.ready => Answer::Yes,
         Ok(Some(_)) => Answer::No("its node is not Ready".to_owned()),
         Ok(None) => Answer::No("the API server shows no such node".to_owned()),
@@ -237,11 +237,11 @@ fn check_etcd_vote(probe: &Probe, name: &MachineName) -> Answer {
 mod tests {
     use std::sync::Arc;
 
-    use nix8s_core::model::Body;
     use nix8s_core::model::Distribution;
     use nix8s_core::model::HttpGate;
     use nix8s_core::model::PromqlGate;
     use nix8s_core::model::RunsOn;
+    use nix8s_core::model::ScriptBody;
     use nix8s_core::model::ScriptGate;
 
     use super::*;
@@ -300,23 +300,27 @@ mod tests {
             Probe { datastore: true, ..crate::testing::probe("cp1") },
         ];
         for (at, answers) in ["w1", "w2", "cp1"].iter().zip(&machines) {
-            let answer = says(serde_json::to_string(answers).unwrap());
+            let answer = succeed_with(serde_json::to_string(answers).unwrap());
             fakes.exec.on(&format!("{at}: nix8s on-node probe"), [answer]);
         }
         fakes.exec.on("w3: nix8s on-node probe", [Reply::Error(ExecError::Refused)]);
-        fakes.exec.on("w1: nix8s on-node gates", [says(r#"{"b.service":"failed"}"#)]);
-        fakes.exec.on("cp1: nix8s on-node gates", [fails(1, "no such program")]);
-        fakes.api.set("w1", node("1"));
+        fakes.exec.on("w1: nix8s on-node gates", [succeed_with(r#"{"b.service":"failed"}"#)]);
+        fakes.exec.on("cp1: nix8s on-node gates", [fail_with(1, "no such program")]);
+        fakes.api.set_node("w1", node("1"));
         let world = fakes.world(cluster);
         assert_eq!(describe_checks(&run_health_checks_once(&world, &History::default()).await), EXPECTED);
-        assert_eq!(fakes.exec.ran("w2: ").len(), 1, "nothing is put on a machine that is not installed");
+        assert_eq!(
+            fakes.exec.list_commands_with("w2: ").len(),
+            1,
+            "nothing is put on a machine that is not installed"
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_users_own_checks_run_after_the_others_until_one_fails() {
         let fakes = Fakes::new();
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
-        let run = Body::Run(vec!["./smoke.sh".to_owned(), "--fast".to_owned()]);
+        let run = ScriptBody::Run(vec!["./smoke.sh".to_owned(), "--fast".to_owned()]);
         cluster.gates.script = vec![ScriptGate { run, place: RunsOn::Local }];
         let errors = PromqlGate {
             url: "http://prometheus/".to_owned(),
@@ -325,12 +329,15 @@ mod tests {
             above: None,
         };
         cluster.gates.promql = vec![errors];
-        fakes.exec.on("w1: nix8s on-node gates", [says("{}")]);
-        fakes.exec.on("./smoke.sh --fast", [fails(1, "no page"), fails(127, "No such file"), says("")]);
+        fakes.exec.on("w1: nix8s on-node gates", [succeed_with("{}")]);
+        fakes.exec.on(
+            "./smoke.sh --fast",
+            [fail_with(1, "no page"), fail_with(127, "No such file"), succeed_with("")],
+        );
         let result =
-            |number| says(format!(r#"{{"data":{{"resultType":"scalar","result":[1,"{number}"]}}}}"#));
+            |number| succeed_with(format!(r#"{{"data":{{"resultType":"scalar","result":[1,"{number}"]}}}}"#));
         fakes.exec.on("curl --config -", [result(7), result(4)]);
-        fakes.api.set("w1", node("1"));
+        fakes.api.set_node("w1", node("1"));
         let world = fakes.world(cluster);
         let w1 = Arc::clone(&world.cluster.machines[&"w1".parse().unwrap()]);
         let mut answers = Vec::new();
@@ -344,6 +351,6 @@ mod tests {
             Answer::Yes,
         ];
         assert_eq!(answers, expected);
-        assert!(fakes.exec.ran("./smoke.sh")[0].contains("NODE=w1"));
+        assert!(fakes.exec.list_commands_with("./smoke.sh")[0].contains("NODE=w1"));
     }
 }

@@ -16,13 +16,13 @@ use nix8s_core::model::Ssh;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Sudo;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::plan::MisfitList;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::delivery::INSTALLER_KEYS;
-use nix8s_core::secret::delivery::SECRETS;
+use nix8s_core::secret::delivery::SECRETS_DIR;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::on_node;
@@ -32,12 +32,12 @@ use nix8s_core::tool::unlock::RECOVERY_KEY;
 
 use super::StepResult;
 use super::access::find_machine;
+use super::failure::from_exec_error;
+use super::failure::from_exit_status;
 use super::failure::from_output;
-use super::failure::no_answer;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
-use super::failure::unknown_output;
 use super::failure::with_hint;
 use super::join;
 use super::system::ensure_planned_system;
@@ -73,7 +73,7 @@ pub struct Install<'a> {
 /// Erases and installs a machine, after the machine itself has confirmed that it is the planned one (rules 2 and 15).
 pub async fn install_machine(world: &World, name: &MachineName, install: Install<'_>) -> StepResult {
     let machine = find_machine(world, name)?;
-    if !install.provisioner.is_by_anywhere() {
+    if !install.provisioner.uses_nixos_anywhere() {
         let kind = install.provisioner.as_str();
         return Err(permanent(format!("{kind} does not install machines in this version of nix8s")));
     }
@@ -83,13 +83,13 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         Some([disko, path]) => nixos_anywhere::System::Here { disko, path },
         None => nixos_anywhere::System::There(&world.flake),
     };
-    let recovery_key = match machine.unlock() {
+    let recovery_key = match machine.unlock_method() {
         Some(_) => initrd::load_keys(world, machine).await.map_err(transient)?.remove(RECOVERY_KEY),
         None => None,
     };
     let host_key = confirm_identity(world, machine, &install).await?;
     let secrets = read_secret_files(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
-    let machine = if install.kexec && world.cluster.anywhere.has(InstallPhase::Kexec) {
+    let machine = if install.kexec && world.cluster.anywhere.has_phase(InstallPhase::Kexec) {
         let installer =
             boot_installer(world, machine, host_key, system, secrets.get(AUTHORIZED_KEYS)).await?;
         // Another kernel may give the confirmed name to another disk.
@@ -107,13 +107,13 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
     let given =
         nixos_anywhere::InstallRequest { system, mark: &mark, scope: install.scope, secrets, recovery_key };
     let command = nixos_anywhere::install(&machine, &world.cluster, given);
-    run(world, "installing with nixos-anywhere", &command)
+    run_checked(world, "installing with nixos-anywhere", &command)
         .await
         .map_err(|failure| add_log_path(world, name, failure))?;
-    if !world.cluster.anywhere.has(InstallPhase::Reboot) {
+    if !world.cluster.anywhere.has_phase(InstallPhase::Reboot) {
         return Ok(None);
     }
-    let settled = run(
+    let settled = run_checked(
         world,
         "forgetting the installer's host key",
         &secrets::forget_provisional_keys(&world.cluster.name, name),
@@ -142,10 +142,11 @@ async fn boot_installer(
     // The deploy key is in a separate file, which an installer does not read.
     if let Some(keys) = keys {
         let keys = BTreeMap::from([(INSTALLER_KEYS.to_owned(), keys.clone())]);
-        run(world, "adding SSH keys to the installer", &on_node::deliver_secrets(&machine, &keys)).await?;
+        run_checked(world, "adding SSH keys to the installer", &on_node::deliver_secrets(&machine, &keys))
+            .await?;
     }
     let command = nixos_anywhere::boot_installer(&machine, &world.cluster, system);
-    run(world, "booting an installer with nixos-anywhere", &command)
+    run_checked(world, "booting an installer with nixos-anywhere", &command)
         .await
         .map_err(|failure| add_log_path(world, &machine.name, failure))?;
     let installer = nixos_anywhere::derive_installer_login(&machine, &world.cluster.anywhere);
@@ -167,7 +168,7 @@ async fn ensure_system_fits(
     needs: Option<&Needs>,
 ) -> Result<(), Failure> {
     let command = on_node::probe(installer).over_new_connection();
-    let output = run(world, "reading the hardware in the installer", &command).await?;
+    let output = run_checked(world, "reading the hardware in the installer", &command).await?;
     let probe = on_node::parse_probe(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let misfits = find_misfits(&world.cluster, machine, needs, &probe).blocking;
     if misfits.is_empty() {
@@ -188,7 +189,7 @@ async fn build_disko_and_system(
     if install.remote {
         // The installer builds whatever the flake describes by then, and only after it has erased the disks.
         let command = nix::instantiate_system(&world.flake, &cluster.name, name, &cluster.version);
-        let output = run(world, "evaluating its system", &command).await?;
+        let output = run_checked(world, "evaluating its system", &command).await?;
         let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
         ensure_planned_system(world, name, install.system, &derivation.system)?;
         return Ok(None);
@@ -202,7 +203,7 @@ async fn build_disko_and_system(
             None => nix::build_part(&world.flake, &cluster.name, name, version, part),
         };
         let doing = if part == "toplevel" { "building its system" } else { "building its disk layout" };
-        let output = run(world, doing, &command).await?;
+        let output = run_checked(world, doing, &command).await?;
         paths.push(nix::parse_built_path(&output.stdout).map_err(|e| permanent(e.to_string()))?);
     }
     let paths: [StorePath; 2] = paths.try_into().expect("there are two parts");
@@ -216,14 +217,14 @@ async fn read_secret_files(
     name: &MachineName,
     installer: Option<PublicKey>,
 ) -> Result<BTreeMap<String, File>, Failure> {
-    let command = secrets::ask_files(&world.cluster.name, name, installer.as_ref());
-    let output = run(world, "reading its secrets", &command).await?;
+    let command = secrets::request_files(&world.cluster.name, name, installer.as_ref());
+    let output = run_checked(world, "reading its secrets", &command).await?;
     secrets::parse_files(&output.stdout.into()).map_err(|e| transient(e.to_string()))
 }
 
 /// Adds the path of the installation's log to a failure.
 fn add_log_path(world: &World, name: &MachineName, failure: Failure) -> Failure {
-    let log = layout::install_log(name);
+    let log = layout::install_log_path(name);
     match world.ports.store.exists(&log) {
         Ok(true) => {
             let message = format!("{}; the full log is in {}/{log}", failure.message, world.state_dir());
@@ -240,7 +241,7 @@ async fn confirm_identity(
     machine: &Machine,
     install: &Install<'_>,
 ) -> Result<String, Failure> {
-    let expected = on_node::Expected {
+    let expected = on_node::ExpectedMachine {
         hardware: install.hardware.clone(),
         erase: list_erased_disks(world, machine, install.scope),
         foreign: install.scope >= EraseScope::Foreign,
@@ -256,17 +257,17 @@ async fn confirm_identity(
         Ok(output) if output.status == 0 => Ok(output.stdout.trim().to_owned()),
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {
             let advice = "nothing was erased; check the machine, then run `nix8s node retry`";
-            Err(with_hint(permanent(unknown_output(doing, &output).message), advice))
+            Err(with_hint(permanent(from_exit_status(doing, &output).message), advice))
         }
         Ok(output) => Err(from_output(doing, &command, &output)),
-        Err(error) => Err(no_answer(doing, &error)),
+        Err(error) => Err(from_exec_error(doing, &error)),
     }
 }
 
 /// The device paths that an installation erases.
 fn list_erased_disks(world: &World, machine: &Machine, scope: EraseScope) -> Vec<String> {
-    let lays_out = machine.install && world.cluster.anywhere.has(InstallPhase::Disko);
-    machine.disks.erased(scope).filter(|_| lays_out).map(str::to_owned).collect()
+    let lays_out = machine.install && world.cluster.anywhere.has_phase(InstallPhase::Disko);
+    machine.disks.list_erased(scope).filter(|_| lays_out).map(str::to_owned).collect()
 }
 
 /// Gives a machine that already runs NixOS its secrets and its identity mark.
@@ -277,8 +278,8 @@ pub async fn adopt_machine(
     hardware: &Hardware,
 ) -> StepResult {
     let machine = find_machine(world, name)?;
-    let mark = Mark { booted: true, ..build_mark(world, name, installation) };
-    let expected = on_node::Expected {
+    let mark = IdentityMark { booted: true, ..build_mark(world, name, installation) };
+    let expected = on_node::ExpectedMachine {
         hardware: hardware.clone(),
         erase: Vec::new(),
         foreign: true,
@@ -290,23 +291,23 @@ pub async fn adopt_machine(
     match world.exec(&on_node::confirm_identity(machine, &expected)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {
-            return Err(permanent(unknown_output(doing, &output).message));
+            return Err(permanent(from_exit_status(doing, &output).message));
         }
-        Ok(output) => return Err(unknown_output(doing, &output)),
-        Err(error) => return Err(no_answer(doing, &error)),
+        Ok(output) => return Err(from_exit_status(doing, &output)),
+        Err(error) => return Err(from_exec_error(doing, &error)),
     }
     // The mark says that the machine has everything it needs, so it is written last.
     let secrets = read_secret_files(world, name, None).await?;
-    join::keep_running_kubernetes(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token)))
+    join::keep_running_kubernetes(world, machine, secrets.get(&format!("{SECRETS_DIR}/{}", Secret::Token)))
         .await?;
-    run(world, "writing its secrets", &on_node::deliver_secrets(machine, &secrets)).await?;
-    run(world, "writing the identity mark", &on_node::write_mark(machine, &mark)).await?;
+    run_checked(world, "writing its secrets", &on_node::deliver_secrets(machine, &secrets)).await?;
+    run_checked(world, "writing the identity mark", &on_node::write_mark(machine, &mark)).await?;
     Ok(None)
 }
 
 /// The mark of an installation whose system has not booted yet.
-fn build_mark(world: &World, name: &MachineName, installation: &str) -> Mark {
-    Mark {
+fn build_mark(world: &World, name: &MachineName, installation: &str) -> IdentityMark {
+    IdentityMark {
         cluster: world.cluster.name.to_string(),
         machine: name.to_string(),
         installation: installation.to_owned(),

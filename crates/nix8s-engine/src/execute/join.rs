@@ -24,20 +24,20 @@ use super::POLL;
 use super::StepResult;
 use super::access::find_machine;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use super::failure::with_hint;
 use super::kubeconfig::fetch_kubeconfig;
 use crate::port::KubeError;
 use crate::user_secrets;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// How long a Node may take to register after the join command, including image pulls over slow links.
-const APPEAR: Duration = Duration::from_secs(600);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How often the join error is read from a machine whose Node has not registered. k3s and k0s retry every few seconds.
-const ASKS_WHY: Duration = Duration::from_secs(60);
+const JOIN_ERROR_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The pause between two checks for the Node of a control plane. Control planes join one at a time, so the pauses add up.
 const JOIN_POLL: Duration = Duration::from_millis(500);
@@ -51,14 +51,14 @@ pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     ensure_images_are_reachable(world, machine).await?;
     match world.cluster.distribution {
         Distribution::K3s => {
-            run(world, "telling k3s to initialise the cluster", &k3s::init_cluster(machine)).await?;
+            run_checked(world, "telling k3s to initialise the cluster", &k3s::init_cluster(machine)).await?;
         }
         Distribution::Kubeadm => {
             prepare_kubeadm_keys(world, machine).await?;
-            run(world, "kubeadm init", &kubeadm::init(machine)).await?;
+            run_checked(world, "kubeadm init", &kubeadm::init(machine)).await?;
         }
         Distribution::K0s => {
-            run(world, "telling k0s to initialise the cluster", &k0s::init_cluster(machine)).await?;
+            run_checked(world, "telling k0s to initialise the cluster", &k0s::init_cluster(machine)).await?;
         }
     }
     wait_for_node(world, name, Some(name)).await
@@ -67,14 +67,19 @@ pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
 /// Checks that the machine can pull images. Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no
 /// pod starts.
 async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result<(), Failure> {
-    if !world.cluster.images.is_checked() {
+    if !world.cluster.images.has_health_checks() {
         return Ok(());
     }
     // kubeadm's containerd has started at boot, before the machine had its passwords.
-    run(world, "restarting the units that read its secret files", &on_node::restart_stale_units(machine))
-        .await?;
-    run(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
-    let output = run(world, "checking its registries and proxy", &on_node::check_settings(machine)).await?;
+    run_checked(
+        world,
+        "restarting the units that read its secret files",
+        &on_node::restart_stale_units(machine),
+    )
+    .await?;
+    run_checked(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
+    let output =
+        run_checked(world, "checking its registries and proxy", &on_node::check_settings(machine)).await?;
     let failed =
         on_node::parse_failed_health_checks(&output.stdout).map_err(|error| transient(error.to_string()))?;
     failed.into_values().next().map_or(Ok(()), |cause| Err(transient(cause)))
@@ -84,26 +89,31 @@ async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result
 async fn prepare_kubeadm_keys(world: &World, machine: &Machine) -> Result<(), Failure> {
     let secrets = &world.cluster.secrets;
     if secrets.encryption_at_rest {
-        run(world, "creating the key that encrypts Secrets", &kubeadm::create_encryption_key(machine))
-            .await?;
+        run_checked(
+            world,
+            "creating the key that encrypts Secrets",
+            &kubeadm::create_encryption_key(machine),
+        )
+        .await?;
     }
     let Some(sources) = &secrets.authority else { return Ok(()) };
     let mut pair = Vec::new();
     for source in sources {
         pair.push(match has_reference(source) {
             true => user_secrets::resolve_with(world, source, resolve_text).await.map_err(transient)?,
-            false => run(world, &format!("reading {source}"), &kubeadm::read_authority_file(source))
+            false => run_checked(world, &format!("reading {source}"), &kubeadm::read_authority_file(source))
                 .await?
                 .stdout
                 .into(),
         });
     }
-    run(world, "installing your certificate authority", &kubeadm::put_authority(machine, &pair)).await?;
+    run_checked(world, "installing your certificate authority", &kubeadm::put_authority(machine, &pair))
+        .await?;
     Ok(())
 }
 
 async fn probe_machine(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
-    let asked = run(world, doing, &on_node::probe(machine)).await?;
+    let asked = run_checked(world, doing, &on_node::probe(machine)).await?;
     on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))
 }
 
@@ -116,8 +126,8 @@ pub async fn keep_running_kubernetes(
 ) -> Result<(), Failure> {
     match world.cluster.distribution {
         _ if machine.role == Role::None => Ok(()),
-        Distribution::K3s => stay_in_k3s(world, machine, token).await,
-        Distribution::Kubeadm if Foundation::of(&world.cluster).protections.is_empty() => Ok(()),
+        Distribution::K3s => keep_k3s_running(world, machine, token).await,
+        Distribution::Kubeadm if Foundation::from_cluster(&world.cluster).protections.is_empty() => Ok(()),
         Distribution::Kubeadm => {
             let probe = probe_machine(world, machine, "checking whether it runs Kubernetes").await?;
             if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
@@ -130,15 +140,19 @@ pub async fn keep_running_kubernetes(
         Distribution::K0s => {
             let probe = probe_machine(world, machine, "checking whether it runs k0s").await?;
             if probe.kubelet {
-                run(world, "configuring its k0s to stay in the cluster", &k0s::write_member_role(machine))
-                    .await?;
+                run_checked(
+                    world,
+                    "configuring its k0s to stay in the cluster",
+                    &k0s::write_member_role(machine),
+                )
+                .await?;
             }
             Ok(())
         }
     }
 }
 
-async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
+async fn keep_k3s_running(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
     let probe = probe_machine(world, machine, "checking whether it runs k3s").await?;
     let role = world.exec(&on_node::read_file(machine, k3s::ROLE_FILE)).await;
     // Without the role file, the user's own k3s would never start again, even if it is only restarting now.
@@ -170,7 +184,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
         Role::Worker => Some(require_api_address(first)?),
         Role::ControlPlane | Role::None => None,
     };
-    run(
+    run_checked(
         world,
         "configuring its k3s to stay in the cluster",
         &k3s::write_member_role(machine, server.as_deref()),
@@ -189,7 +203,7 @@ pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &M
     match world.cluster.distribution {
         Distribution::K3s => {
             let command = k3s::join_cluster(machine, &require_api_address(via)?);
-            run(world, "telling k3s which server to join", &command).await?;
+            run_checked(world, "telling k3s which server to join", &command).await?;
         }
         Distribution::Kubeadm => join_kubeadm(world, machine, role, via).await?,
         Distribution::K0s => join_k0s(world, machine, role, via).await?,
@@ -198,7 +212,7 @@ pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &M
 }
 
 fn require_api_address(server: &Machine) -> Result<String, Failure> {
-    server.api().ok_or_else(|| transient(format!("{} has no address yet", server.name)))
+    server.api_url().ok_or_else(|| transient(format!("{} has no address yet", server.name)))
 }
 
 /// Tells a k3s server that has joined which server to join again if it loses its data.
@@ -211,31 +225,33 @@ pub async fn set_rejoin_server(
         find_machine(world, name)?,
         &require_api_address(find_machine(world, server)?)?,
     );
-    run(world, "telling k3s which server to join if it loses its data", &command).await?;
+    run_checked(world, "telling k3s which server to join if it loses its data", &command).await?;
     Ok(())
 }
 
 async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machine) -> Result<(), Failure> {
-    let not_understood = |e: nix8s_core::tool::NotUnderstood| permanent(e.to_string());
+    let not_understood = |e: nix8s_core::tool::UnexpectedOutput| permanent(e.to_string());
     let key = match role {
         Role::ControlPlane => {
             remove_unstarted_members(world, via).await?;
             if world.cluster.secrets.encryption_at_rest {
                 let doing = format!("copying the key that encrypts Secrets from {}", via.name);
-                let keys =
-                    run(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE)).await?.stdout;
-                run(world, &doing, &on_node::write_file(machine, kubeadm::ENCRYPTION_FILE, keys)).await?;
+                let keys = run_checked(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE))
+                    .await?
+                    .stdout;
+                run_checked(world, &doing, &on_node::write_file(machine, kubeadm::ENCRYPTION_FILE, keys))
+                    .await?;
             }
             let doing = format!("creating a certificate key on {}", via.name);
-            let output = run(world, &doing, &kubeadm::upload_certs(via)).await?;
+            let output = run_checked(world, &doing, &kubeadm::upload_certs(via)).await?;
             Some(kubeadm::parse_certificate_key(&output.stdout).map_err(not_understood)?)
         }
         Role::Worker | Role::None => None,
     };
     let doing = format!("creating a join token on {}", via.name);
-    let output = run(world, &doing, &kubeadm::make_token(via)).await?;
+    let output = run_checked(world, &doing, &kubeadm::create_token(via)).await?;
     let arguments = kubeadm::parse_join_arguments(&output.stdout).map_err(not_understood)?;
-    run(world, "kubeadm join", &kubeadm::join(machine, role, arguments, key.as_deref())).await?;
+    run_checked(world, "kubeadm join", &kubeadm::join(machine, role, arguments, key.as_deref())).await?;
     Ok(())
 }
 
@@ -245,7 +261,7 @@ async fn remove_unstarted_members(world: &World, via: &Machine) -> Result<(), Fa
     let members = probe_machine(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
     for member in members.iter().filter(|member| member.name.is_empty()) {
         let command = etcd::remove_member(via, &member.id);
-        run(world, "removing a member of etcd that has never started", &command).await?;
+        run_checked(world, "removing a member of etcd that has never started", &command).await?;
     }
     Ok(())
 }
@@ -254,15 +270,15 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
     if role == Role::ControlPlane {
         remove_unstarted_members(world, via).await?;
     }
-    let token = token_of_k0s(world, via, role).await?;
-    run(world, "telling k0s to join", &k0s::join_cluster(machine, token)).await?;
+    let token = create_k0s_token(world, via, role).await?;
+    run_checked(world, "telling k0s to join", &k0s::join_cluster(machine, token)).await?;
     Ok(())
 }
 
 /// Creates a join token on a k0s control plane.
-pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
+pub async fn create_k0s_token(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
     let doing = format!("creating a join token on {}", via.name);
-    let output = run(world, &doing, &k0s::make_token(via, role)).await?;
+    let output = run_checked(world, &doing, &k0s::create_token(via, role)).await?;
     k0s::parse_token(&output.stdout).map_err(|error| transient(error.to_string()))
 }
 
@@ -289,11 +305,11 @@ fn choose_join_hint(world: &World, name: &MachineName, refusal: &str) -> String 
 /// `first` is set if this node is the control plane that initialises the cluster.
 async fn wait_for_node(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
-    let (deadline, mut observation) = (begun + APPEAR, begun + ASKS_WHY);
+    let (deadline, mut observation) = (begun + REGISTER_TIMEOUT, begun + JOIN_ERROR_INTERVAL);
     let mut last = String::new();
     let mut refused = None;
     loop {
-        let seen = match world.kube(REQUEST, world.ports.kube.node(name)).await {
+        let seen = match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.get_node(name)).await {
             Ok(Some(_)) => return Ok(None),
             Ok(None) | Err(KubeError::NotFound { .. }) => "the API server shows no such node",
             Err(KubeError::Unreachable) => "the API server does not answer",
@@ -320,7 +336,7 @@ async fn wait_for_node(world: &World, name: &MachineName, first: Option<&Machine
                 let failure = transient(format!("the machine cannot join; {program} reports: {now}"));
                 return Err(with_hint(failure, choose_join_hint(world, name, now)));
             }
-            (refused, observation) = (now, world.ports.clock.now() + ASKS_WHY);
+            (refused, observation) = (now, world.ports.clock.now() + JOIN_ERROR_INTERVAL);
         }
         if world.ports.clock.now() >= deadline {
             let last = if last.is_empty() { last } else { format!(" ({last})") };

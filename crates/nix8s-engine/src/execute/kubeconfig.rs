@@ -8,7 +8,7 @@ use nix8s_core::tool::on_node;
 use super::StepResult;
 use super::access::find_machine;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use super::failure::with_hint;
 use crate::kubeconfig;
@@ -17,7 +17,7 @@ use crate::world::World;
 
 /// Fetches the admin kubeconfig, gives it a server address that this computer can reach, and saves it in the state directory.
 pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
-    let text = fetched_kubeconfig(world, via).await?;
+    let text = read_admin_kubeconfig(world, via).await?;
     if matches!(world.ports.store.read(KUBECONFIG), Ok(Some(kept)) if kept == text.as_bytes()) {
         let same = transient(format!(
             "the kubeconfig on {via} is the same as the local kubeconfig, which does not work"
@@ -41,10 +41,10 @@ pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
 ///
 /// # Errors
 /// When the kubeconfig cannot be read or rewritten, or the API server has no address yet.
-pub async fn fetched_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
+pub async fn read_admin_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
     let via = find_machine(world, via)?;
     let path = world.cluster.distribution.row().kubeconfig;
-    let output = run(world, "reading the admin kubeconfig", &on_node::read_file(via, path)).await?;
+    let output = run_checked(world, "reading the admin kubeconfig", &on_node::read_file(via, path)).await?;
     let server = kubeconfig::choose_server_url(&world.cluster, via);
     let server = server.ok_or_else(|| transient("the API server has no address yet"))?;
     let prepared = kubeconfig::rewrite_for_client(&output.stdout, &server, world.cluster.name.as_str());

@@ -11,7 +11,7 @@ use nix8s_core::model::Role;
 use nix8s_core::observed::Probe;
 use nix8s_core::tool::kubeadm;
 
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use crate::observe::survey::probe_machine;
 use crate::world::World;
@@ -23,10 +23,10 @@ pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), F
     let mut failure = transient("no control plane with an etcd quorum can issue a kubelet certificate");
     for via in signers {
         let doing = format!("issuing a kubelet certificate on {}", via.name);
-        match run(world, &doing, &kubeadm::issue_kubelet_certificate(via, &machine.name)).await {
+        match run_checked(world, &doing, &kubeadm::issue_kubelet_certificate(via, &machine.name)).await {
             Ok(made) => {
                 let take = kubeadm::install_kubelet_certificate(machine, made.stdout);
-                return run(world, "installing the new kubelet certificate", &take).await.map(drop);
+                return run_checked(world, "installing the new kubelet certificate", &take).await.map(drop);
             }
             Err(why) => failure = why,
         }

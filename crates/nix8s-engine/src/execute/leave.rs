@@ -10,31 +10,32 @@ use nix8s_core::tool::on_node;
 use super::StepResult;
 use super::access::find_machine;
 use super::failure::from_kube;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use super::failure::with_hint;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// How long k3s may take to act on the removal annotation. k3s polls every few seconds, and etcd has to agree.
-const LEAVES: Duration = Duration::from_secs(180);
+const ETCD_REMOVAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// How long controllers may take to remove their finalizers from a deleted node.
-const GOES: Duration = Duration::from_secs(60);
+const NODE_DELETION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Removes a member from etcd.
 pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, there: bool) -> StepResult {
     match world.cluster.distribution {
         Distribution::K3s => {
             if there {
-                run(
+                run_checked(
                     world,
                     "telling k3s not to rejoin",
                     &on_node::prevent_k3s_restart(find_machine(world, name)?),
                 )
                 .await?;
             }
-            let result = world.kube(LEAVES, world.ports.kube.remove_etcd_member(name)).await;
+            let result =
+                world.call_api(ETCD_REMOVAL_TIMEOUT, world.ports.kube.remove_etcd_member(name)).await;
             result.map_err(|e| from_kube("removing the machine from etcd", &e))?;
             Ok(None)
         }
@@ -44,7 +45,8 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
 
 async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) -> StepResult {
     let via = find_machine(world, via)?;
-    let asked = run(world, &format!("asking {} for etcd's members", via.name), &on_node::probe(via)).await?;
+    let asked =
+        run_checked(world, &format!("asking {} for etcd's members", via.name), &on_node::probe(via)).await?;
     let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let Some(members) = probe.etcd else {
         return Err(transient(format!("etcd on {} does not list its members", via.name)));
@@ -53,14 +55,14 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
         return Ok(Some("the machine was no longer an etcd member".to_owned()));
     };
     let doing = format!("removing etcd member {} through {}", member.id, via.name);
-    run(world, &doing, &etcd::remove_member(via, &member.id)).await?;
+    run_checked(world, &doing, &etcd::remove_member(via, &member.id)).await?;
     Ok(None)
 }
 
 /// Stops the distribution and removes its state; data disks are untouched.
 pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
     let command = on_node::remove_kubernetes_state(find_machine(world, name)?, world.cluster.distribution);
-    run(world, "removing the distribution's state", &command).await?;
+    run_checked(world, "removing the distribution's state", &command).await?;
     Ok(None)
 }
 
@@ -69,11 +71,11 @@ pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
 /// k3s keeps a deleted control plane listed until its controllers have removed their finalizers. Without waiting, the
 /// next observation would take it for a member.
 pub async fn delete_node(world: &World, name: &MachineName, uid: &str) -> StepResult {
-    let result = world.kube(REQUEST, world.ports.kube.delete_node(name, uid)).await;
+    let result = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.delete_node(name, uid)).await;
     result.map_err(|e| from_kube("deleting the node", &e))?;
-    let deadline = world.ports.clock.now() + GOES;
+    let deadline = world.ports.clock.now() + NODE_DELETION_TIMEOUT;
     loop {
-        let seen = world.kube(REQUEST, world.ports.kube.node(name)).await;
+        let seen = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.get_node(name)).await;
         let seen = seen.map_err(|e| from_kube("checking whether the node is gone", &e))?;
         if seen.is_none_or(|node| node.uid != uid) {
             return Ok(None);

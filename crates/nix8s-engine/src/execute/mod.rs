@@ -40,7 +40,7 @@ pub use gates::Answer;
 pub use gates::HealthCheck;
 pub use gates::run_health_checks_once;
 use jiff::Timestamp;
-pub use kubeconfig::fetched_kubeconfig;
+pub use kubeconfig::read_admin_kubeconfig;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
 use nix8s_core::event::Failure;
@@ -49,7 +49,7 @@ use nix8s_core::model::Action;
 use nix8s_core::model::OnFailure;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
-pub use pods::NotPaused;
+pub use pods::PauseError;
 pub use pods::pause_node;
 use running::RunningSteps;
 use schedule::Schedule;
@@ -120,14 +120,15 @@ pub async fn execute(
     loop {
         let mut level = stop.level();
         if world.ports.clock.now() >= closes {
-            schedule.close();
+            schedule.defer_unstarted();
         }
         let is_late = world.ports.clock.now() >= limits.deadline;
         if level == Level::Go && !is_late {
-            let begun = begin(world, journal, &mut schedule, limits.covered, hear, &mut carried)?;
+            let begun =
+                record_step_starts(world, journal, &mut schedule, limits.covered, hear, &mut carried)?;
             for (index, step, phase) in begun {
                 watched.add(index, Arc::clone(&step), world.ports.clock.now());
-                running.push(phase.follow(carry_out(world, index, step, says.clone())));
+                running.push(phase.attach_to(run_step(world, index, step, says.clone())));
             }
         }
         if running.is_empty() {
@@ -138,13 +139,13 @@ pub async fn execute(
         let mut ended = Vec::new();
         tokio::select! {
             biased;
-            () = stop.reaches(next_level) => level = stop.level(),
+            () = stop.wait_for_level(next_level) => level = stop.level(),
             Some(end) = running.next() => ended.push(end),
             Some(blocked::BlockedStep { index, why }) = blocked_steps.recv() => {
                 let step = schedule.step(index);
                 let at = world.ports.clock.now();
                 journal.record([What::Held { effect: step.effect.clone(), why: why.clone() }])?;
-                hear.hear(&Progress::StepHeld { at, step, why });
+                hear.on_progress(&Progress::StepHeld { at, step, why });
                 continue;
             }
             () = world.sleep(pause) => continue,
@@ -157,16 +158,16 @@ pub async fn execute(
             ended.push(end);
         }
         ended.iter().for_each(|end| watched.remove(end.index));
-        end(world, journal, &mut schedule, ended, hear, &mut carried)?;
+        record_step_ends(world, journal, &mut schedule, ended, hear, &mut carried)?;
     }
     let why = match stop.level() {
         Level::Go if world.ports.clock.now() >= limits.deadline => "the time limit of this run is reached",
         Level::Go => "an earlier step is not in this plan",
         Level::AfterRunning | Level::Now => "nix8s was asked to stop",
     };
-    for step in schedule.left() {
+    for step in schedule.pending_steps() {
         carried.skipped += 1;
-        hear.hear(&Progress::StepSkipped { step, why: why.to_owned() });
+        hear.on_progress(&Progress::StepSkipped { step, why: why.to_owned() });
     }
     Ok(carried)
 }
@@ -178,7 +179,7 @@ struct FinishedStep {
     result: StepResult,
 }
 
-async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::Sender) -> FinishedStep {
+async fn run_step(world: &World, index: usize, step: Arc<Step>, says: blocked::Sender) -> FinishedStep {
     let began = world.ports.clock.now();
     let mut hold = ObstacleReporter::new(index, says);
     let result = run_effect(world, &step.effect, &mut hold).await;
@@ -186,7 +187,7 @@ async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::
 }
 
 /// Takes every startable step from the schedule, and records their Started events in one write. The caller runs the steps.
-fn begin(
+fn record_step_starts(
     world: &World,
     journal: &mut Journal,
     schedule: &mut Schedule,
@@ -195,26 +196,26 @@ fn begin(
     carried: &mut ExecutionResult,
 ) -> io::Result<Vec<(usize, Arc<Step>, StepPhase)>> {
     let mut begun = Vec::new();
-    while let Some((index, step)) = schedule.next() {
+    while let Some((index, step)) = schedule.start_next() {
         if step.risk <= covered {
             begun.push((index, step, StepPhase::default()));
             continue;
         }
         for (step, why) in schedule.drop_with_followers(index, "the step is not approved") {
             carried.skipped += 1;
-            hear.hear(&Progress::StepSkipped { step, why });
+            hear.on_progress(&Progress::StepSkipped { step, why });
         }
     }
     journal.record(begun.iter().map(|(_, step, _)| What::Started { effect: step.effect.clone() }))?;
     let at = world.ports.clock.now();
     for (_, step, phase) in &begun {
-        hear.hear(&Progress::StepStarted { at, step: step.clone(), phase: phase.clone() });
+        hear.on_progress(&Progress::StepStarted { at, step: step.clone(), phase: phase.clone() });
     }
     Ok(begun)
 }
 
 /// Records how steps ended; their events share one write.
-fn end(
+fn record_step_ends(
     world: &World,
     journal: &mut Journal,
     schedule: &mut Schedule,
@@ -243,8 +244,8 @@ fn end(
         match end.result {
             Ok(note) => {
                 carried.done += 1;
-                schedule.succeeded(index);
-                hear.hear(&Progress::StepDone { at, step, took_ms, note });
+                schedule.mark_succeeded(index);
+                hear.on_progress(&Progress::StepDone { at, step, took_ms, note });
             }
             Err(failure) => {
                 carried.failed += 1;
@@ -254,14 +255,14 @@ fn end(
                 let why = format!("{} failed", step.id);
                 let goes_on =
                     matches!(step.effect, Effect::RunScript { on_failure: OnFailure::Continue, .. });
-                hear.hear(&Progress::StepFailed { at, step, failure });
+                hear.on_progress(&Progress::StepFailed { at, step, failure });
                 if goes_on {
-                    schedule.succeeded(index);
+                    schedule.mark_succeeded(index);
                     continue;
                 }
-                for (step, why) in schedule.failed(index, &why) {
+                for (step, why) in schedule.mark_failed(index, &why) {
                     carried.skipped += 1;
-                    hear.hear(&Progress::StepSkipped { step, why });
+                    hear.on_progress(&Progress::StepSkipped { step, why });
                 }
             }
         }
@@ -360,7 +361,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
             platform::install_platform(world, platform, version).await
         }
         Effect::ApplyObjects { set, digest, changes, wait, method } => {
-            let planned = objects::Changes { digest, changes, wait: *wait, method };
+            let planned = objects::PlannedChanges { digest, changes, wait: *wait, method };
             objects::apply_set(world, set, planned, hold).await
         }
         Effect::DeleteObjects { set, objects, stay, ends } => {
@@ -382,7 +383,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
         Effect::Defragment { machine } => system::defragment_etcd(world, machine).await,
         Effect::Procedure { machine, action } => procedure::run_action(world, machine, action, hold).await,
         Effect::RunScript { script, machine, digest, .. } => {
-            script::run(world, script, machine.as_ref(), digest).await
+            script::run_script(world, script, machine.as_ref(), digest).await
         }
     }
 }

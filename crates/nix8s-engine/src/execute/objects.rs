@@ -17,17 +17,17 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use nix8s_core::event::Failure;
 use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::Applied;
+use nix8s_core::objects::AppliedObject;
 use nix8s_core::objects::ApplyMethod;
-use nix8s_core::objects::During;
+use nix8s_core::objects::ChartOperation;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
-use nix8s_core::objects::check_readiness;
 use nix8s_core::objects::digest_owned_fields;
+use nix8s_core::objects::find_unready_reason;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::transfer_to_helm;
 use nix8s_core::objects::transfer_to_nix8s;
@@ -37,28 +37,28 @@ use super::StepResult;
 use super::blocked::ObstacleReporter;
 use super::failure::from_kube;
 use super::failure::transient;
-use crate::objects::AT_ONCE;
-use crate::objects::Live;
-use crate::objects::is_taken_over;
+use crate::objects::LiveObjects;
+use crate::objects::REQUESTS_AT_ONCE;
 use crate::objects::read_inventory;
+use crate::objects::should_take_over;
 use crate::objects::store_inventory;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 pub use delete::LeftoverObjects;
 pub use delete::delete_objects;
 use ready::Unready;
 
 /// How long to wait until a new resource kind is served, or until a deleted object is gone.
-const SOON: Duration = Duration::from_secs(60);
+const OBJECT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The planned changes of a set.
 #[derive(Clone, Copy)]
-pub struct Changes<'p> {
+pub struct PlannedChanges<'p> {
     /// The digest of the set when it was compared.
     pub digest: &'p str,
     /// The changes.
@@ -73,11 +73,11 @@ pub struct Changes<'p> {
 pub async fn apply_set(
     world: &World,
     name: &str,
-    planned: Changes<'_>,
+    planned: PlannedChanges<'_>,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
     let wanted = world.objects();
-    let set = wanted.set(name).filter(|set| set.digest == planned.digest);
+    let set = wanted.find_set(name).filter(|set| set.digest == planned.digest);
     let settings = world.cluster.objects.iter().find(|settings| settings.name == name);
     let (Some(set), Some(settings)) = (set, settings) else {
         return Err(transient(format!("{name} has changed since the plan was made")));
@@ -86,9 +86,9 @@ pub async fn apply_set(
         .await
         .map_err(|error| from_kube(&format!("reading the inventory of {name}"), &error))?
         .unwrap_or_default();
-    let mut kept = with(&before, &wanted, set, settings);
-    kept.doubt(planned.changes.iter().map(|change| &change.object));
-    let apply = Apply { world, set, settings, during: before.during(), wanted: &wanted };
+    let mut kept = build_next_inventory(&before, &wanted, set, settings);
+    kept.invalidate_digests(planned.changes.iter().map(|change| &change.object));
+    let apply = SetApplier { world, set, settings, during: before.chart_operation(), wanted: &wanted };
     match planned.method {
         ApplyMethod::Direct if set.release.is_some() => {
             apply.apply_and_record(planned.changes, &mut kept, hold).await?;
@@ -105,7 +105,7 @@ pub async fn apply_set(
             // The other objects may come from a rendering that is never applied.
             kept.objects.retain(|entry| {
                 entry.digests.is_some()
-                    || entry.id.kind.is_foundation()
+                    || entry.id.kind.is_prerequisite()
                     || before.objects.iter().any(|known| known.id.is_same(&entry.id))
             });
             apply.apply_and_record(planned.changes, &mut kept, hold).await.map(|()| None)
@@ -125,21 +125,21 @@ async fn save_inventory(world: &World, set: &str, inventory: &Inventory) -> Resu
 }
 
 async fn apply_directly(
-    apply: &Apply<'_>,
-    planned: &Changes<'_>,
+    apply: &SetApplier<'_>,
+    planned: &PlannedChanges<'_>,
     before: &Inventory,
     mut kept: Inventory,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
-    let Apply { world, set, settings, .. } = *apply;
+    let SetApplier { world, set, settings, .. } = *apply;
 
-    if settings.rollback && planned.wait.is_some() && before.during() == During::Upgrade {
+    if settings.rollback && planned.wait.is_some() && before.chart_operation() == ChartOperation::Upgrade {
         kept.earlier = rollback::read_earlier_objects(world, before, set, planned.changes).await?;
     }
     save_inventory(world, &set.name, &kept).await?;
     let mut digests = BTreeMap::new();
     let applied = apply.apply_in_stages(planned.changes, &mut digests, hold).await;
-    let during = kept.during();
+    let during = kept.chart_operation();
     for entry in &mut kept.objects {
         if let Some(now) = digests.remove(&entry.id) {
             entry.digests = Some(now);
@@ -147,7 +147,8 @@ async fn apply_directly(
     }
     if applied.is_ok() {
         // Hooks for upgrades run when the chart changes, not after its installation.
-        for hook in set.objects.iter().filter(|wanted| Hook::of(&wanted.object, during) == Some(Hook::Never))
+        for hook in
+            set.objects.iter().filter(|wanted| Hook::from_object(&wanted.object, during) == Some(Hook::Never))
         {
             if let Some(entry) = kept.objects.iter_mut().find(|entry| entry.id == hook.id) {
                 entry.digests = Some((hook.digest.clone(), String::new()));
@@ -157,17 +158,17 @@ async fn apply_directly(
     let mut ready = applied;
     if let (Ok(()), Some(limit)) = (&ready, planned.wait) {
         save_inventory(world, &set.name, &kept).await?;
-        ready = ready::until_ready(world, &ready::list_objects_with_status(set), limit, hold).await;
+        ready = ready::wait_until_ready(world, &ready::list_objects_with_status(set), limit, hold).await;
     }
     let result = match ready {
         Ok(()) => {
-            settle(&mut kept, apply);
+            mark_settled(&mut kept, apply);
             kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
             Ok(None)
         }
         Err(Unready::Late(why)) if !kept.earlier.is_empty() => {
             let returning: Vec<ObjectId> = kept.earlier.iter().map(|earlier| earlier.id.clone()).collect();
-            kept.doubt(returning.iter());
+            kept.invalidate_digests(returning.iter());
             save_inventory(world, &set.name, &kept).await?;
             Err(rollback::roll_back(world, &mut kept, &why).await)
         }
@@ -179,22 +180,28 @@ async fn apply_directly(
 
 /// Builds the inventory for an apply. It lists the objects that are about to be applied, under their new API version, and the
 /// previously applied objects that no set contains any more.
-fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectSet) -> Inventory {
-    let applied = before.by_key();
+fn build_next_inventory(
+    before: &Inventory,
+    wanted: &Wanted,
+    set: &WantedSet,
+    settings: &ObjectSet,
+) -> Inventory {
+    let applied = before.index_by_key();
     let now = set.objects.iter().map(|wanted| {
         let before = applied.get(&wanted.id.key());
-        Applied {
+        AppliedObject {
             id: wanted.id.clone(),
             digests: before.and_then(|applied| applied.digests.clone()),
             has_secrets: wanted.was_encrypted || before.is_some_and(|applied| applied.has_secrets),
         }
     });
-    let gone = before.objects.iter().filter(|applied| !wanted.has(&applied.id)).cloned();
+    let gone = before.objects.iter().filter(|applied| !wanted.contains_object(&applied.id)).cloned();
     Inventory {
         objects: now.chain(gone).collect(),
         settled: false,
         prune: settings.prune,
-        installed: before.during() == During::Upgrade && !(before.handed_over && set.release.is_some()),
+        installed: before.chart_operation() == ChartOperation::Upgrade
+            && !(before.handed_over && set.release.is_some()),
         after: settings.after.clone(),
         earlier: before.earlier.clone(),
         release: before.release.clone(),
@@ -205,10 +212,10 @@ fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectS
 }
 
 /// Records that the whole set is applied and ready, so that no rollback can bring former values back.
-fn settle(kept: &mut Inventory, Apply { set, settings, .. }: &Apply<'_>) {
+fn mark_settled(kept: &mut Inventory, SetApplier { set, settings, .. }: &SetApplier<'_>) {
     kept.outline = set.outline_chart(settings);
     (kept.settled, kept.installed, kept.earlier) = (true, true, Vec::new());
-    let objects = set.by_key();
+    let objects = set.index_by_key();
     for entry in &mut kept.objects {
         entry.has_secrets &= objects.get(&entry.id.key()).is_none_or(|wanted| wanted.was_encrypted);
     }
@@ -218,16 +225,16 @@ fn settle(kept: &mut Inventory, Apply { set, settings, .. }: &Apply<'_>) {
 type Digests = (String, String);
 
 /// A set that is being applied.
-struct Apply<'w> {
+struct SetApplier<'w> {
     world: &'w World,
     set: &'w WantedSet,
     settings: &'w ObjectSet,
     /// Whether the set is installed or upgraded.
-    during: During,
+    during: ChartOperation,
     wanted: &'w Wanted,
 }
 
-impl Apply<'_> {
+impl SetApplier<'_> {
     /// Applies some of the set's changes, and saves the inventory before and afterwards.
     async fn apply_and_record(
         &self,
@@ -250,13 +257,14 @@ impl Apply<'_> {
         digests: &mut BTreeMap<ObjectId, Digests>,
         hold: &mut ObstacleReporter,
     ) -> Result<(), Unready> {
-        let wanted = self.set.by_key();
+        let wanted = self.set.index_by_key();
         let all: Vec<(&ObjectChange, &WantedObject)> =
             changes.iter().filter_map(|change| Some((change, *wanted.get(&change.object.key())?))).collect();
         let during = self.during;
         for stage in Stage::ALL {
-            let of_stage =
-                all.iter().filter(|(_, wanted)| Stage::of(&wanted.id.kind, &wanted.object, during) == stage);
+            let of_stage = all
+                .iter()
+                .filter(|(_, wanted)| Stage::for_object(&wanted.id.kind, &wanted.object, during) == stage);
             let of_stage: Vec<_> = of_stage.copied().collect();
             match stage {
                 Stage::HookBefore | Stage::HookAfter => {
@@ -268,8 +276,8 @@ impl Apply<'_> {
             }
             if stage == Stage::Foundation {
                 let kinds = of_stage.iter().map(|(_, wanted)| *wanted);
-                let kinds: Vec<_> = kinds.filter(|wanted| wanted.id.kind.is_definition()).collect();
-                ready::until_ready(self.world, &kinds, SOON, hold).await?;
+                let kinds: Vec<_> = kinds.filter(|wanted| wanted.id.kind.is_crd()).collect();
+                ready::wait_until_ready(self.world, &kinds, OBJECT_WAIT_TIMEOUT, hold).await?;
             }
         }
         Ok(())
@@ -282,10 +290,10 @@ impl Apply<'_> {
         digests: &mut BTreeMap<ObjectId, Digests>,
     ) -> Result<(), Failure> {
         let existing = all.iter().filter(|(change, _)| change.does != ObjectAction::Create);
-        let live = Live::of(self.world, existing.map(|(_, wanted)| &wanted.id).collect()).await;
+        let live = LiveObjects::prefetch(self.world, existing.map(|(_, wanted)| &wanted.id).collect()).await;
         let mut all = stream::iter(all)
             .map(|(change, wanted)| self.apply_object(change, wanted, &live))
-            .buffer_unordered(AT_ONCE);
+            .buffer_unordered(REQUESTS_AT_ONCE);
         let mut failed = None;
         while let Some(result) = all.next().await {
             match result {
@@ -304,18 +312,18 @@ impl Apply<'_> {
         digests: &mut BTreeMap<ObjectId, Digests>,
         hold: &mut ObstacleReporter,
     ) -> Result<(), Unready> {
-        let runs = |id: &ObjectId| id.kind.is("batch", "Job") || id.kind.is("", "Pod");
+        let runs = |id: &ObjectId| id.kind.is_kind("batch", "Job") || id.kind.is_kind("", "Pod");
         // Nothing is listed in advance: each hook is read just before it is applied.
-        let live = Live::of(self.world, Vec::new()).await;
-        all.sort_by_key(|(_, wanted)| (Hook::of(&wanted.object, self.during), runs(&wanted.id)));
+        let live = LiveObjects::prefetch(self.world, Vec::new()).await;
+        all.sort_by_key(|(_, wanted)| (Hook::from_object(&wanted.object, self.during), runs(&wanted.id)));
         for (change, wanted) in all {
             if runs(&wanted.id) && change.does != ObjectAction::Create {
                 self.delete_finished_hook(change, &wanted.id).await?;
             }
             let (id, now) = self.apply_object(change, wanted, &live).await?;
-            if runs(&id) || id.kind.is_definition() {
-                let limit = self.settings.wait.unwrap_or(HOOK);
-                ready::until_ready(self.world, &[wanted], limit, hold).await?;
+            if runs(&id) || id.kind.is_crd() {
+                let limit = self.settings.wait.unwrap_or(HOOK_TIMEOUT);
+                ready::wait_until_ready(self.world, &[wanted], limit, hold).await?;
             }
             digests.insert(id, now);
         }
@@ -325,14 +333,14 @@ impl Apply<'_> {
     /// Deletes the object of a hook that has to run again, because the hook failed, or ended before the chart changed.
     /// A hook that is still running is waited for.
     async fn delete_finished_hook(&self, change: &ObjectChange, id: &ObjectId) -> Result<(), Failure> {
-        let live = self.world.kube(REQUEST, self.world.ports.kube.objects().get(id)).await;
+        let live = self.world.call_api(API_REQUEST_TIMEOUT, self.world.ports.kube.objects().get(id)).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
         let is_over = |live: &Value| {
             has_failed(id, live)
-                || (change.does == ObjectAction::Change && check_readiness(id, live).is_none())
+                || (change.does == ObjectAction::Change && find_unready_reason(id, live).is_none())
         };
         match live.filter(is_over) {
-            Some(live) => replace(self.world, id, &live).await,
+            Some(live) => delete_for_replacement(self.world, id, &live).await,
             None => Ok(()),
         }
     }
@@ -341,7 +349,7 @@ impl Apply<'_> {
         &self,
         change: &ObjectChange,
         wanted: &WantedObject,
-        live: &Live<'_>,
+        live: &LiveObjects<'_>,
     ) -> Result<(ObjectId, Digests), Failure> {
         let (world, id) = (self.world, &wanted.id);
         let objects = world.ports.kube.objects();
@@ -356,34 +364,37 @@ impl Apply<'_> {
             }
         };
         if let Some(there) = live.take_if(|_| change.does == ObjectAction::Replace) {
-            replace(world, id, &there).await?;
+            delete_for_replacement(world, id, &there).await?;
         }
 
-        let takes_over = live.as_ref().map(|live| is_taken_over(self.wanted, self.settings, id, live));
+        let takes_over = live.as_ref().map(|live| should_take_over(self.wanted, self.settings, id, live));
         let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
         let how = ApplyOptions { is_dry_run: false, takes_over, manager: self.set.choose_manager(wanted) };
         if let Some(live) = &live
             && let Some(owners) =
                 if wanted.is_in_release { transfer_to_helm(live) } else { transfer_to_nix8s(live) }
         {
-            world.kube(REQUEST, objects.set_owners(id, live, &owners)).await.map_err(doing)?;
+            world
+                .call_api(API_REQUEST_TIMEOUT, objects.set_owners(id, live, &owners))
+                .await
+                .map_err(doing)?;
         }
-        let object = wanted.fit_to(live.as_ref());
-        let after = world.kube(REQUEST, objects.apply(&object, how)).await.map_err(doing)?;
+        let object = wanted.merge_with_live(live.as_ref());
+        let after = world.call_api(API_REQUEST_TIMEOUT, objects.apply(&object, how)).await.map_err(doing)?;
         Ok((id.clone(), (wanted.digest.clone(), digest_owned_fields(&after).unwrap_or_default())))
     }
 }
 
 /// The time limit of a hook whose chart is applied without waiting.
-const HOOK: Duration = Duration::from_secs(300);
+const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
 
-async fn replace(world: &World, id: &ObjectId, live: &Value) -> Result<(), Failure> {
+async fn delete_for_replacement(world: &World, id: &ObjectId, live: &Value) -> Result<(), Failure> {
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id}, which cannot be changed"), &error);
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
-    world.kube(REQUEST, objects.delete(id, uid)).await.map_err(doing)?;
-    let until = world.ports.clock.now() + SOON;
-    while let Some(there) = world.kube(REQUEST, objects.get(id)).await.map_err(doing)? {
+    world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
+    let until = world.ports.clock.now() + OBJECT_WAIT_TIMEOUT;
+    while let Some(there) = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)? {
         if there["metadata"]["uid"].as_str() != Some(uid) {
             break;
         }

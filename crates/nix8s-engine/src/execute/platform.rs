@@ -3,7 +3,7 @@
 use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::objects::FieldManager;
-use nix8s_core::platform::Releases;
+use nix8s_core::platform::ReleaseScope;
 use nix8s_core::platform::build_cilium_node;
 use nix8s_core::platform::operator_id;
 use nix8s_core::platform::read_operator_version;
@@ -14,7 +14,7 @@ use super::failure::transient;
 use crate::observe::platform::explain_unready_platform;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Applies the objects of the platform's operator. An upgrade is planned only when all packages are ready, and their readiness is
@@ -27,15 +27,15 @@ pub async fn install_platform(world: &World, name: &str, wanted: &str) -> StepRe
     };
     let doing = |error: KubeError| from_kube(&format!("installing {name} {wanted}"), &error);
     let objects = world.ports.kube.objects();
-    let running = world.kube(REQUEST, objects.get(&operator_id())).await.map_err(doing)?;
+    let running = world.call_api(API_REQUEST_TIMEOUT, objects.get(&operator_id())).await.map_err(doing)?;
     if running.as_ref().and_then(read_operator_version).is_some_and(|running| running != wanted)
-        && let Some(why) = explain_unready_platform(world, Releases::All).await
+        && let Some(why) = explain_unready_platform(world, ReleaseScope::All).await
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));
     }
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     for object in &platform.objects {
-        world.kube(REQUEST, objects.apply(object, how)).await.map_err(doing)?;
+        world.call_api(API_REQUEST_TIMEOUT, objects.apply(object, how)).await.map_err(doing)?;
     }
     Ok(None)
 }
@@ -45,7 +45,7 @@ pub async fn admit_control_plane(world: &World, machine: &Machine) -> Result<(),
     let Some(address) = machine.ip.filter(|_| world.cluster.platform.is_some()) else { return Ok(()) };
     let object = build_cilium_node(machine.name.as_str(), address);
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
-    match world.kube(REQUEST, world.ports.kube.objects().apply(&object, how)).await {
+    match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().apply(&object, how)).await {
         // Without Cilium's CRDs there is no host firewall yet.
         Ok(_) | Err(KubeError::NotFound { .. }) => Ok(()),
         Err(error) => Err(from_kube("creating the machine's CiliumNode", &error)),

@@ -17,16 +17,16 @@ use super::blocked::ObstacleReporter;
 use super::failure::from_kube;
 use super::failure::transient;
 use super::failure::with_hint;
-use crate::port::Evicted;
+use crate::port::EvictionOutcome;
 use crate::port::KubeError;
 use crate::port::Pod;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Marks a node unschedulable, with this run's name in an annotation.
 pub async fn cordon_node(world: &World, name: &MachineName) -> StepResult {
     world
-        .kube(REQUEST, world.ports.kube.cordon(name, &world.run))
+        .call_api(API_REQUEST_TIMEOUT, world.ports.kube.cordon(name, &world.run))
         .await
         .map_err(|e| from_kube("cordoning", &e))?;
     Ok(None)
@@ -34,7 +34,10 @@ pub async fn cordon_node(world: &World, name: &MachineName) -> StepResult {
 
 /// Uncordons a node that nix8s has cordoned.
 pub async fn uncordon_node(world: &World, name: &MachineName) -> StepResult {
-    world.kube(REQUEST, world.ports.kube.uncordon(name)).await.map_err(|e| from_kube("uncordoning", &e))?;
+    world
+        .call_api(API_REQUEST_TIMEOUT, world.ports.kube.uncordon(name))
+        .await
+        .map_err(|e| from_kube("uncordoning", &e))?;
     Ok(None)
 }
 
@@ -50,7 +53,7 @@ pub async fn drain_node(
         Ok(note) => return Ok(note),
         Err(failure) => failure,
     };
-    match world.kube(REQUEST, world.ports.kube.uncordon(name)).await {
+    match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.uncordon(name)).await {
         Ok(()) => {
             Err(Failure { message: format!("{}; the node is uncordoned again", failure.message), ..failure })
         }
@@ -63,7 +66,7 @@ pub async fn drain_node(
 
 /// The stage at which [`pause_node`] failed, with the failure.
 #[derive(Debug)]
-pub enum NotPaused {
+pub enum PauseError {
     /// The node was not cordoned, and no pod was evicted.
     Cordon(Failure),
     /// The node is cordoned, and pods are left on it.
@@ -80,16 +83,16 @@ pub async fn pause_node(
     name: &MachineName,
     timeout: Duration,
     mut held: impl FnMut(&str),
-) -> Result<Option<String>, NotPaused> {
-    let cordoned = world.kube(REQUEST, world.ports.kube.set_paused(name, true)).await;
-    cordoned.map_err(|e| NotPaused::Cordon(from_kube("cordoning", &e)))?;
+) -> Result<Option<String>, PauseError> {
+    let cordoned = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_paused(name, true)).await;
+    cordoned.map_err(|e| PauseError::Cordon(from_kube("cordoning", &e)))?;
     let (says, mut blocked_steps) = blocked::channel();
     let mut hold = ObstacleReporter::new(0, says);
     let mut evicts = std::pin::pin!(evict_all(world, name, timeout, &mut hold));
     loop {
         tokio::select! {
             biased;
-            done = &mut evicts => return done.map_err(NotPaused::Drain),
+            done = &mut evicts => return done.map_err(PauseError::Drain),
             Some(blocked::BlockedStep { why, .. }) = blocked_steps.recv() => held(&why),
         }
     }
@@ -102,16 +105,19 @@ async fn evict_all(
     hold: &mut ObstacleReporter,
 ) -> StepResult {
     let deadline = world.ports.clock.now() + timeout;
-    let mut counts = Counts::default();
+    let mut counts = DrainProgress::default();
     let mut first: Option<BTreeSet<String>> = None;
     loop {
-        let listed = world.kube(REQUEST, world.ports.kube.pods(name)).await.map(|mut pods| {
-            let first = first.get_or_insert_with(|| pods.iter().map(|pod| pod.uid.clone()).collect());
-            // A pod that tolerates the cordon may be recreated on the same node. Such replacements are ignored, or evictions would
-            // never end.
-            pods.retain(|pod| !pod.tolerates_cordon || first.contains(&pod.uid));
-            pods
-        });
+        let listed = world
+            .call_api(API_REQUEST_TIMEOUT, world.ports.kube.list_pods_to_evict(name))
+            .await
+            .map(|mut pods| {
+                let first = first.get_or_insert_with(|| pods.iter().map(|pod| pod.uid.clone()).collect());
+                // A pod that tolerates the cordon may be recreated on the same node. Such replacements are ignored, or evictions would
+                // never end.
+                pods.retain(|pod| !pod.tolerates_cordon || first.contains(&pod.uid));
+                pods
+            });
         let obstacle = match listed {
             Ok(pods) if pods.is_empty() => {
                 wait_for_volumes(world, name).await;
@@ -128,19 +134,20 @@ async fn evict_all(
             let advice = "raise upgrade.drainTimeout, or relax the PodDisruptionBudget";
             return Err(with_hint(transient(message), advice));
         }
-        hold.is(&obstacle, world.ports.clock.now());
+        hold.set_obstacle(&obstacle, world.ports.clock.now());
         world.sleep(POLL).await;
     }
 }
 
 /// How long a drained node gets to release its volumes. The volumes of DaemonSets stay in use.
-const RELEASE: Duration = Duration::from_secs(60);
+const VOLUME_RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until the kubelet reports that the volumes of evicted pods are unmounted. If the kubelet is stopped earlier, no other
 /// node can attach those volumes for six minutes (Kubernetes, pkg/controller/volume/attachdetach/reconciler).
 async fn wait_for_volumes(world: &World, name: &MachineName) {
-    let deadline = world.ports.clock.now() + RELEASE;
-    let in_use = async || world.kube(REQUEST, world.ports.kube.volumes_in_use(name)).await;
+    let deadline = world.ports.clock.now() + VOLUME_RELEASE_TIMEOUT;
+    let in_use =
+        async || world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.count_volumes_in_use(name)).await;
     while in_use().await.is_ok_and(|volumes| volumes > 0) && world.ports.clock.now() < deadline {
         world.sleep(POLL).await;
     }
@@ -148,11 +155,16 @@ async fn wait_for_volumes(world: &World, name: &MachineName) {
 
 /// How many evictions of one node's pods are requested concurrently. [`crate::real`] also limits the requests to the whole API
 /// server.
-const AT_ONCE: usize = 16;
+const EVICTIONS_AT_ONCE: usize = 16;
 
 /// Requests the eviction of every pod once, and returns the obstacle of the drain. Among pods that the same budget
 /// blocked last time, one pod is tried first: if that pod is still blocked, so are the others.
-async fn try_evictions(world: &World, pods: &[Pod], deadline: Timestamp, counts: &mut Counts) -> String {
+async fn try_evictions(
+    world: &World,
+    pods: &[Pod],
+    deadline: Timestamp,
+    counts: &mut DrainProgress,
+) -> String {
     let mut queues: BTreeMap<(Option<String>, usize), Vec<&Pod>> = BTreeMap::new();
     for (at, pod) in pods.iter().enumerate() {
         let key = match counts.held.get(&pod.uid) {
@@ -163,7 +175,8 @@ async fn try_evictions(world: &World, pods: &[Pod], deadline: Timestamp, counts:
     }
     let asked = stream::iter(queues.into_values()).map(|queue| evict_in_order(world, queue, deadline));
     // In the order of the pods, so that the message does not depend on which answer arrives first.
-    let asked: Vec<_> = asked.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().flatten().collect();
+    let asked: Vec<_> =
+        asked.buffered(EVICTIONS_AT_ONCE).collect::<Vec<_>>().await.into_iter().flatten().collect();
     let mut obstacle = match pods.len() {
         1 => "1 pod is still terminating".to_owned(),
         number => format!("{number} pods are still terminating"),
@@ -172,9 +185,9 @@ async fn try_evictions(world: &World, pods: &[Pod], deadline: Timestamp, counts:
         let id = format!("{}/{}", pod.namespace, pod.name);
         counts.held.remove(&pod.uid);
         match answer {
-            Ok(Evicted::Going) => counts.record_eviction(id, pod.empty_dir),
-            Ok(Evicted::Gone) | Err(KubeError::NotFound { .. }) => {}
-            Ok(Evicted::Held { budget }) => {
+            Ok(EvictionOutcome::Going) => counts.record_eviction(id, pod.empty_dir),
+            Ok(EvictionOutcome::Gone) | Err(KubeError::NotFound { .. }) => {}
+            Ok(EvictionOutcome::Held { budget }) => {
                 obstacle = format!("pod {id} is blocked by budget {budget}");
                 counts.held.insert(pod.uid.clone(), budget);
             }
@@ -189,14 +202,17 @@ async fn evict_in_order<'p>(
     world: &World,
     queue: Vec<&'p Pod>,
     deadline: Timestamp,
-) -> Vec<(&'p Pod, Result<Evicted, KubeError>)> {
+) -> Vec<(&'p Pod, Result<EvictionOutcome, KubeError>)> {
     let mut answers = Vec::new();
     for pod in queue {
         if world.ports.clock.now() > deadline {
             break;
         }
-        let answer = world.kube(REQUEST, world.ports.kube.evict(pod)).await;
-        let goes_on = matches!(answer, Ok(Evicted::Going | Evicted::Gone) | Err(KubeError::NotFound { .. }));
+        let answer = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.evict(pod)).await;
+        let goes_on = matches!(
+            answer,
+            Ok(EvictionOutcome::Going | EvictionOutcome::Gone) | Err(KubeError::NotFound { .. })
+        );
         answers.push((pod, answer));
         if !goes_on {
             break;
@@ -215,14 +231,14 @@ fn refuse_bare_pod(pod: &Pod) -> Failure {
 }
 
 #[derive(Default)]
-struct Counts {
+struct DrainProgress {
     evicted: BTreeSet<String>,
     /// Pods that a budget blocked at the last attempt, by uid, with the budget's name.
     held: BTreeMap<String, String>,
     empty_dir: usize,
 }
 
-impl Counts {
+impl DrainProgress {
     fn record_eviction(&mut self, pod: String, empty_dir: bool) {
         if self.evicted.insert(pod) && empty_dir {
             self.empty_dir += 1;

@@ -16,13 +16,13 @@ use super::POLL;
 use super::StepResult;
 use super::access::find_machine;
 use super::bmc::Session;
-use super::failure::no_answer;
+use super::failure::from_exec_error;
+use super::failure::from_exit_status;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
-use super::failure::unknown_output;
 use super::failure::with_hint;
-use super::system::COMES_BACK;
+use super::system::REBOOT_TIMEOUT;
 use super::system::check_restart;
 use super::unlock::unlock_if_locked;
 use crate::port::ExecError;
@@ -31,7 +31,7 @@ use crate::world::World;
 
 /// How long a machine may keep answering after the order to shut down. The kubelet has 30 seconds for its pods, and systemd gives each
 /// unit 90 seconds.
-const SHUTS_DOWN: Duration = Duration::from_secs(300);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Reboots a machine, and waits for its next boot. Rule 4 is checked again first, because the drain may have taken minutes.
 pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> StepResult {
@@ -45,12 +45,12 @@ pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> St
     }
     let command = on_node::reboot(machine, boot);
     match world.exec(&command).await {
-        Ok(output) if output.status != 0 => return Err(unknown_output("rebooting", &output)),
+        Ok(output) if output.status != 0 => return Err(from_exit_status("rebooting", &output)),
         Ok(_) | Err(ExecError::Lost | ExecError::TimedOut) => {}
-        Err(error) => return Err(no_answer("rebooting", &error)),
+        Err(error) => return Err(from_exec_error("rebooting", &error)),
     }
     StepPhase::enter("waiting for the machine to boot");
-    let deadline = world.ports.clock.now() + COMES_BACK;
+    let deadline = world.ports.clock.now() + REBOOT_TIMEOUT;
     while world.ports.clock.now() < deadline {
         world.sleep(POLL).await;
         match world.exec(&command).await {
@@ -69,12 +69,12 @@ pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> St
 pub async fn power_off(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
     match world.exec(&on_node::power_off(machine)).await {
-        Ok(output) if output.status != 0 => return Err(unknown_output("shutting down", &output)),
+        Ok(output) if output.status != 0 => return Err(from_exit_status("shutting down", &output)),
         Ok(_) | Err(ExecError::Lost | ExecError::TimedOut) => {}
-        Err(error) => return Err(no_answer("shutting down", &error)),
+        Err(error) => return Err(from_exec_error("shutting down", &error)),
     }
     StepPhase::enter("waiting for the machine to stop");
-    let deadline = world.ports.clock.now() + SHUTS_DOWN;
+    let deadline = world.ports.clock.now() + SHUTDOWN_TIMEOUT;
     while world.ports.clock.now() < deadline {
         world.sleep(POLL).await;
         if let Err(ExecError::Refused | ExecError::TimedOut | ExecError::NotConnected { .. }) =
@@ -107,9 +107,13 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     let bmc = match (machine.power.as_deref(), machine.mac) {
         (Some(Power::Bmc(bmc)), _) => bmc,
         (Some(Power::WakeOnLan { address }), Some(mac)) => {
-            return run(world, "sending the Wake-on-LAN packet", &bmc::send_wake_on_lan(mac, address))
-                .await
-                .map(|_| None);
+            return run_checked(
+                world,
+                "sending the Wake-on-LAN packet",
+                &bmc::send_wake_on_lan(mac, address),
+            )
+            .await
+            .map(|_| None);
         }
         _ => return Err(permanent("the machine has no power control")),
     };
@@ -117,15 +121,15 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     // Switching on harms no data, so a BMC that reveals nothing about its machine is accepted.
     // With IPMI, OpenBMC may report its own UUID instead of the machine's (openbmc/openbmc#3854).
     if bmc.protocol == BmcProtocol::Redfish {
-        session.identify(machine, uuid).await?;
+        session.verify_identity(machine, uuid).await?;
     }
     if session.is_on {
         return Ok(Some("the machine was on already".to_owned()));
     }
     if netboot {
-        session.request(BmcAction::NetbootOnce).await?;
+        session.request_action(BmcAction::NetbootOnce).await?;
     }
-    session.request(BmcAction::On).await?;
+    session.request_action(BmcAction::On).await?;
     Ok(None)
 }
 
@@ -134,7 +138,7 @@ pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) 
     let machine = find_machine(world, name)?;
     let bmc = machine.bmc().ok_or_else(|| permanent("the machine has no BMC"))?;
     let session = Session::open(world, bmc).await?;
-    if !session.identify(machine, uuid).await? {
+    if !session.verify_identity(machine, uuid).await? {
         let message = format!(
             "the BMC at {} reports no UUID or MAC address that identifies {name}, so the power was not cut",
             bmc.address
@@ -148,6 +152,6 @@ pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) 
         return Ok(Some("the machine answers again, so the power was not cut".to_owned()));
     }
     // A request without an answer may have been carried out, so it is never repeated automatically.
-    session.request(BmcAction::Cycle).await.map_err(|failure| permanent(failure.message))?;
+    session.request_action(BmcAction::Cycle).await.map_err(|failure| permanent(failure.message))?;
     Ok(None)
 }

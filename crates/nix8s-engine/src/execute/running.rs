@@ -60,7 +60,11 @@ impl RunningSteps {
         if now >= self.next_report {
             self.next_report = now + REPORT_INTERVAL;
             for (step, since) in self.steps.values().filter(|(_, since)| *since + REPORT_INTERVAL <= now) {
-                observer.hear(&Progress::StepRunning { at: now, step: Arc::clone(step), since: *since });
+                observer.on_progress(&Progress::StepRunning {
+                    at: now,
+                    step: Arc::clone(step),
+                    since: *since,
+                });
             }
         }
         let mut wake = self.next_report;

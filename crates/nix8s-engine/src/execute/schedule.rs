@@ -11,7 +11,7 @@ use nix8s_core::model::Concurrency;
 use nix8s_core::plan::Step;
 
 /// How many scripts run at once: most run on this computer, which has other work to do.
-const SCRIPTS: usize = 8;
+const SCRIPTS_AT_ONCE: usize = 8;
 
 /// The state of a plan's steps while it is carried out.
 pub struct Schedule {
@@ -88,12 +88,12 @@ impl Schedule {
             (Lane::Copy, lane(at_once.copy)),
             (Lane::Install, lane(at_once.install)),
             (Lane::Join, lane(at_once.join)),
-            (Lane::Script, lane(SCRIPTS)),
+            (Lane::Script, lane(SCRIPTS_AT_ONCE)),
         ]);
         let mut schedule = Self { entries, lanes, is_closed: false };
         for i in 0..schedule.entries.len() {
             if schedule.entries[i].waits_for == 0 {
-                schedule.is_ready(i);
+                schedule.enqueue(i);
             }
         }
         schedule
@@ -104,12 +104,12 @@ impl Schedule {
         self.lanes.get_mut(&lane).expect("every lane is there from the beginning")
     }
 
-    fn is_ready(&mut self, index: usize) {
+    fn enqueue(&mut self, index: usize) {
         self.lane(index).ready.push_back(index);
     }
 
     /// Takes the next step that can start. The step occupies a slot in its lane until it ends.
-    pub fn next(&mut self) -> Option<(usize, Arc<Step>)> {
+    pub fn start_next(&mut self) -> Option<(usize, Arc<Step>)> {
         for lane in self.lanes.values_mut() {
             if lane.free == 0 {
                 continue;
@@ -124,7 +124,7 @@ impl Schedule {
     }
 
     /// Leaves steps that have not started to the next plan. Work that has begun on a machine is finished.
-    pub fn close(&mut self) {
+    pub fn defer_unstarted(&mut self) {
         if std::mem::replace(&mut self.is_closed, true) {
             return;
         }
@@ -144,30 +144,30 @@ impl Schedule {
     }
 
     /// Marks a step as done: steps that waited only for it can start.
-    pub fn succeeded(&mut self, index: usize) {
+    pub fn mark_succeeded(&mut self, index: usize) {
         self.finish_entry(index);
         let followers = std::mem::take(&mut self.entries[index].followers);
-        self.release(followers);
+        self.release_followers(followers);
     }
 
     /// Notes that one predecessor of each of these steps has ended.
-    fn release(&mut self, followers: Vec<usize>) {
+    fn release_followers(&mut self, followers: Vec<usize>) {
         for follower in followers {
             let entry = &mut self.entries[follower];
             entry.waits_for -= 1;
             if entry.waits_for == 0 && entry.state == State::Left {
-                self.is_ready(follower);
+                self.enqueue(follower);
             }
         }
     }
 
     /// Marks a step as failed: the steps that depend on it are returned, with the reason, and will not start.
-    pub fn failed(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
+    pub fn mark_failed(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
         self.finish_entry(index);
         self.drop_followers(index, why)
     }
 
-    /// Drops a step that [`Self::next`] returned, and the steps that depend on it.
+    /// Drops a step that [`Self::start_next`] returned, and the steps that depend on it.
     pub fn drop_with_followers(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
         self.finish_entry(index);
         let step = self.entries[index].step.clone();
@@ -181,7 +181,7 @@ impl Schedule {
         self.entries[index].state = State::Over;
         self.lane(index).free += 1;
         let receivers = std::mem::take(&mut self.entries[index].receivers);
-        self.release(receivers);
+        self.release_followers(receivers);
     }
 
     fn drop_followers(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
@@ -196,13 +196,13 @@ impl Schedule {
             dropped.push((entry.step.clone(), why.to_owned()));
             queue.append(&mut entry.followers);
             let receivers = std::mem::take(&mut entry.receivers);
-            self.release(receivers);
+            self.release_followers(receivers);
         }
         dropped
     }
 
     /// Steps that neither started, nor were dropped, nor left for the next plan.
-    pub fn left(&self) -> impl Iterator<Item = Arc<Step>> {
+    pub fn pending_steps(&self) -> impl Iterator<Item = Arc<Step>> {
         self.entries.iter().filter(|entry| entry.state == State::Left).map(|entry| entry.step.clone())
     }
 }

@@ -1,11 +1,11 @@
 //! Runs a user's script after checking its conditions. A script runs once, and is never retried automatically.
 
 use nix8s_core::event::Failure;
-use nix8s_core::history::NOT_NEEDED;
-use nix8s_core::model::Body;
+use nix8s_core::history::NOT_NEEDED_PREFIX;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::RunsOn;
 use nix8s_core::model::Script;
+use nix8s_core::model::ScriptBody;
 use nix8s_core::redacted::reference;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::script;
@@ -13,18 +13,18 @@ use nix8s_core::tool::script::ScriptContext;
 
 use super::StepResult;
 use super::access::find_machine;
-use super::failure::no_answer;
+use super::failure::from_exec_error;
+use super::failure::from_exit_status;
 use super::failure::permanent;
-use super::failure::unknown_output;
 use crate::port::ExecError;
 use crate::user_secrets;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
 
 /// Runs a script for a machine, or for the cluster.
-pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest: &str) -> StepResult {
+pub async fn run_script(world: &World, name: &str, about: Option<&MachineName>, digest: &str) -> StepResult {
     let bootstrap = &world.cluster.bootstrap;
-    let found = bootstrap.script(name, about).filter(|script| script.digest == digest);
+    let found = bootstrap.find_script(name, about).filter(|script| script.digest == digest);
     let Some(script) = found else {
         return Err(permanent(format!("the script {name} has changed since the plan was made")));
     };
@@ -39,11 +39,11 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
     let state_dir = world.state_dir();
     let about = ScriptContext { cluster: &world.cluster, name, machine, state_dir: &state_dir };
     let of_phase =
-        bootstrap.phase_condition(script).map(|body| (body, RunsOn::Local, "its phase's condition"));
+        bootstrap.find_phase_condition(script).map(|body| (body, RunsOn::Local, "its phase's condition"));
     let own = script.condition.as_ref().map(|body| (body, script.place, "its condition"));
     for (body, place, what) in of_phase.into_iter().chain(own) {
         if let Some(status) = run_condition(world, script, body, place, about, what).await? {
-            return Ok(Some(format!("{NOT_NEEDED}{what} exits with {status}")));
+            return Ok(Some(format!("{NOT_NEEDED_PREFIX}{what} exits with {status}")));
         }
     }
     let mut command = script::run(script, about).ok_or_else(|| explain_missing_machine(script))?;
@@ -62,7 +62,7 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
     }
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => Ok(format_script_note(&output.stderr)),
-        Ok(output) => Err(make_permanent(unknown_output("the script", &output))),
+        Ok(output) => Err(make_permanent(from_exit_status("the script", &output))),
         Err(error) => Err(make_permanent(explain_exec_error("the script", &command, &error))),
     }
 }
@@ -77,7 +77,7 @@ fn format_script_note(stderr: &str) -> Option<String> {
 async fn run_condition(
     world: &World,
     script: &Script,
-    body: &Body,
+    body: &ScriptBody,
     place: RunsOn,
     about: ScriptContext<'_>,
     what: &str,
@@ -106,7 +106,7 @@ fn explain_exec_error(what: &str, command: &Command, error: &ExecError) -> Failu
         | ExecError::NotConnected { .. }
         | ExecError::Lost
         | ExecError::NoAddress
-        | ExecError::Missing { .. } => no_answer(what, error),
+        | ExecError::Missing { .. } => from_exec_error(what, error),
     }
 }
 

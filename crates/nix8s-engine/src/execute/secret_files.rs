@@ -1,13 +1,13 @@
 //! Delivers the user's secret files, and restarts the units that read them.
 
 use nix8s_core::model::MachineName;
-use nix8s_core::secret::user_files::render_parcel;
+use nix8s_core::secret::user_files::render_file_bundle;
 use nix8s_core::tool::on_node;
 
 use super::StepResult;
 use super::access::find_machine;
 use super::blocked::ObstacleReporter;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
 use super::gates;
 use super::gates::Answer;
@@ -18,13 +18,17 @@ use crate::world::World;
 /// Writes a machine's secret files, unless their content has changed since the plan was made.
 pub async fn write_files(world: &World, name: &MachineName, digest: Option<&String>) -> StepResult {
     let values = user_secrets::load_values(world).await.map_err(transient)?;
-    let parcel = render_parcel(&world.cluster, name, &values.secrets, &values.salt)
+    let parcel = render_file_bundle(&world.cluster, name, &values.secrets, &values.salt)
         .map_err(|missing| transient(missing.to_string()))?;
     if parcel.digest.as_ref() != digest {
         return Err(transient("a secret has changed since the plan was made"));
     }
-    run(world, "writing secret files", &on_node::write_secret_files(find_machine(world, name)?, &parcel))
-        .await?;
+    run_checked(
+        world,
+        "writing secret files",
+        &on_node::write_secret_files(find_machine(world, name)?, &parcel),
+    )
+    .await?;
     Ok(None)
 }
 
@@ -36,10 +40,10 @@ pub async fn restart_units(world: &World, name: &MachineName, hold: &mut Obstacl
     if let (_, Some(why)) = system::check_restart(world, machine, true).await? {
         return Err(transient(why));
     }
-    run(world, "restarting the units", &on_node::restart_stale_units(machine)).await?;
+    run_checked(world, "restarting the units", &on_node::restart_stale_units(machine)).await?;
     if let Answer::No(why) | Answer::NotAsked(why) = gates::wait_for_checks(world, machine, hold).await {
         return Err(transient(format!("the health checks fail with the changed secret: {why}")));
     }
-    run(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
+    run_checked(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
     Ok(None)
 }

@@ -30,11 +30,11 @@ use super::POLL;
 use super::StepResult;
 use super::access::find_machine;
 use super::failure::bad_system;
-use super::failure::no_answer;
+use super::failure::from_exec_error;
+use super::failure::from_exit_status;
 use super::failure::permanent;
-use super::failure::run;
+use super::failure::run_checked;
 use super::failure::transient;
-use super::failure::unknown_output;
 use super::failure::with_hint;
 use super::kubelet::renew_certificate;
 use super::unlock::unlock_if_locked;
@@ -46,7 +46,7 @@ use crate::world::World;
 
 /// How long a machine may take to answer again after a switch. In the worst case it boots, waits ten minutes for a confirmation
 /// that does not arrive, rolls back, and boots again. Servers with much memory and many disks take minutes for each boot.
-pub(super) const COMES_BACK: Duration = Duration::from_secs(1800);
+pub(super) const REBOOT_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Builds a system on this computer, and checks that the result is the planned system.
 pub async fn build_system(
@@ -59,7 +59,7 @@ pub async fn build_system(
         Some(derivation) => nix::build_derivation(&derivation),
         None => nix::build_system(&world.flake, &world.cluster.name, name, version),
     };
-    let output = run(world, "building its system", &command).await?;
+    let output = run_checked(world, "building its system", &command).await?;
     let built = nix::parse_built_path(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     ensure_planned_system(world, name, system, &built)?;
     Ok(None)
@@ -78,14 +78,16 @@ pub async fn build_on_machine(
         Some(derivation) => derivation,
         None => {
             let command = nix::instantiate_system(&world.flake, &world.cluster.name, name, version);
-            let output = run(world, "evaluating its system", &command).await?;
+            let output = run_checked(world, "evaluating its system", &command).await?;
             let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
             ensure_planned_system(world, name, system, &derivation.system)?;
             derivation.file
         }
     };
-    run(world, "copying the derivation of its system", &nix::copy_derivation(machine, &derivation)).await?;
-    run(world, "building its system on the machine", &nix::build_on_machine(machine, &derivation)).await?;
+    run_checked(world, "copying the derivation of its system", &nix::copy_derivation(machine, &derivation))
+        .await?;
+    run_checked(world, "building its system on the machine", &nix::build_on_machine(machine, &derivation))
+        .await?;
     Ok(None)
 }
 
@@ -127,13 +129,13 @@ pub async fn switch_system(
     action: Action,
 ) -> StepResult {
     let machine = find_machine(world, name)?;
-    let nonce = world.ports.rng.next();
+    let nonce = world.ports.rng.next_u64();
     match world.exec(&on_node::switch_system(machine, system, reboot, action, nonce)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::ROLLED_BACK => {
-            return Err(rolled_back(system, &output.stderr));
+            return Err(explain_rollback(system, &output.stderr));
         }
-        Ok(output) => return Err(unknown_output("switching", &output)),
+        Ok(output) => return Err(from_exit_status("switching", &output)),
         // The switch itself may cut the connection or reboot the machine: confirming it gives the result.
         Err(ExecError::Lost | ExecError::TimedOut) => {}
         Err(
@@ -144,17 +146,17 @@ pub async fn switch_system(
             | ExecError::Denied { .. }
             | ExecError::NoAddress
             | ExecError::Missing { .. }),
-        ) => return Err(no_answer("switching", &error)),
+        ) => return Err(from_exec_error("switching", &error)),
     }
-    confirm(world, machine, system, nonce).await
+    confirm_switch(world, machine, system, nonce).await
 }
 
 /// Selects a copied system for the next boot.
 pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
-    run(
+    run_checked(
         world,
         "selecting the system for the next boot",
-        &on_node::set_boot(find_machine(world, name)?, system),
+        &on_node::set_boot_default(find_machine(world, name)?, system),
     )
     .await?;
     Ok(None)
@@ -163,28 +165,30 @@ pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> 
 /// Confirms a system that an earlier, interrupted nix8s run has booted.
 pub async fn confirm_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
     let command = on_node::confirm_boot(find_machine(world, name)?, system);
-    run(world, "confirming the switch over a new connection", &command).await?;
+    run_checked(world, "confirming the switch over a new connection", &command).await?;
     Ok(None)
 }
 
-async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u64) -> StepResult {
+async fn confirm_switch(world: &World, machine: &Machine, system: &StorePath, nonce: u64) -> StepResult {
     let doing = "confirming the switch over a new connection";
     // The next plan power-cycles a machine with a BMC, which is faster than waiting for the machine.
-    let limit = machine.bmc().map_or(COMES_BACK, |bmc| bmc.boot_timeout);
+    let limit = machine.bmc().map_or(REBOOT_TIMEOUT, |bmc| bmc.boot_timeout);
     let deadline = world.ports.clock.now() + limit;
     loop {
         match world.exec(&on_node::confirm_switch(machine, nonce)).await {
             Ok(output) if output.status == 0 => return Ok(None),
             Ok(output) if output.status == on_node::ROLLED_BACK => {
-                return Err(rolled_back(system, &output.stderr));
+                return Err(explain_rollback(system, &output.stderr));
             }
             Ok(output) if output.status == on_node::NO_SUCH_SWITCH => {
-                return Err(unknown_output("switching", &output));
+                return Err(from_exit_status("switching", &output));
             }
             // Whatever the error is, the switch is unconfirmed: a retry may still confirm it before it is rolled back.
-            Ok(output) if world.ports.clock.now() >= deadline => return Err(unknown_output(doing, &output)),
+            Ok(output) if world.ports.clock.now() >= deadline => {
+                return Err(from_exit_status(doing, &output));
+            }
             Err(error) if world.ports.clock.now() >= deadline => {
-                let failure = no_answer(doing, &error);
+                let failure = from_exec_error(doing, &error);
                 return Err(Failure {
                     message: format!("{} (gave up after {} minutes)", failure.message, limit.as_secs() / 60),
                     ..failure
@@ -197,7 +201,7 @@ async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u6
     }
 }
 
-fn rolled_back(system: &StorePath, stderr: &str) -> Failure {
+fn explain_rollback(system: &StorePath, stderr: &str) -> Failure {
     bad_system(
         system,
         format!("the machine rolled back to the previous system: {}", on_node::parse_rollback_reason(stderr)),
@@ -206,7 +210,12 @@ fn rolled_back(system: &StorePath, stderr: &str) -> Failure {
 
 /// Rolls back to a system that worked.
 pub async fn roll_back_system(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
-    run(world, "rolling back to the previous system", &on_node::roll_back(find_machine(world, name)?, to)).await?;
+    run_checked(
+        world,
+        "rolling back to the previous system",
+        &on_node::roll_back(find_machine(world, name)?, to),
+    )
+    .await?;
     Ok(None)
 }
 
@@ -218,8 +227,12 @@ pub async fn upgrade_components(
     version: &Version,
     apply: bool,
 ) -> StepResult {
-    run(world, "kubeadm upgrade", &kubeadm::upgrade(find_machine(world, name)?, system, version, apply))
-        .await?;
+    run_checked(
+        world,
+        "kubeadm upgrade",
+        &kubeadm::upgrade(find_machine(world, name)?, system, version, apply),
+    )
+    .await?;
     Ok(None)
 }
 
@@ -241,7 +254,7 @@ pub(super) async fn check_restart(
     machine: &Machine,
     voted: bool,
 ) -> Result<(Probe, Option<String>), Failure> {
-    let asked = run(world, "checking its etcd", &on_node::probe(machine)).await?;
+    let asked = run_checked(world, "checking its etcd", &on_node::probe(machine)).await?;
     let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let why = if probe.datastore && !probe.sqlite {
         find_reason_not_to_restart(world, &machine.name, voted, probe.etcd.clone()).await
@@ -262,14 +275,14 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
         }
         Distribution::Kubeadm => kubeadm::restart_kubelet(machine),
         Distribution::K0s if machine.role == Role::Worker && (is_expired || renew) => {
-            k0s::log_in_again(machine, Some(create_worker_token(world).await?))
+            k0s::renew_kubelet_certificates(machine, Some(create_worker_token(world).await?))
         }
-        Distribution::K0s if is_expired => k0s::log_in_again(machine, None),
+        Distribution::K0s if is_expired => k0s::renew_kubelet_certificates(machine, None),
         // On a control plane, the restart itself renews the certificates.
         Distribution::K0s => k0s::restart(machine),
     };
     let doing = if renew { "renewing its certificates" } else { "restarting its kubelet" };
-    run(world, doing, &command).await?;
+    run_checked(world, doing, &command).await?;
     if world.cluster.distribution == Distribution::Kubeadm && (is_expired || renew) {
         renew_certificate(world, machine).await?;
     }
@@ -280,7 +293,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
 async fn create_worker_token(world: &World) -> Result<Redacted, Failure> {
     let mut failure = transient("no control plane can create a join token for the kubelet");
     for via in world.cluster.managed_control_planes() {
-        match super::join::token_of_k0s(world, via, Role::Worker).await {
+        match super::join::create_k0s_token(world, via, Role::Worker).await {
             Ok(token) => return Ok(token),
             Err(why) => failure = why,
         }
@@ -294,7 +307,8 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
     let databases = async || {
         let status =
-            run(world, "asking etcd for the size of its databases", &etcd::print_status(machine)).await?;
+            run_checked(world, "asking etcd for the size of its databases", &etcd::print_status(machine))
+                .await?;
         etcd::parse_status(&status.stdout).map_err(|error| transient(error.to_string()))
     };
     let before = databases().await?;
@@ -302,11 +316,11 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
         // The error is ignored: compaction fails if there is nothing to compact.
         let _ = world.exec(&etcd::compact_revisions(machine, before.revision)).await;
     }
-    run(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
+    run_checked(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
     if !before.is_full || is_another_fragmented(world, name).await {
         return Ok(None);
     }
-    run(world, "letting etcd accept writes again", &etcd::disarm_alarms(machine)).await?;
+    run_checked(world, "letting etcd accept writes again", &etcd::disarm_alarms(machine)).await?;
     if databases().await?.is_full {
         let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
@@ -340,7 +354,7 @@ async fn find_reason_not_to_restart(
         return Some("its etcd works again");
     }
     let members = match own {
-        None => members_by_another(world, name).await,
+        None => fetch_members_from_peer(world, name).await,
         own => own,
     };
     match members {
@@ -355,7 +369,7 @@ async fn find_reason_not_to_restart(
 }
 
 /// Fetches the etcd member list from the first other control plane that reports one.
-pub async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
+pub async fn fetch_members_from_peer(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
     let asked: FuturesUnordered<_> = others.map(|machine| inspect_machine(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await

@@ -11,8 +11,8 @@ use nix8s_core::tool::unlock;
 
 use super::StepResult;
 use super::access::find_machine;
-use super::failure::no_answer;
-use super::failure::run;
+use super::failure::from_exec_error;
+use super::failure::run_checked;
 use super::failure::transient;
 use crate::initrd;
 use crate::world::World;
@@ -24,14 +24,15 @@ const SSH_FAILED: i32 = 255;
 pub async fn enrol_disks(world: &World, name: &MachineName, system: &StorePath, finish: bool) -> StepResult {
     let machine = find_machine(world, name)?;
     let mut keys = initrd::load_keys(world, machine).await.map_err(transient)?;
-    let marker = machine.unlock().filter(|_| finish).map(Unlock::name_marker);
+    let marker = machine.unlock_method().filter(|_| finish).map(Unlock::marker_token_type);
     let enrol = unlock::enrol_disks(machine, system, marker.as_deref(), &keys);
     // The boot loader copies this key into the initrd.
     keys.retain(|path, _| path.starts_with(INITRD_KEY));
     if !keys.is_empty() {
-        run(world, "writing the key of the initrd", &on_node::deliver_secrets(machine, &keys)).await?;
+        run_checked(world, "writing the key of the initrd", &on_node::deliver_secrets(machine, &keys))
+            .await?;
     }
-    let output = run(world, "enrolling the disk keys", &enrol).await?;
+    let output = run_checked(world, "enrolling the disk keys", &enrol).await?;
     Ok(Some(last_lines(&output.stdout)).filter(|note| !note.is_empty()))
 }
 
@@ -50,7 +51,7 @@ pub async fn unlock_disks(world: &World, name: &MachineName) -> StepResult {
             Ok(None)
         }
         Ok(output) => Err(transient(format!("unlocking the disks: {}", last_lines(&output.stderr)))),
-        Err(error) => Err(no_answer("unlocking the disks", &error)),
+        Err(error) => Err(from_exec_error("unlocking the disks", &error)),
     }
 }
 

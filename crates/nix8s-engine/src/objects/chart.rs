@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use nix8s_core::digest;
 use nix8s_core::model::CrdPolicy;
 use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::Applied;
+use nix8s_core::objects::AppliedObject;
 use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::ChartOperation;
 use nix8s_core::objects::ChartOutline;
-use nix8s_core::objects::During;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::Renderings;
@@ -30,8 +30,8 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::place::DefinedKinds;
-use super::place::bare_namespace;
-use super::place::place_set;
+use super::place::as_bare_namespace;
+use super::place::normalise_set;
 use super::place::read_object;
 use super::release::Revisions;
 use super::release::StoredRevision;
@@ -89,7 +89,7 @@ impl ChartSet<'_> {
             is_outdated: false,
             render_error: None,
         };
-        let digest = digest::of(
+        let digest = digest::short_sha256(
             json!([self.input.digest, release.id, self.settings.ignore_fields]).to_string().as_bytes(),
         );
         (release, digest)
@@ -98,7 +98,7 @@ impl ChartSet<'_> {
     /// The objects of an unchanged chart, without their content.
     pub fn list_recorded_objects(&self, outline: &ChartOutline) -> WantedSet {
         let (release, digest) = self.describe_release();
-        let recall = |applied: &Applied| WantedObject {
+        let recall = |applied: &AppliedObject| WantedObject {
             id: applied.id.clone(),
             object: Value::Null,
             digest: applied.digests.clone().unwrap_or_default().0,
@@ -202,7 +202,7 @@ impl ChartSet<'_> {
     ) -> Result<WantedSet, KubeError> {
         let Some(current) = current else { return Ok(WantedSet::default()) };
         let mut deployed = self
-            .place_in_release(release, current.revision.parse_objects().map_err(refuse_manifest)?)
+            .normalise_for_release(release, current.revision.parse_objects().map_err(refuse_manifest)?)
             .await?;
         for (index, pointers) in &self.printed.generated {
             let offline = &self.printed.objects[*index];
@@ -219,9 +219,9 @@ impl ChartSet<'_> {
         Ok(deployed)
     }
 
-    async fn place_objects(&self, objects: Vec<Value>) -> Result<WantedSet, KubeError> {
+    async fn normalise_objects(&self, objects: Vec<Value>) -> Result<WantedSet, KubeError> {
         let encrypted = (0..objects.len()).filter(|_| self.input.is_secret).collect();
-        place_set(
+        normalise_set(
             self.world,
             &PrintedSet { objects, encrypted, ..PrintedSet::default() },
             self.settings,
@@ -230,13 +230,13 @@ impl ChartSet<'_> {
         .await
     }
 
-    async fn place_in_release(
+    async fn normalise_for_release(
         &self,
         release: &ReleaseId,
         mut objects: Vec<Value>,
     ) -> Result<WantedSet, KubeError> {
         objects.iter_mut().for_each(|object| release.mark_object(object));
-        let mut set = self.place_objects(objects).await?;
+        let mut set = self.normalise_objects(objects).await?;
         set.objects.iter_mut().for_each(|wanted| wanted.is_in_release = true);
         Ok(set)
     }
@@ -244,11 +244,11 @@ impl ChartSet<'_> {
     /// Lists the namespace and the CRDs to apply before the release. Like Helm, nix8s leaves a CRD alone that someone else has
     /// installed.
     async fn list_prerequisites(&self, release: &mut WantedRelease) -> Result<Vec<WantedObject>, KubeError> {
-        let (applied, mut all) = (self.inventory.by_key(), Vec::new());
-        for wanted in self.place_objects(self.input.prerequisites.clone()).await?.objects {
+        let (applied, mut all) = (self.inventory.index_by_key(), Vec::new());
+        for wanted in self.normalise_objects(self.input.prerequisites.clone()).await?.objects {
             release.prerequisites.insert(wanted.id.clone());
             let upgrades = self.settings.crds == CrdPolicy::Upgrade;
-            if bare_namespace(&wanted.object).is_some()
+            if as_bare_namespace(&wanted.object).is_some()
                 || (upgrades && (self.settings.force_conflicts || applied.contains_key(&wanted.id.key())))
                 || read_object(self.world, &wanted.id).await?.is_none()
             {
@@ -258,10 +258,10 @@ impl ChartSet<'_> {
         Ok(all)
     }
 
-    async fn run_dry(
+    async fn run_helm_dry_run(
         &self,
         release: &ReleaseId,
-        during: During,
+        during: ChartOperation,
     ) -> Result<Result<Revision, String>, KubeError> {
         let command = open_helm(self.world, release).await.map_err(refuse)?.dry_run(during, self.input);
         let output = self.world.exec(&command).await.map_err(|error| refuse(format!("helm: {error}")))?;
@@ -281,7 +281,7 @@ impl ChartSet<'_> {
     async fn render_revision(
         &self,
         release: &mut WantedRelease,
-        during: During,
+        during: ChartOperation,
         revisions: &Revisions,
     ) -> Result<WantedSet, KubeError> {
         let templates = self
@@ -289,9 +289,9 @@ impl ChartSet<'_> {
             .objects
             .iter()
             .skip(self.input.prerequisites.len())
-            .filter(|object| !Hook::is(object));
-        let offline = self.place_in_release(&release.id, templates.cloned().collect()).await?;
-        release.rendered = match self.run_dry(&release.id, during).await? {
+            .filter(|object| !Hook::is_hook(object));
+        let offline = self.normalise_for_release(&release.id, templates.cloned().collect()).await?;
+        release.rendered = match self.run_helm_dry_run(&release.id, during).await? {
             Ok(rendered) => rendered,
             Err(error) => {
                 // Helm refuses kinds that the cluster lacks. The offline rendering shows which CRDs are missing.
@@ -300,7 +300,7 @@ impl ChartSet<'_> {
             }
         };
         let mut set = self
-            .place_in_release(&release.id, release.rendered.parse_objects().map_err(refuse_manifest)?)
+            .normalise_for_release(&release.id, release.rendered.parse_objects().map_err(refuse_manifest)?)
             .await?;
         let declared =
             self.settings.as_chart().map(|chart| chart.api_versions.as_slice()).unwrap_or_default();
@@ -313,7 +313,7 @@ impl ChartSet<'_> {
         let mut hooks = Vec::new();
         for hook in release.rendered.parse_hooks().map_err(refuse_manifest)? {
             // A hook may have `generateName`, or a kind that an earlier hook defines.
-            match self.place_objects(vec![hook.clone()]).await?.objects.pop() {
+            match self.normalise_objects(vec![hook.clone()]).await?.objects.pop() {
                 Some(placed) => hooks.push(placed),
                 None => release.hooks.push(hook),
             }
@@ -327,10 +327,10 @@ impl ChartSet<'_> {
         .await?;
         release.hooks.extend(hooks.into_iter().map(|hook| hook.object));
         set.method = match during {
-            During::Install => ApplyMethod::Install {
+            ChartOperation::Install => ApplyMethod::Install {
                 hooks: name_running_hooks(&release.hooks, ["pre-install", "post-install"]),
             },
-            During::Upgrade => ApplyMethod::Upgrade {
+            ChartOperation::Upgrade => ApplyMethod::Upgrade {
                 hooks: name_running_hooks(&release.hooks, ["pre-upgrade", "post-upgrade"]),
                 deletes: Vec::new(),
             },
@@ -342,20 +342,20 @@ impl ChartSet<'_> {
     async fn restore_generated(
         &self,
         release: &mut WantedRelease,
-        during: During,
+        during: ChartOperation,
         revisions: &Revisions,
         mut objects: Vec<&mut WantedObject>,
     ) -> Result<(), KubeError> {
-        let second = self.run_dry(&release.id, during).await?.map_err(refuse)?;
+        let second = self.run_helm_dry_run(&release.id, during).await?.map_err(refuse)?;
         if second.0["info"]["notes"] != release.rendered.0["info"]["notes"] {
             // The notes would show a password that may not be used.
             release.rendered.0["info"]["notes"] = Value::Null;
         }
         let mut others = self
-            .place_in_release(&release.id, second.parse_objects().map_err(refuse_manifest)?)
+            .normalise_for_release(&release.id, second.parse_objects().map_err(refuse_manifest)?)
             .await?
             .objects;
-        others.extend(self.place_objects(second.parse_hooks().map_err(refuse_manifest)?).await?.objects);
+        others.extend(self.normalise_objects(second.parse_hooks().map_err(refuse_manifest)?).await?.objects);
         let others: BTreeMap<_, _> = others
             .into_iter()
             .map(|other| {
@@ -369,7 +369,7 @@ impl ChartSet<'_> {
         let mut stored = Vec::new();
         for StoredRevision { revision, .. } in revisions.current.iter().chain(&revisions.failed) {
             stored.extend(
-                self.place_objects(
+                self.normalise_objects(
                     [revision.parse_objects(), revision.parse_hooks()]
                         .into_iter()
                         .flatten()
@@ -402,10 +402,10 @@ impl ChartSet<'_> {
     /// Collects the objects that an earlier version of nix8s has applied, to become the first revision of a release. Changes of
     /// the configuration follow as an ordinary upgrade, with hooks and a rollback.
     async fn collect_applied_objects(&self, release: &mut WantedRelease) -> Result<WantedSet, KubeError> {
-        let offline = place_set(self.world, self.printed, self.settings, self.defined).await?;
-        let prerequisites = self.place_objects(self.input.prerequisites.clone()).await?;
+        let offline = normalise_set(self.world, self.printed, self.settings, self.defined).await?;
+        let prerequisites = self.normalise_objects(self.input.prerequisites.clone()).await?;
         let (configured, prerequisites, applied) =
-            (offline.by_key(), prerequisites.by_key(), self.inventory.by_key());
+            (offline.index_by_key(), prerequisites.index_by_key(), self.inventory.index_by_key());
         let is_as_applied = |wanted: &&WantedObject| {
             let digests = applied.get(&wanted.id.key()).and_then(|applied| applied.digests.as_ref());
             digests.is_some_and(|(content, _)| *content == wanted.digest)
@@ -424,19 +424,21 @@ impl ChartSet<'_> {
             let live = read_object(self.world, id).await?;
             let unchanged = configured.get(&id.key()).copied().filter(is_as_applied);
             release.is_outdated |= unchanged.is_none_or(|wanted| {
-                live.is_none() && !wanted.generated.is_empty() && !Hook::is(&wanted.object)
+                live.is_none() && !wanted.generated.is_empty() && !Hook::is_hook(&wanted.object)
             });
             let object = live.and_then(|live| {
-                unchanged.map(|wanted| wanted.fit_to(Some(&live))).or_else(|| extract_applied_fields(&live))
+                unchanged
+                    .map(|wanted| wanted.merge_with_live(Some(&live)))
+                    .or_else(|| extract_applied_fields(&live))
             });
             let object = object.or_else(|| {
                 unchanged
                     .filter(|wanted| wanted.generated.is_empty() && !is_deleted_when_finished(&wanted.object))
                     .map(|wanted| wanted.object.clone())
             });
-            objects.extend(object.filter(|object| !Hook::is(object)));
+            objects.extend(object.filter(|object| !Hook::is_hook(object)));
         }
-        let mut set = self.place_objects(objects).await?;
+        let mut set = self.normalise_objects(objects).await?;
         set.objects.iter_mut().for_each(|wanted| wanted.is_in_release = true);
         Ok(WantedSet { method: ApplyMethod::Adopt, ..set })
     }

@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use futures_util::TryStreamExt;
 use futures_util::stream;
 use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::Applied;
+use nix8s_core::objects::AppliedObject;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::FieldChange;
 use nix8s_core::objects::Hook;
@@ -20,22 +20,22 @@ use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::SetSeen;
+use nix8s_core::objects::ObservedObjectSet;
 use nix8s_core::objects::diff_release_object;
 use nix8s_core::objects::find_release;
 use nix8s_core::objects::hide_values;
 use nix8s_core::objects::is_applied_by_nix8s;
 use nix8s_core::objects::is_client_side_applied;
 use nix8s_core::objects::is_deleted_when_finished;
+use nix8s_core::objects::is_dry_run_unsupported;
 use nix8s_core::objects::is_immutable;
 use nix8s_core::objects::is_transient;
-use nix8s_core::objects::is_untried;
 use nix8s_core::objects::list_defined_kinds;
 use nix8s_core::objects::list_field_changes;
 use serde_json::Value;
 
-use super::AT_ONCE;
-use super::Live;
+use super::LiveObjects;
+use super::REQUESTS_AT_ONCE;
 use super::place::read_object;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
@@ -44,7 +44,7 @@ use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
 use crate::wanted::format_unversioned_name;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Compares one set with the cluster and with the set's inventory.
@@ -54,11 +54,11 @@ pub struct Comparison<'w> {
     pub set: &'w WantedSet,
     pub settings: &'w ObjectSet,
     pub inventory: &'w Inventory,
-    pub applied: BTreeMap<ObjectKey<'w>, &'w Applied>,
+    pub applied: BTreeMap<ObjectKey<'w>, &'w AppliedObject>,
 }
 
 /// The result of comparing an object.
-enum Found {
+enum ComparisonResult {
     Same,
     Differs(ObjectChange),
     Refused(String),
@@ -77,7 +77,7 @@ impl Comparison<'_> {
             let before = self.applied.get(&key).and_then(|applied| applied.digests.as_ref());
             // Hooks and Jobs run once, and may have been deleted afterwards.
             let is_left = |managed: &String| match owned.get(&key) {
-                _ if Hook::is(&wanted.object) => true,
+                _ if Hook::is_hook(&wanted.object) => true,
                 // A new installation also recreates Jobs that have deleted themselves.
                 _ if wanted.is_in_release && matches!(set.method, ApplyMethod::Install { .. }) => false,
                 // A manual `helm upgrade` changes values without changing their owner.
@@ -89,14 +89,16 @@ impl Comparison<'_> {
                 Some(now) => now == managed,
                 None => is_deleted_when_finished(&wanted.object),
             };
-            let is_not_for_now = Hook::of(&wanted.object, self.inventory.during()) == Some(Hook::Never);
+            let is_not_for_now =
+                Hook::from_object(&wanted.object, self.inventory.chart_operation()) == Some(Hook::Never);
             is_not_for_now
                 || before.is_some_and(|(content, managed)| *content == wanted.digest && is_left(managed))
         };
         let (unchanged, mut others): (Vec<_>, Vec<_>) = set.objects.iter().partition(is_as_applied);
         // A hook in a manifest needs the service account and the roles of the same event, even if they have not changed.
         let is_due = |wanted: &&WantedObject| {
-            Hook::of(&wanted.object, self.inventory.during()).is_some_and(|hook| hook != Hook::Never)
+            Hook::from_object(&wanted.object, self.inventory.chart_operation())
+                .is_some_and(|hook| hook != Hook::Never)
         };
         if others.iter().any(is_due) {
             others.extend(
@@ -110,18 +112,18 @@ impl Comparison<'_> {
     }
 
     /// Adds the changes of the set to `seen`, and the API server's objections.
-    pub async fn compare_objects(&self, seen: &mut SetSeen) -> Result<(), KubeError> {
+    pub async fn compare_objects(&self, seen: &mut ObservedObjectSet) -> Result<(), KubeError> {
         let (set, others) = (self.set, self.list_candidates().await?);
-        let live = Live::of(self.world, others.iter().map(|wanted| &wanted.id).collect()).await;
-        let found: Vec<Found> = stream::iter(&others)
-            .map(|wanted| self.inspect(wanted, &live))
-            .buffered(AT_ONCE)
+        let live = LiveObjects::prefetch(self.world, others.iter().map(|wanted| &wanted.id).collect()).await;
+        let found: Vec<ComparisonResult> = stream::iter(&others)
+            .map(|wanted| self.compare_object(wanted, &live))
+            .buffered(REQUESTS_AT_ONCE)
             .try_collect()
             .await?;
         for (wanted, found) in others.iter().zip(found) {
             match found {
-                Found::Same => {}
-                Found::Differs(mut change) => {
+                ComparisonResult::Same => {}
+                ComparisonResult::Differs(mut change) => {
                     let applied = self.applied.get(&wanted.id.key());
                     if wanted.was_encrypted || applied.is_some_and(|applied| applied.has_secrets) {
                         hide_values(&mut change.fields);
@@ -134,9 +136,9 @@ impl Comparison<'_> {
                         .for_each(redact_in_place);
                     seen.changes.push(change);
                 }
-                Found::Refused(why) => seen.problems.push(wanted.redact_message(&why)),
-                Found::Lacks(what) => seen.lacks.push(what),
-                Found::NoNamespace => {
+                ComparisonResult::Refused(why) => seen.problems.push(wanted.redact_message(&why)),
+                ComparisonResult::Lacks(what) => seen.lacks.push(what),
+                ComparisonResult::NoNamespace => {
                     self.require_namespace(wanted.id.namespace.as_deref().unwrap_or_default(), seen);
                     seen.changes.push(ObjectChange {
                         object: wanted.id.clone(),
@@ -170,14 +172,19 @@ impl Comparison<'_> {
             .collect();
         let objects = self.world.ports.kube.objects();
         let ask = |(kind, namespace)| async move {
-            let owned = match self.world.kube(REQUEST, objects.owned(kind, namespace)).await {
+            let owned = match self
+                .world
+                .call_api(API_REQUEST_TIMEOUT, objects.list_owned_digests(kind, namespace))
+                .await
+            {
                 // Every object is then compared individually, which reports the cause.
                 Err(KubeError::Refused { .. }) => BTreeMap::new(),
                 owned => owned?,
             };
             Ok::<_, KubeError>(((kind, namespace), owned))
         };
-        let all: BTreeMap<_, _> = stream::iter(places).map(ask).buffered(AT_ONCE).try_collect().await?;
+        let all: BTreeMap<_, _> =
+            stream::iter(places).map(ask).buffered(REQUESTS_AT_ONCE).try_collect().await?;
         let owned = |id: &'s ObjectId| {
             let there = all.get(&(&id.kind, id.namespace.as_deref()))?;
             Some((id.key(), there.get(&id.name)?.clone()))
@@ -185,25 +192,32 @@ impl Comparison<'_> {
         Ok(ids().filter_map(owned).collect())
     }
 
-    async fn inspect(&self, wanted: &WantedObject, live: &Live<'_>) -> Result<Found, KubeError> {
+    async fn compare_object(
+        &self,
+        wanted: &WantedObject,
+        live: &LiveObjects<'_>,
+    ) -> Result<ComparisonResult, KubeError> {
         let id = &wanted.id;
         let objects = self.world.ports.kube.objects();
         let live = match live.get(self.world, id).await {
             // The set itself defines this kind.
             Err(KubeError::NotFound { .. }) => return Ok(plan_creation(id)),
             // An aggregated API server serves this kind, and is unavailable now.
-            Err(KubeError::Refused { message }) => return Ok(Found::Lacks(format!("{id}: {message}"))),
+            Err(KubeError::Refused { message }) => {
+                return Ok(ComparisonResult::Lacks(format!("{id}: {message}")));
+            }
             live => live?,
         };
-        let object = wanted.fit_to(live.as_ref());
+        let object = wanted.merge_with_live(live.as_ref());
         let applied = self.applied.get(&id.key()).copied();
-        let takes_over = match live.as_ref().map(|live| is_taken_over(self.wanted, self.settings, id, live)) {
-            Some(Err(whose)) => return Ok(Found::Refused(whose)),
-            Some(Ok(takes_over)) => takes_over,
-            None => true,
-        };
+        let takes_over =
+            match live.as_ref().map(|live| should_take_over(self.wanted, self.settings, id, live)) {
+                Some(Err(whose)) => return Ok(ComparisonResult::Refused(whose)),
+                Some(Ok(takes_over)) => takes_over,
+                None => true,
+            };
         let how = ApplyOptions { is_dry_run: true, takes_over, manager: self.set.choose_manager(wanted) };
-        match (self.world.kube(REQUEST, objects.apply(&object, how)).await, live) {
+        match (self.world.call_api(API_REQUEST_TIMEOUT, objects.apply(&object, how)).await, live) {
             (Ok(_), None) => Ok(plan_creation(id)),
             (Ok(after), Some(live)) => {
                 let fields = self.diff_object(wanted, &live, &after, &object);
@@ -211,11 +225,11 @@ impl Comparison<'_> {
                 let noted = applied.and_then(|applied| applied.digests.as_ref());
                 let is_noted = noted.is_some_and(|(content, _)| *content == wanted.digest);
                 if does == ObjectAction::Keep && is_noted {
-                    return Ok(Found::Same);
+                    return Ok(ComparisonResult::Same);
                 }
-                Ok(Found::Differs(ObjectChange { object: id.clone(), does, fields }))
+                Ok(ComparisonResult::Differs(ObjectChange { object: id.clone(), does, fields }))
             }
-            (Err(KubeError::NotFound { .. }), _) => Ok(Found::NoNamespace),
+            (Err(KubeError::NotFound { .. }), _) => Ok(ComparisonResult::NoNamespace),
             (Err(KubeError::Refused { message } | KubeError::Forbidden { message }), live) => {
                 Ok(self.classify_refusal(wanted, live.as_ref(), &message))
             }
@@ -238,7 +252,7 @@ impl Comparison<'_> {
             live,
             after,
             object,
-            deployed.map(|deployed| deployed.fit_to(Some(live))).as_ref(),
+            deployed.map(|deployed| deployed.merge_with_live(Some(live))).as_ref(),
         )
     }
 
@@ -256,7 +270,7 @@ impl Comparison<'_> {
         match is_immutable(message) {
             true => {
                 !self.settings.replace
-                    && !wanted.id.is_precious()
+                    && !wanted.id.is_deletion_protected()
                     && self.set.method.list_hooks().iter().any(|hook| hook.starts_with("pre-"))
             }
             false => {
@@ -271,7 +285,7 @@ impl Comparison<'_> {
 
     /// Records a missing namespace in `seen`: as a dependency on the set that creates the namespace, or else as a task for the
     /// user.
-    fn require_namespace(&self, namespace: &str, seen: &mut SetSeen) {
+    fn require_namespace(&self, namespace: &str, seen: &mut ObservedObjectSet) {
         let advice = if self.set.release.is_some() {
             "set `createNamespace: true`"
         } else {
@@ -284,13 +298,19 @@ impl Comparison<'_> {
     }
 
     /// Decides how to treat an object whose dry run the API server has refused.
-    fn classify_refusal(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> Found {
+    fn classify_refusal(
+        &self,
+        wanted: &WantedObject,
+        live: Option<&Value>,
+        message: &str,
+    ) -> ComparisonResult {
         let id = &wanted.id;
-        let is_untried = is_untried(message) || self.is_dry_run_inconclusive(wanted, live, message);
+        let is_untried =
+            is_dry_run_unsupported(message) || self.is_dry_run_inconclusive(wanted, live, message);
         let Some(live) = live.filter(|_| is_immutable(message) || is_untried) else {
             return match (is_untried, is_transient(message)) {
                 (true, _) => plan_creation(id),
-                (false, true) => Found::Lacks(format!("{id}: {message}")),
+                (false, true) => ComparisonResult::Lacks(format!("{id}: {message}")),
                 (false, false) => {
                     let is_conflict = message.contains("Apply failed with");
                     let advice = if is_conflict {
@@ -298,24 +318,24 @@ impl Comparison<'_> {
                     } else {
                         ""
                     };
-                    Found::Refused(format!("{id}: {message}{advice}"))
+                    ComparisonResult::Refused(format!("{id}: {message}{advice}"))
                 }
             };
         };
         let is_replaced = !is_untried;
-        if is_replaced && id.is_precious() {
+        if is_replaced && id.is_deletion_protected() {
             let why = "nix8s never replaces this object, because its contents would be deleted too";
-            return Found::Refused(format!("{id} cannot be changed: {message}; {why}"));
+            return ComparisonResult::Refused(format!("{id} cannot be changed: {message}; {why}"));
         }
-        if is_replaced && !self.settings.replace && !Hook::is(&wanted.object) {
+        if is_replaced && !self.settings.replace && !Hook::is_hook(&wanted.object) {
             let advice = "set `replace: true` to delete and recreate the object";
-            return Found::Refused(format!("{id} cannot be changed: {message}; {advice}"));
+            return ComparisonResult::Refused(format!("{id} cannot be changed: {message}; {advice}"));
         }
         // Only the wanted fields are known, not those that the API server would add.
         let mut fields = self.diff_object(wanted, live, &wanted.object, &wanted.object);
         fields.retain(|field| field.to.is_some());
         let does = if is_replaced { ObjectAction::Replace } else { ObjectAction::Change };
-        Found::Differs(ObjectChange { object: id.clone(), does, fields })
+        ComparisonResult::Differs(ObjectChange { object: id.clone(), does, fields })
     }
 }
 
@@ -324,7 +344,7 @@ impl Comparison<'_> {
 ///
 /// # Errors
 /// If the object belongs to another release. The message names that release.
-pub fn is_taken_over(
+pub fn should_take_over(
     wanted: &Wanted,
     settings: &ObjectSet,
     id: &ObjectId,
@@ -351,6 +371,10 @@ fn identify_namespace(name: &str) -> ObjectId {
     ObjectId { kind: ObjectKind::new("v1", "Namespace"), namespace: None, name: name.to_owned() }
 }
 
-fn plan_creation(id: &ObjectId) -> Found {
-    Found::Differs(ObjectChange { object: id.clone(), does: ObjectAction::Create, fields: Vec::new() })
+fn plan_creation(id: &ObjectId) -> ComparisonResult {
+    ComparisonResult::Differs(ObjectChange {
+        object: id.clone(),
+        does: ObjectAction::Create,
+        fields: Vec::new(),
+    })
 }

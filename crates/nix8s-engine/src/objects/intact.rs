@@ -14,9 +14,9 @@ use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::find_current_outline;
 use serde_json::Value;
 
-use super::AT_ONCE;
+use super::REQUESTS_AT_ONCE;
 use crate::port::KubeError;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The outlines of charts, by the names of their sets.
@@ -50,7 +50,7 @@ pub async fn find_intact_charts<'i>(
     let (lists, revisions): (Vec<_>, _) = try_join(
         stream::iter(kinds.union(&unlabelled).copied())
             .map(list_kind)
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(REQUESTS_AT_ONCE)
             .try_collect(),
         list_metadata(world, &secrets, "owner=helm,status!=superseded"),
     )
@@ -67,7 +67,10 @@ pub async fn find_intact_charts<'i>(
 /// Lists the metadata of a kind's objects. If the kind cannot be listed, its objects count as missing, and the full comparison of
 /// their charts reports the cause.
 async fn list_metadata(world: &World, kind: &ObjectKind, labels: &str) -> Result<Vec<Value>, KubeError> {
-    match world.kube(REQUEST, world.ports.kube.objects().list_metadata(kind, None, labels)).await {
+    match world
+        .call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().list_metadata(kind, None, labels))
+        .await
+    {
         Err(KubeError::NotFound { .. } | KubeError::Refused { .. } | KubeError::Forbidden { .. }) => {
             Ok(Vec::new())
         }

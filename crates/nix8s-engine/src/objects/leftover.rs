@@ -9,9 +9,9 @@ use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::find_release;
 use serde_json::Value;
 
-use super::live::Live;
+use super::live::LiveObjects;
 use crate::port::KubeError;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Returns the objects of `gone` that a chart keeps: objects with Helm's resource policy `keep`, and Secrets while the chart has volumes,
@@ -23,11 +23,11 @@ pub async fn list_kept_objects(
     gone: &[ObjectId],
 ) -> Result<Vec<ObjectId>, KubeError> {
     let Some(release) = set.strip_prefix("helm.") else { return Ok(Vec::new()) };
-    let is_secret = |id: &ObjectId| id.kind.is("", "Secret");
+    let is_secret = |id: &ObjectId| id.kind.is_kind("", "Secret");
     let ids: Vec<&ObjectId> = inventory.objects.iter().map(|applied| &applied.id).chain(gone).collect();
     let keeps_secrets = gone.iter().any(is_secret) && has_volumes(world, release, &ids).await?;
-    let (listed, mut kept) = (Live::of(world, gone.iter().collect()).await, Vec::new());
-    for id in gone.iter().filter(|id| !id.is_precious()) {
+    let (listed, mut kept) = (LiveObjects::prefetch(world, gone.iter().collect()).await, Vec::new());
+    for id in gone.iter().filter(|id| !id.is_deletion_protected()) {
         let live = match listed.get(world, id).await {
             Err(KubeError::NotFound { .. } | KubeError::Refused { .. }) => None,
             live => live?,
@@ -36,7 +36,7 @@ pub async fn list_kept_objects(
         let stays = |live: Value| {
             (keeps_secrets && is_secret(id))
                 || live["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
-                || (inventory.release.is_some() && Hook::is(&live))
+                || (inventory.release.is_some() && Hook::is_hook(&live))
         };
         kept.extend(live.is_some_and(stays).then(|| id.clone()));
     }
@@ -48,7 +48,9 @@ pub async fn list_kept_objects(
 async fn has_volumes(world: &World, release: &str, ids: &[&ObjectId]) -> Result<bool, KubeError> {
     let kind = ObjectKind::new("v1", "PersistentVolumeClaim");
     for namespace in ids.iter().filter_map(|id| id.namespace.as_deref()).collect::<BTreeSet<_>>() {
-        let claims = world.kube(REQUEST, world.ports.kube.objects().list(&kind, Some(namespace), "")).await?;
+        let claims = world
+            .call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().list(&kind, Some(namespace), ""))
+            .await?;
         if claims.iter().any(|claim| find_release(claim).is_none_or(|(_, name)| name == release)) {
             return Ok(true);
         }

@@ -14,11 +14,11 @@ mod render;
 mod sets;
 mod unready;
 
-pub use compare::is_taken_over;
+pub use compare::should_take_over;
 pub use inventory::read_inventories;
 pub use inventory::read_inventory;
 pub use inventory::store_inventory;
-pub use live::Live;
+pub use live::LiveObjects;
 pub use place::read_object;
 pub use print::read_sources;
 pub use render::render_wanted_objects;
@@ -26,4 +26,4 @@ pub use sets::compare_sets;
 pub use unready::explain_why_not_ready;
 
 /// How many requests about objects run at once. By default, an API server handles 200 changes at once and refuses more.
-pub const AT_ONCE: usize = 16;
+pub const REQUESTS_AT_ONCE: usize = 16;

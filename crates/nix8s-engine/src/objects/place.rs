@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::port::KubeError;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The kinds that configured CRDs define, with their scopes.
@@ -28,7 +28,7 @@ pub type DefinedKinds = BTreeMap<ObjectKind, Scope>;
 pub fn collect_defined_kinds<'o>(objects: impl Iterator<Item = &'o Value>) -> DefinedKinds {
     let list_kinds = |object: &Value| {
         let scope = if object["spec"]["scope"] == "Cluster" { Scope::Cluster } else { Scope::Namespaced };
-        ObjectId::of(object)
+        ObjectId::from_object(object)
             .map(|id| list_defined_kinds(&id, object))
             .unwrap_or_default()
             .into_iter()
@@ -39,7 +39,7 @@ pub fn collect_defined_kinds<'o>(objects: impl Iterator<Item = &'o Value>) -> De
 
 /// Returns the name of a Namespace that has no other settings, as `createNamespace` adds it. Several sets may share such a
 /// Namespace.
-pub fn bare_namespace(object: &Value) -> Option<&str> {
+pub fn as_bare_namespace(object: &Value) -> Option<&str> {
     let is_bare = object["kind"] == "Namespace"
         && object.as_object().is_some_and(|object| object.len() == 3)
         && object["metadata"].as_object().is_some_and(|metadata| metadata.len() == 1);
@@ -48,14 +48,14 @@ pub fn bare_namespace(object: &Value) -> Option<&str> {
 
 /// Reads a live object. An object of a kind that is not served counts as absent.
 pub async fn read_object(world: &World, id: &ObjectId) -> Result<Option<Value>, KubeError> {
-    match world.kube(REQUEST, world.ports.kube.objects().get(id)).await {
+    match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().get(id)).await {
         Err(KubeError::NotFound { .. }) => Ok(None),
         live => live,
     }
 }
 
 /// Adds the namespaces to the objects of a set. An object of an unknown kind is left out.
-pub async fn place_set(
+pub async fn normalise_set(
     world: &World,
     set: &PrintedSet,
     settings: &ObjectSet,
@@ -68,23 +68,26 @@ pub async fn place_set(
     };
     for (index, object) in set.objects.iter().enumerate() {
         let Ok(ObjectId { kind, .. }) =
-            ObjectId::of(object).map_err(|why| placed.problems.push(why.to_string()))
+            ObjectId::from_object(object).map_err(|why| placed.problems.push(why.to_string()))
         else {
             continue;
         };
         let served = match placed.unserved.contains(&kind) {
             true => None,
-            false => match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
-                // The aggregated API server for this kind is unavailable.
-                Err(KubeError::Refused { .. }) => None,
-                served => served?,
-            },
+            false => {
+                match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().find_scope(&kind)).await
+                {
+                    // The aggregated API server for this kind is unavailable.
+                    Err(KubeError::Refused { .. }) => None,
+                    served => served?,
+                }
+            }
         };
         placed.unserved.extend(served.is_none().then(|| kind.clone()));
         let Some(scope) = served.or_else(|| defined.get(&kind).copied()) else { continue };
         placed.problems.extend(find_unquoted_value(object));
-        let object = place(object.clone(), scope, settings.namespace.as_deref());
-        let id = ObjectId::of(&object).expect("it had a kind and a name before");
+        let object = normalise_object(object.clone(), scope, settings.namespace.as_deref());
+        let id = ObjectId::from_object(&object).expect("it had a kind and a name before");
         let generated = set.generated.get(&index).into_iter().flatten();
         let mut wanted = WantedObject {
             // The API server moves values from `stringData` to `data`.
@@ -103,7 +106,7 @@ pub async fn place_set(
 }
 
 /// The object as it is applied: with its namespace, and without the fields that only an API server writes.
-fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
+fn normalise_object(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
     const OF_THE_SERVER: &[&str] =
         &["creationTimestamp", "managedFields", "resourceVersion", "uid", "generation", "selfLink"];
     if let Some(map) = object.as_object_mut() {
@@ -122,7 +125,7 @@ fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
     }
 
     if object["kind"] == "Secret" && object["apiVersion"] == "v1" {
-        encode(&mut object);
+        encode_string_data(&mut object);
     }
     annotate_empty_object(&mut object);
     object
@@ -130,7 +133,7 @@ fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
 
 /// Moves the `stringData` of a Secret to its `data`, as the API server does: only keys that were applied in
 /// `data` can be removed again.
-fn encode(secret: &mut Value) {
+fn encode_string_data(secret: &mut Value) {
     let Some(Value::Object(texts)) = secret.as_object_mut().and_then(|map| map.remove("stringData")) else {
         return;
     };
@@ -157,6 +160,6 @@ mod tests {
             "Secret a: stringData.pin is not a string: put its value in quotes"
         );
         assert_eq!(find_unquoted_value(&secret(Value::Null)), None);
-        assert_eq!(place(secret(Value::Null), Scope::Namespaced, None)["data"]["pin"], "");
+        assert_eq!(normalise_object(secret(Value::Null), Scope::Namespaced, None)["data"]["pin"], "");
     }
 }

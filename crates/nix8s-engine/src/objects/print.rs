@@ -15,7 +15,7 @@ use crate::world::World;
 
 /// How long the output of `nix8s objects` is reused, because a run that is working observes the cluster every
 /// few seconds.
-const FRESH: Duration = Duration::from_secs(60);
+const OUTPUT_MAX_AGE: Duration = Duration::from_secs(60);
 
 fn identify_chart(set: &PrintedSet) -> Option<(String, String)> {
     Some((set.name.clone(), set.chart.as_ref()?.digest.clone()))
@@ -28,7 +28,7 @@ pub async fn print_sets(world: &World, intact: &Outlines<'_>) -> Result<PrintedS
         intact.iter().map(|(name, outline)| ((*name).to_owned(), outline.input.clone())).collect();
     let earlier = world.objects().printed.clone();
     if !earlier.sets.is_empty()
-        && now.duration_since(earlier.at).unsigned_abs() < FRESH
+        && now.duration_since(earlier.at).unsigned_abs() < OUTPUT_MAX_AGE
         && earlier.skipped.is_subset(&known)
     {
         return Ok(earlier);

@@ -22,7 +22,7 @@ use serde_json::Value;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::state::layout::KUBECONFIG;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Prepares Helm's commands for a release.
@@ -87,7 +87,12 @@ impl Revisions {
 async fn list_secrets(world: &World, release: &ReleaseId, filter: &str) -> Result<Vec<Value>, KubeError> {
     let (kind, labels) =
         (ObjectKind::new("v1", "Secret"), format!("owner=helm,name={}{filter}", release.name));
-    world.kube(REQUEST, world.ports.kube.objects().list(&kind, Some(&release.namespace), &labels)).await
+    world
+        .call_api(
+            API_REQUEST_TIMEOUT,
+            world.ports.kube.objects().list(&kind, Some(&release.namespace), &labels),
+        )
+        .await
 }
 
 /// Reads one revision.
@@ -142,8 +147,8 @@ fn decode_secret(secret: &Value) -> Result<StoredRevision, KubeError> {
 /// Deletes Helm's history of a release, but none of the release's objects.
 pub async fn forget_release(world: &World, release: &ReleaseId) -> Result<(), KubeError> {
     for secret in list_secrets(world, release, "").await? {
-        if let (Ok(id), Some(uid)) = (ObjectId::of(&secret), secret["metadata"]["uid"].as_str()) {
-            world.kube(REQUEST, world.ports.kube.objects().delete(&id, uid)).await?;
+        if let (Ok(id), Some(uid)) = (ObjectId::from_object(&secret), secret["metadata"]["uid"].as_str()) {
+            world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().delete(&id, uid)).await?;
         }
     }
     Ok(())
@@ -177,6 +182,9 @@ impl StoredRevision {
         // The resourceVersion stays, so the write fails if Helm has changed the Secret meanwhile.
         self.secret["metadata"].as_object_mut().map(|metadata| metadata.remove("managedFields"));
         let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Helm };
-        world.kube(REQUEST, world.ports.kube.objects().apply(&self.secret, how)).await.map(drop)
+        world
+            .call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().apply(&self.secret, how))
+            .await
+            .map(drop)
     }
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use nix8s_core::digest;
 use nix8s_core::objects::ApplyMethod;
-use nix8s_core::objects::During;
+use nix8s_core::objects::ChartOperation;
 use nix8s_core::objects::Inventory;
 
 use super::chart::ChartSet;
 use super::intact::find_intact_charts;
-use super::place::bare_namespace;
+use super::place::as_bare_namespace;
 use super::place::collect_defined_kinds;
-use super::place::place_set;
+use super::place::normalise_set;
 use super::print::print_sets;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
@@ -22,7 +22,7 @@ use crate::world::World;
 
 /// Why the wanted objects are unknown.
 #[derive(Debug, thiserror::Error)]
-pub enum Unknown {
+pub enum RenderError {
     /// `nix8s objects` failed.
     #[error("nix8s objects: {0}")]
     Printed(String),
@@ -35,12 +35,12 @@ pub enum Unknown {
 pub async fn render_wanted_objects(
     world: &World,
     inventories: &BTreeMap<String, Inventory>,
-) -> Result<Wanted, Unknown> {
+) -> Result<Wanted, RenderError> {
     if world.cluster.objects.is_empty() {
         return Ok(Wanted::default());
     }
     let intact = find_intact_charts(world, inventories).await?;
-    let rendered = print_sets(world, &intact).await.map_err(Unknown::Printed)?;
+    let rendered = print_sets(world, &intact).await.map_err(RenderError::Printed)?;
     let prerequisites =
         rendered.sets.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
     let defined =
@@ -52,12 +52,12 @@ pub async fn render_wanted_objects(
         };
         let inventory = inventories.get(&set.name).unwrap_or(&none);
         // Another tool can take over a chart only if the chart has a Helm release.
-        let is_installed = inventory.during() == During::Upgrade
+        let is_installed = inventory.chart_operation() == ChartOperation::Upgrade
             && !((set.chart.is_some() || (settings.as_chart().is_some() && set.error.is_some()))
                 && inventory.awaits_adoption());
         if settings.hand_over {
             // No other set may prune an object that has moved to this set.
-            let objects = place_set(world, set, settings, defined).await?.objects;
+            let objects = normalise_set(world, set, settings, defined).await?.objects;
             handed_over
                 .extend(objects.iter().map(|wanted| (format_unversioned_name(&wanted.id), set.name.clone())));
         }
@@ -72,12 +72,12 @@ pub async fn render_wanted_objects(
                     None => chart.resolve().await?,
                 }
             }
-            None => place_set(world, set, settings, defined).await?,
+            None => normalise_set(world, set, settings, defined).await?,
         });
     }
     let owners = handed_over.into_iter().chain(assign_owners(&mut sets, inventories)).collect();
     for set in sets.iter_mut().filter(|set| set.release.is_none()) {
-        set.digest = digest::of(
+        set.digest = digest::short_sha256(
             set.objects.iter().map(|object| object.digest.as_str()).collect::<String>().as_bytes(),
         );
     }
@@ -109,10 +109,10 @@ fn assign_owners(
 ) -> BTreeMap<String, String> {
     let mut claims: BTreeMap<String, Vec<(Claim, usize, usize)>> = BTreeMap::new();
     for (index, set) in sets.iter().enumerate() {
-        let applied = inventories.get(&set.name).map(Inventory::by_key).unwrap_or_default();
+        let applied = inventories.get(&set.name).map(Inventory::index_by_key).unwrap_or_default();
         for (position, wanted) in set.objects.iter().enumerate() {
-            let is_shareable =
-                !wanted.is_in_release && (set.release.is_some() || bare_namespace(&wanted.object).is_some());
+            let is_shareable = !wanted.is_in_release
+                && (set.release.is_some() || as_bare_namespace(&wanted.object).is_some());
             let claim = match is_shareable {
                 // An adoption lists former objects, which the user may have moved since.
                 false if set.method == ApplyMethod::Adopt => Claim::AppliedFirst,
@@ -131,7 +131,7 @@ fn assign_owners(
             let (own, copy) = (&sets[owner].objects[first], &sets[other].objects[position]);
             let id = own.id.clone();
             if claim != Claim::Exclusive
-                || (own.digest == copy.digest && (owner == other || id.kind.is_definition()))
+                || (own.digest == copy.digest && (owner == other || id.kind.is_crd()))
             {
                 yielded.insert((other, position));
             } else if owner == other {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::Applied;
+use nix8s_core::objects::AppliedObject;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::SetSeen;
+use nix8s_core::objects::ObservedObjectSet;
 use nix8s_core::objects::list_defined_kinds;
 
 use super::compare::Comparison;
@@ -24,7 +24,7 @@ pub async fn compare_sets(
     world: &World,
     wanted: &Wanted,
     inventories: &BTreeMap<String, Inventory>,
-) -> Result<BTreeMap<String, SetSeen>, KubeError> {
+) -> Result<BTreeMap<String, ObservedObjectSet>, KubeError> {
     let (mut all, none) = (BTreeMap::new(), Inventory::default());
     let mut providers = BTreeMap::new();
     for set in &wanted.sets {
@@ -36,43 +36,44 @@ pub async fn compare_sets(
         );
     }
     for settings in &world.cluster.objects {
-        let Some(set) = wanted.set(&settings.name) else { continue };
+        let Some(set) = wanted.find_set(&settings.name) else { continue };
         let inventory = inventories.get(&set.name).unwrap_or(&none);
-        let comparison = Comparison { world, wanted, set, settings, inventory, applied: inventory.by_key() };
+        let comparison =
+            Comparison { world, wanted, set, settings, inventory, applied: inventory.index_by_key() };
         all.insert(set.name.clone(), compare_set(&comparison, &providers).await?);
     }
     // A set whose objects are unknown may contain an object that another set no longer has.
     if !wanted.sets.iter().all(WantedSet::is_complete) {
         return Ok(all);
     }
-    for (name, inventory) in inventories.iter().filter(|(name, _)| wanted.set(name).is_none()) {
+    for (name, inventory) in inventories.iter().filter(|(name, _)| wanted.find_set(name).is_none()) {
         let method = if inventory.handed_over { ApplyMethod::HandOver } else { ApplyMethod::Direct };
         all.insert(
             name.clone(),
-            SetSeen {
+            ObservedObjectSet {
                 prune: inventory.prune,
                 settled: inventory.settled,
                 after: inventory.after.clone(),
                 method,
-                ..SetSeen::default()
+                ..ObservedObjectSet::default()
             },
         );
     }
     for (set, seen) in all.iter_mut().filter(|(_, seen)| seen.method != ApplyMethod::HandOver) {
         let inventory = inventories.get(set).unwrap_or(&none);
         let deployed = wanted
-            .set(set)
+            .find_set(set)
             .and_then(|set| set.release.as_ref())
             .into_iter()
             .flat_map(|release| &release.deployed);
-        let applied = inventory.by_key();
+        let applied = inventory.index_by_key();
         let unrecorded = deployed.map(|object| &object.id).filter(|id| !applied.contains_key(&id.key()));
         seen.gone = inventory
             .objects
             .iter()
             .map(|applied| &applied.id)
             .chain(unrecorded)
-            .filter(|id| !wanted.has(id))
+            .filter(|id| !wanted.contains_object(id))
             .cloned()
             .collect();
         seen.kept = list_kept_objects(world, set, inventory, &seen.gone).await?;
@@ -83,11 +84,11 @@ pub async fn compare_sets(
 async fn compare_set(
     comparison: &Comparison<'_>,
     providers: &BTreeMap<ObjectKind, &String>,
-) -> Result<SetSeen, KubeError> {
+) -> Result<ObservedObjectSet, KubeError> {
     let Comparison { world, wanted, set, settings, inventory, .. } = comparison;
     let find_provider =
         |kind: &ObjectKind| providers.get(kind).copied().filter(|provider| **provider != set.name).cloned();
-    let mut seen = SetSeen {
+    let mut seen = ObservedObjectSet {
         digest: Some(set.digest.clone()),
         prune: settings.prune,
         settled: match set.method {
@@ -104,7 +105,7 @@ async fn compare_set(
         method: set.method.clone(),
         missing_kinds: set.unserved.iter().filter(|kind| !providers.contains_key(kind)).cloned().collect(),
         needs: set.unserved.iter().filter_map(find_provider).collect(),
-        ..SetSeen::default()
+        ..ObservedObjectSet::default()
     };
     if !seen.problems.is_empty() || set.release.as_ref().is_some_and(|release| release.is_intact) {
         return Ok(seen);
@@ -119,8 +120,8 @@ async fn compare_set(
         ));
     }
     let Some(release) = &set.release else { return Ok(seen) };
-    let objects = set.by_key();
-    let is_in_crds_directory = |id: &ObjectId| id.kind.is_definition() && !objects[&id.key()].is_in_release;
+    let objects = set.index_by_key();
+    let is_in_crds_directory = |id: &ObjectId| id.kind.is_crd() && !objects[&id.key()].is_in_release;
     if !set.method.is_direct()
         && seen
             .changes
@@ -131,7 +132,7 @@ async fn compare_set(
         seen.method = ApplyMethod::Foundation;
     } else if seen.needs.is_empty()
         && seen.missing_kinds.is_empty()
-        && (set.unserved.is_empty() || !seen.changes.iter().any(|change| change.object.kind.is_definition()))
+        && (set.unserved.is_empty() || !seen.changes.iter().any(|change| change.object.kind.is_crd()))
         && let Some(error) = &release.render_error
     {
         seen.problems = vec![error.clone()];
@@ -144,9 +145,9 @@ async fn compare_set(
 fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, inventory: &Inventory) -> bool {
     let versions: BTreeMap<_, _> =
         set.objects.iter().map(|wanted| (wanted.id.key(), &wanted.id.kind.api_version)).collect();
-    let is_current = |applied: &Applied| match versions.get(&applied.id.key()) {
+    let is_current = |applied: &AppliedObject| match versions.get(&applied.id.key()) {
         Some(version) => **version == applied.id.kind.api_version,
-        None => !wanted.has(&applied.id),
+        None => !wanted.contains_object(&applied.id),
     };
     inventory.prune == settings.prune
         && inventory.after == settings.after

@@ -6,14 +6,14 @@ use nix8s_core::event::What;
 use nix8s_core::history::MachineHistory;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Moment;
 use nix8s_core::model::Role;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::model::ScriptTrigger;
 use nix8s_core::observed::Observed;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::ObservedNode;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::observed::is_healthy_voter;
 
 use crate::world::World;
@@ -24,7 +24,7 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     if seen.history.initialized.is_none() && cluster_exists(world, seen) {
         changes.push(What::ClusterFound);
     }
-    match (seen.api.known(), seen.history.api_silent_since) {
+    match (seen.api.as_option(), seen.history.api_silent_since) {
         (None, None) if seen.history.initialized.is_some() => changes.push(What::ApiLost),
         (Some(_), Some(_)) => changes.push(What::ApiBack),
         (None, None | Some(_)) | (Some(_), None) => {}
@@ -33,9 +33,9 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     for (name, machine) in &seen.machines {
         let history = seen.history.machines.get(name).unwrap_or(&unknown);
         let marked = recognise_installation(world, name, machine, history, &mut changes);
-        let node = seen.api.known().and_then(|api| api.nodes.get(name));
+        let node = seen.api.as_option().and_then(|api| api.nodes.get(name));
         let is_back = history.is_powered_off && !seen.history.is_shut_down;
-        if is_back && machine.reach == Reach::Answered {
+        if is_back && machine.reach == SshReachability::Answered {
             changes.push(What::Sighted { machine: name.clone() });
         } else {
             detect_reachability_change(name, machine, history, &mut changes);
@@ -57,7 +57,7 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
         .history
         .hold
         .as_ref()
-        .zip(seen.wanted.known())
+        .zip(seen.wanted.as_option())
         .is_some_and(|(hold, configured)| hold.is_superseded_by(configured))
     {
         changes.push(What::HoldEnded);
@@ -75,7 +75,7 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
 /// Returns an event if the set of `after` and error hooks has changed. A hook applies only to events from the time when the hook
 /// was first recorded.
 fn detect_changed_hooks(world: &World, seen: &Observed) -> Option<What> {
-    let after = |moment: &Moment| matches!(moment, Moment::After(_) | Moment::OnError);
+    let after = |moment: &ScriptTrigger| matches!(moment, ScriptTrigger::After(_) | ScriptTrigger::OnError);
     let scripts = world.cluster.bootstrap.scripts.iter().filter(|script| after(&script.when));
     let names: BTreeSet<String> = scripts.map(|script| script.name.clone()).collect();
     (!names.iter().eq(seen.history.hooks.keys())).then_some(What::HooksKnown { names })
@@ -87,10 +87,10 @@ fn cluster_exists(world: &World, seen: &Observed) -> bool {
         // A datastore under an unmanaged system is removed with that system; it does not belong to this cluster.
         probe.is_some_and(|p| p.datastore && matches!(p.os, Os::NixOs { .. }))
     };
-    seen.api.known().is_some() || world.cluster.control_planes().any(datastore)
+    seen.api.as_option().is_some() || world.cluster.control_planes().any(datastore)
 }
 
-fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::Mark) -> bool {
+fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::IdentityMark) -> bool {
     mark.cluster == world.cluster.name.as_str() && mark.machine == name.as_str()
 }
 
@@ -99,7 +99,7 @@ fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::Ma
 fn recognise_installation(
     world: &World,
     name: &MachineName,
-    machine: &MachineSeen,
+    machine: &ObservedMachine,
     history: &MachineHistory,
     changes: &mut Vec<What>,
 ) -> bool {
@@ -129,7 +129,7 @@ fn recognise_installation(
 fn detect_join(
     machine: Option<&Machine>,
     name: &MachineName,
-    node: &NodeSeen,
+    node: &ObservedNode,
     history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {
@@ -143,35 +143,35 @@ fn detect_join(
 
 fn detect_reachability_change(
     name: &MachineName,
-    machine: &MachineSeen,
+    machine: &ObservedMachine,
     history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {
     match machine.reach {
-        Reach::Answered if history.silent_since.is_some() || history.power_attempt.is_some() => {
+        SshReachability::Answered if history.silent_since.is_some() || history.power_attempt.is_some() => {
             changes.push(What::Sighted { machine: name.clone() });
         }
         // Only machines that once answered count as silent; the others were not expected to answer yet.
-        Reach::Refused | Reach::Locked | Reach::TimedOut
+        SshReachability::Refused | SshReachability::Locked | SshReachability::TimedOut
             if history.silent_since.is_none() && history.provisioned.is_some() =>
         {
             changes.push(What::LostSight { machine: name.clone() });
         }
-        Reach::Answered
-        | Reach::Refused
-        | Reach::Locked
-        | Reach::TimedOut
-        | Reach::WrongKey { .. }
-        | Reach::UnknownKey { .. }
-        | Reach::Denied { .. }
-        | Reach::Unknown => {}
+        SshReachability::Answered
+        | SshReachability::Refused
+        | SshReachability::Locked
+        | SshReachability::TimedOut
+        | SshReachability::WrongKey { .. }
+        | SshReachability::UnknownKey { .. }
+        | SshReachability::Denied { .. }
+        | SshReachability::Unknown => {}
     }
 }
 
 fn detect_readiness_change(
     name: &MachineName,
     seen: &Observed,
-    node: &NodeSeen,
+    node: &ObservedNode,
     history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {

@@ -25,8 +25,8 @@ use futures_util::future::join;
 use futures_util::future::join3;
 use futures_util::stream;
 use jiff::Timestamp;
+use nix8s_core::backup::BackupTimes;
 use nix8s_core::backup::LastBackup;
-use nix8s_core::backup::Times;
 use nix8s_core::created::Created;
 use nix8s_core::created::VmState;
 use nix8s_core::event::What;
@@ -35,11 +35,11 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::Version;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::KubeconfigSeen;
-use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedMachine;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::lima;
@@ -56,17 +56,17 @@ use crate::state::journal::Journal;
 use crate::state::last_observation::LastObservation;
 use crate::state::layout;
 use crate::user_secrets;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
+use systems::EvaluationFailure;
+use systems::ObserveOptions;
 use systems::Systems;
-use systems::Unevaluated;
-use systems::Watching;
 use systems::classify_machines;
 use systems::find_wanted_systems;
 use systems::warn_about_other_release;
 
 /// How long machines may be silent before nix8s reports them.
-const PATIENCE: Duration = Duration::from_secs(2);
+const SILENCE_REPORT_DELAY: Duration = Duration::from_secs(2);
 
 /// Observes everything, imports the decisions of other computers, and records what changed. Returns the facts with the
 /// updated history.
@@ -83,17 +83,17 @@ pub async fn observe(
         (sharing.direction(), world.cluster.name.clone(), Mutex::new(&mut *hear));
     let report = |activity| {
         let progress = Progress::Observing { cluster: cluster.clone(), activity };
-        shared.lock().unwrap_or_else(PoisonError::into_inner).hear(&progress);
+        shared.lock().unwrap_or_else(PoisonError::into_inner).on_progress(&progress);
     };
-    let watching = Watching { direction, report: &report };
+    let watching = ObserveOptions { direction, report: &report };
     let (mut seen, mut warnings) = inspect_and_report(world, journal.history(), watching).await;
     if sharing.exchange_after_probes(world, journal, &seen.machines).await? {
         // The history decides which machines and objects are observed.
         (seen, warnings) = inspect_and_report(world, journal.history(), watching).await;
     }
-    world.know_members(seen.api.known());
+    world.update_membership(seen.api.as_option());
     for text in warnings {
-        hear.hear(&Progress::Warning { text });
+        hear.on_progress(&Progress::Warning { text });
     }
     let changes: Vec<What> = changes::detect_changes(world, &seen);
     if let Some(hold) = seen.history.hold.as_ref().filter(|_| changes.contains(&What::HoldEnded)) {
@@ -101,7 +101,7 @@ pub async fn observe(
             "the configuration has changed, so the hold at run {} ends: all machines get the configured systems, including the changes that were rolled back",
             hold.run
         );
-        hear.hear(&Progress::Warning { text });
+        hear.on_progress(&Progress::Warning { text });
     }
     if !changes.is_empty() {
         journal.record(changes)?;
@@ -113,7 +113,7 @@ pub async fn observe(
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
 pub async fn inspect_cluster(world: &World, history: &History) -> (Observed, Vec<String>) {
-    let (mut seen, warnings) = inspect_and_report(world, history, Watching::QUIETLY).await;
+    let (mut seen, warnings) = inspect_and_report(world, history, ObserveOptions::QUIETLY).await;
     seen.apply_hold();
     (seen, warnings)
 }
@@ -121,11 +121,11 @@ pub async fn inspect_cluster(world: &World, history: &History) -> (Observed, Vec
 async fn inspect_and_report(
     world: &World,
     history: &History,
-    watching: Watching<'_>,
+    watching: ObserveOptions<'_>,
 ) -> (Observed, Vec<String>) {
     let at = world.ports.clock.now();
     let cluster = &world.cluster;
-    if is_left_alone(cluster, history) {
+    if are_all_machines_skipped(cluster, history) {
         return (build_empty_observation(world, history, at), Vec::new());
     }
     if world.approval.destroy {
@@ -166,12 +166,12 @@ async fn inspect_and_report(
     if let (Known::Known(api), Known::Known(objects)) = (&mut api, warn_if_unknown(objects, &mut warnings)) {
         api.objects = objects;
     }
-    let outside = Outside { at, machines, api, kubeconfig };
+    let outside = RemoteFacts { at, machines, api, kubeconfig };
     let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
     let secret_files = user_secrets::digest_files(world).await;
     (
         Observed {
-            backup: Times::of(last_backup(world).as_ref(), at),
+            backup: BackupTimes::from_record(read_last_backup(world).as_ref(), at),
             created,
             secret_files,
             build_platforms,
@@ -182,17 +182,19 @@ async fn inspect_and_report(
 }
 
 /// Observes without Nix and Helm, so that a task also works without the internet, and with a configuration that does not evaluate.
-async fn inspect_for_task(world: &World, history: &History, watching: Watching<'_>) -> Observed {
+async fn inspect_for_task(world: &World, history: &History, watching: ObserveOptions<'_>) -> Observed {
     let at = world.ports.clock.now();
     let kubeconfig =
         run_and_parse(world, secrets::check_kubeconfig(&world.cluster.name), secrets::parse_kubeconfig_check);
     let (machines, mut api, kubeconfig) =
         join3(probe_machines(world, history, watching), inspect_api(world), kubeconfig).await;
     if let Known::Known(api) = &mut api {
-        label_servers(api, &machines);
+        mark_control_planes(api, &machines);
     }
-    let (kubeconfig, backup) =
-        (kubeconfig.map_or(Known::Unknown, Known::Known), Times::of(last_backup(world).as_ref(), at));
+    let (kubeconfig, backup) = (
+        kubeconfig.map_or(Known::Unknown, Known::Known),
+        BackupTimes::from_record(read_last_backup(world).as_ref(), at),
+    );
     Observed {
         machines,
         api,
@@ -225,64 +227,65 @@ pub async fn recall_last_observation(
     observation: LastObservation,
 ) -> (Observed, Vec<String>) {
     let LastObservation { at, mut machines, api, kubeconfig, .. } = observation;
-    if is_left_alone(&world.cluster, history) {
+    if are_all_machines_skipped(&world.cluster, history) {
         return (build_empty_observation(world, history, at), Vec::new());
     }
-    let known = observed_machines(&world.cluster, history);
+    let known = list_observed_machines(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
     let secrets =
         run_and_parse(world, secrets::list_secrets(&world.cluster.name), secrets::parse_existing_secrets);
     // No machine is contacted, so no machine is asked for the record of its evaluation.
     let mut states = classify_machines(world, history, &machines);
     Arc::make_mut(&mut states).retain(|_, state| state.running().is_none());
-    let systems = find_wanted_systems(world, &api, watch::channel(Some(states)).1, Watching::QUIETLY);
+    let systems = find_wanted_systems(world, &api, watch::channel(Some(states)).1, ObserveOptions::QUIETLY);
     let (systems, secrets, build_platforms) =
         join3(systems, secrets, build_platforms::inspect_build_platforms(world)).await;
     let mut warnings = Vec::new();
-    let outside = Outside { at, machines, api, kubeconfig };
+    let outside = RemoteFacts { at, machines, api, kubeconfig };
     let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
     let secret_files = user_secrets::digest_files(world).await;
-    let backup = Times::of(last_backup(world).as_ref(), world.ports.clock.now());
+    let backup = BackupTimes::from_record(read_last_backup(world).as_ref(), world.ports.clock.now());
     let mut seen = Observed { backup, created: read_created(world), secret_files, build_platforms, ..seen };
     seen.history
         .hold
-        .take_if(|hold| seen.wanted.known().is_some_and(|configured| hold.is_superseded_by(configured)));
+        .take_if(|hold| seen.wanted.as_option().is_some_and(|configured| hold.is_superseded_by(configured)));
     seen.apply_hold();
     (seen, warnings)
 }
 
 /// The record of the newest backup. An unreadable record counts as no backup: making another one does no harm.
-pub fn last_backup(world: &World) -> Option<LastBackup> {
+pub fn read_last_backup(world: &World) -> Option<LastBackup> {
     serde_json::from_slice(&world.ports.store.read(layout::BACKUP).ok()??).ok()
 }
 
 /// Facts from outside this computer.
-struct Outside {
+struct RemoteFacts {
     at: Timestamp,
-    machines: BTreeMap<MachineName, MachineSeen>,
-    api: Known<ApiSeen>,
+    machines: BTreeMap<MachineName, ObservedMachine>,
+    api: Known<ObservedApi>,
     kubeconfig: Known<KubeconfigSeen>,
 }
 
 fn combine_observations(
-    outside: Outside,
-    (wanted_version, wanted): (Version, Result<Systems, Unevaluated>),
+    outside: RemoteFacts,
+    (wanted_version, wanted): (Version, Result<Systems, EvaluationFailure>),
     secrets: Result<BTreeSet<Secret>, String>,
     history: &History,
     warnings: &mut Vec<String>,
 ) -> Observed {
-    let Outside { at, machines, mut api, kubeconfig } = outside;
+    let RemoteFacts { at, machines, mut api, kubeconfig } = outside;
     if let Known::Known(api) = &mut api {
-        label_servers(api, &machines);
+        mark_control_planes(api, &machines);
     }
     let (wanted, no_systems) = match wanted {
-        Err(Unevaluated { error, lasts: true }) => (Known::Unknown, Some(error)),
+        Err(EvaluationFailure { error, lasts: true }) => (Known::Unknown, Some(error)),
         wanted => (warn_if_unknown(wanted.map_err(|why| why.to_string()), warnings), None),
     };
-    warnings.extend(wanted.known().and_then(|systems| warn_about_other_release(&wanted_version, systems)));
+    warnings
+        .extend(wanted.as_option().and_then(|systems| warn_about_other_release(&wanted_version, systems)));
     let secrets = warn_if_unknown(secrets, warnings);
     let history = history.clone();
-    let (backup, created) = (Times::default(), Created::default());
+    let (backup, created) = (BackupTimes::default(), Created::default());
     Observed {
         at,
         machines,
@@ -302,15 +305,15 @@ fn combine_observations(
 
 /// Marks the Nodes of machines with a datastore as control planes. A kubelet registers its Node some seconds before k3s or kubeadm
 /// adds the control-plane label.
-fn label_servers(api: &mut ApiSeen, machines: &BTreeMap<MachineName, MachineSeen>) {
+fn mark_control_planes(api: &mut ObservedApi, machines: &BTreeMap<MachineName, ObservedMachine>) {
     for (name, node) in &mut api.nodes {
         let probe = machines.get(name).and_then(|machine| machine.probe.as_ref());
         node.control_plane |= probe.is_some_and(|probe| probe.datastore);
     }
 }
 
-fn is_left_alone(cluster: &Cluster, history: &History) -> bool {
-    !cluster.machines.is_empty() && observed_machines(cluster, history).is_empty()
+fn are_all_machines_skipped(cluster: &Cluster, history: &History) -> bool {
+    !cluster.machines.is_empty() && list_observed_machines(cluster, history).is_empty()
 }
 
 /// Builds an observation in which everything is unknown, as for a cluster whose machines are all skipped.
@@ -327,13 +330,13 @@ fn build_empty_observation(world: &World, history: &History, at: Timestamp) -> O
         secrets: Known::Unknown,
         kubeconfig: Known::Unknown,
         created: Created::default(),
-        backup: Times::default(),
+        backup: BackupTimes::default(),
         history: history.clone(),
     }
 }
 
 /// Every machine that is observed: configured and not `skip`ped, or once provisioned or joined and not forgotten.
-pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
+pub fn list_observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
     let machines = &cluster.machines;
     let known = history.machines.iter().filter(|(name, history)| {
         !machines.contains_key(*name)
@@ -345,22 +348,23 @@ pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTre
 }
 
 /// Probes only the machines, without reporting progress.
-pub async fn inspect_machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
-    probe_machines(world, history, Watching::QUIETLY).await
+pub async fn inspect_machines(world: &World, history: &History) -> BTreeMap<MachineName, ObservedMachine> {
+    probe_machines(world, history, ObserveOptions::QUIETLY).await
 }
 
 /// Probes all machines. A machine that is switched off takes ten seconds to time out, so silent machines are reported early.
 async fn probe_machines(
     world: &World,
     history: &History,
-    watching: Watching<'_>,
-) -> BTreeMap<MachineName, MachineSeen> {
-    let names = observed_machines(&world.cluster, history);
+    watching: ObserveOptions<'_>,
+) -> BTreeMap<MachineName, ObservedMachine> {
+    let names = list_observed_machines(&world.cluster, history);
     let at_once = world.cluster.concurrency().observe.max(1);
     let mut probes = stream::iter(names.iter().copied())
         .map(|name| async move { (name.clone(), machine::inspect_machine(world, name).await) })
         .buffer_unordered(at_once);
-    let (mut seen, mut patience, mut is_patient) = (BTreeMap::new(), pin!(world.sleep(PATIENCE)), true);
+    let (mut seen, mut patience, mut is_patient) =
+        (BTreeMap::new(), pin!(world.sleep(SILENCE_REPORT_DELAY)), true);
     loop {
         tokio::select! {
             biased;
@@ -381,12 +385,12 @@ async fn probe_machines(
     }
 }
 
-async fn inspect_api(world: &World) -> Known<ApiSeen> {
+async fn inspect_api(world: &World) -> Known<ObservedApi> {
     let observation = async {
-        let mut probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
-        if probed.is_err() && world.is_forwarded() {
+        let mut probed = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.inspect()).await;
+        if probed.is_err() && world.is_api_forwarded() {
             // The first request has opened the port forwarding.
-            probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
+            probed = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.inspect()).await;
         }
         let mut api = probed?;
         platform::inspect_platform(world, &mut api).await?;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use nix8s_core::history::History;
-use nix8s_core::objects::SetSeen;
-use nix8s_core::observed::ApiSeen;
+use nix8s_core::objects::ObservedObjectSet;
 use nix8s_core::observed::Known;
+use nix8s_core::observed::ObservedApi;
 
 use crate::objects::compare_sets;
 use crate::objects::read_inventories;
@@ -17,15 +17,15 @@ use crate::world::World;
 pub async fn inspect_object_sets(
     world: &World,
     history: &History,
-    api: &Known<ApiSeen>,
-) -> Result<BTreeMap<String, SetSeen>, String> {
-    if api.known().is_none() || (world.cluster.objects.is_empty() && history.objects.is_empty()) {
+    api: &Known<ObservedApi>,
+) -> Result<BTreeMap<String, ObservedObjectSet>, String> {
+    if api.as_option().is_none() || (world.cluster.objects.is_empty() && history.objects.is_empty()) {
         return Ok(BTreeMap::new());
     }
     let explain = |error| format!("comparing objects of the cluster: {error}");
     let inventories = read_inventories(world).await.map_err(explain)?;
     let wanted = render_wanted_objects(world, &inventories).await.map_err(|error| error.to_string())?;
     let compared = compare_sets(world, &wanted, &inventories).await.map_err(explain);
-    world.know_objects(Arc::new(wanted));
+    world.set_objects(Arc::new(wanted));
     compared
 }

@@ -12,9 +12,9 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Probe;
 use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure_plan::Present;
 use nix8s_core::procedure_plan::Refusal;
 use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::SurveyedMachine;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::authority;
@@ -66,7 +66,7 @@ pub(crate) async fn survey_machines(world: &World, is_asked: impl Fn(&Machine) -
     for group in machines.chunks(MACHINES_AT_ONCE) {
         let probes = join_all(group.iter().map(|machine| probe_machine(world, machine))).await;
         for (machine, probe) in group.iter().zip(probes) {
-            match probe.map(|probe| Present::new(Arc::clone(machine), probe)) {
+            match probe.map(|probe| SurveyedMachine::new(Arc::clone(machine), probe)) {
                 Ok(present) if machine.role == Role::ControlPlane => survey.control_planes.push(present),
                 Ok(present) => survey.workers.push(present),
                 Err(cause) => drop(survey.unavailable.insert(machine.name.clone(), cause)),
@@ -103,7 +103,7 @@ pub(crate) async fn add_log_ends(world: &World, survey: &mut Survey) -> Result<(
 pub(crate) async fn read_trust(world: &World, machine: &Machine) -> Result<Trust, String> {
     let certificates =
         read_stdout(world, &authority::print_trusted(machine, world.cluster.distribution)).await?;
-    Trust::of(&certificates).ok_or_else(|| "its CA certificate cannot be read".to_owned())
+    Trust::from_pem(&certificates).ok_or_else(|| "its CA certificate cannot be read".to_owned())
 }
 
 /// Adds the CAs that machines trust, and the CAs that are staged on control planes.
@@ -133,7 +133,7 @@ pub(crate) async fn has_saved_token(world: &World, machine: &Machine, token: &Re
 }
 
 /// The output of kubectl on the first control plane whose API server answers.
-pub(crate) async fn ask_api(
+pub(crate) async fn run_kubectl_query(
     world: &World,
     survey: &Survey,
     command: impl Fn(&Machine) -> Command,
@@ -148,7 +148,8 @@ pub(crate) async fn ask_api(
 
 /// The Nodes, and whether each Node is paused; `None` if no API server answers.
 pub(crate) async fn list_nodes(world: &World, survey: &Survey) -> Option<BTreeMap<MachineName, bool>> {
-    let stdout = ask_api(world, survey, |via| kubectl::list_nodes(via, world.cluster.distribution)).await?;
+    let stdout =
+        run_kubectl_query(world, survey, |via| kubectl::list_nodes(via, world.cluster.distribution)).await?;
     Some(kubectl::parse_nodes(&stdout))
 }
 
@@ -158,7 +159,7 @@ pub async fn list_creation_times(
     survey: &Survey,
     selection: &[&str],
 ) -> Option<Vec<(Timestamp, String)>> {
-    let stdout = ask_api(world, survey, |via| {
+    let stdout = run_kubectl_query(world, survey, |via| {
         kubectl::list_creation_times(via, world.cluster.distribution, selection)
     })
     .await?;

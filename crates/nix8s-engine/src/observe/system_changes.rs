@@ -50,7 +50,7 @@ async fn describe_change(
     reboots: bool,
 ) -> Option<SystemChange> {
     let running = seen.machines.get(name)?.probe.as_ref()?.running.as_ref()?;
-    let wanted = seen.wanted.known()?.get(name).filter(|wanted| wanted.path != running.path)?;
+    let wanted = seen.wanted.as_option()?.get(name).filter(|wanted| wanted.path != running.path)?;
     let evaluation = find_evaluation(state, name, &wanted.path)?;
     let new = evaluation.contents.as_ref()?;
     let listed = world

@@ -8,15 +8,15 @@ use std::time::Duration;
 use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::observed::System;
 use nix8s_core::reconcile::choose_next_version;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Evaluates;
+use nix8s_core::tool::nix::SystemEvaluation;
 use tokio::sync::watch;
 
 use crate::port::ExecError;
@@ -39,7 +39,7 @@ pub type Systems = BTreeMap<MachineName, System>;
 /// Why the wanted systems could not be evaluated.
 #[derive(Debug, thiserror::Error)]
 #[error("the systems could not be evaluated: {error}")]
-pub struct Unevaluated {
+pub struct EvaluationFailure {
     /// Nix's message.
     pub error: String,
     /// Whether the error persists until the configuration is changed.
@@ -48,14 +48,14 @@ pub struct Unevaluated {
 
 /// The options of an observation.
 #[derive(Clone, Copy)]
-pub struct Watching<'a> {
+pub struct ObserveOptions<'a> {
     /// Whether the observation may write bookkeeping to the machines.
     pub direction: Direction,
     /// Receives the current activity of a slow observation.
     pub report: &'a (dyn Fn(Activity) + Sync),
 }
 
-impl Watching<'_> {
+impl ObserveOptions<'_> {
     /// Writes nothing and reports nothing.
     pub const QUIETLY: Self = Self { direction: Direction::Import, report: &|_| {} };
 }
@@ -64,9 +64,9 @@ impl Watching<'_> {
 pub fn classify_machines(
     world: &World,
     history: &History,
-    seen: &BTreeMap<MachineName, MachineSeen>,
+    seen: &BTreeMap<MachineName, ObservedMachine>,
 ) -> MachineStates {
-    let classify = |name: &MachineName, seen: &MachineSeen| {
+    let classify = |name: &MachineName, seen: &ObservedMachine| {
         let machine = world.cluster.machines.get(name)?;
         if let Some(probe) = seen.probe.as_ref().filter(|_| is_installed(world, name, seen)) {
             let (path, installation) =
@@ -77,7 +77,8 @@ pub fn classify_machines(
                 installation,
             }));
         }
-        let is_silent = matches!(seen.reach, Reach::Refused | Reach::TimedOut) || machine.ssh.host.is_none();
+        let is_silent = matches!(seen.reach, SshReachability::Refused | SshReachability::TimedOut)
+            || machine.ssh.host.is_none();
         let is_known = history
             .machines
             .get(name)
@@ -92,25 +93,27 @@ pub fn classify_machines(
 /// several versions, the package of the last version is checked, so that a missing package is not found halfway.
 pub async fn find_wanted_systems(
     world: &World,
-    api: &Known<ApiSeen>,
+    api: &Known<ObservedApi>,
     machines: watch::Receiver<Option<MachineStates>>,
-    watching: Watching<'_>,
-) -> (Version, Result<Systems, Unevaluated>) {
+    watching: ObserveOptions<'_>,
+) -> (Version, Result<Systems, EvaluationFailure>) {
     let (version, end) = (choose_next_version(&world.cluster, api), &world.cluster.version);
     if version.minor < end.minor
-        && let Some(sample) = Evaluates::of_one_member(&world.flake, &world.cluster, end)
+        && let Some(sample) = SystemEvaluation::for_one_member(&world.flake, &world.cluster, end)
     {
         // The sample is needed even if its machine is silent.
         let (_, unknown) = watch::channel(Some(MachineStates::default()));
-        let checked = request_systems(world, &sample, &sample.of(&sample.machines), unknown, watching).await;
-        if let Err(why @ Unevaluated { lasts: true, .. }) = checked {
+        let checked =
+            request_systems(world, &sample, &sample.evaluate_machines(&sample.machines), unknown, watching)
+                .await;
+        if let Err(why @ EvaluationFailure { lasts: true, .. }) = checked {
             return (version, Err(why));
         }
     }
-    let all = Evaluates::of_cluster(&world.flake, &world.cluster, &version);
-    let stdout = request_systems(world, &all, &all.of_all(), machines, watching).await;
+    let all = SystemEvaluation::for_cluster(&world.flake, &world.cluster, &version);
+    let stdout = request_systems(world, &all, &all.evaluate_all(), machines, watching).await;
     let systems = stdout.and_then(|stdout| {
-        nix::parse_systems(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
+        nix::parse_systems(&stdout).map_err(|why| EvaluationFailure { error: why.to_string(), lasts: false })
     });
     let machines = systems.as_ref().map_or(0, |systems| all.machines.len().saturating_sub(systems.len()));
     if machines > 0 {
@@ -133,11 +136,11 @@ pub fn warn_about_other_release(configured: &Version, systems: &Systems) -> Opti
 /// Returns the output of an evaluation, or explains its failure.
 async fn request_systems(
     world: &World,
-    what: &Evaluates,
+    what: &SystemEvaluation,
     command: &Command,
     machines: watch::Receiver<Option<MachineStates>>,
-    watching: Watching<'_>,
-) -> Result<String, Unevaluated> {
+    watching: ObserveOptions<'_>,
+) -> Result<String, EvaluationFailure> {
     let began = OnceLock::new();
     let report = |done, total| {
         let now = world.ports.clock.now();
@@ -160,7 +163,7 @@ async fn request_systems(
         answer = world.ports.exec.evaluate_systems(&request) => answer,
         () = world.sleep(timeout) => Err(ExecError::TimedOut),
     };
-    let mut output = answer.map_err(|error| Unevaluated { error: error.to_string(), lasts: false })?;
+    let mut output = answer.map_err(|error| EvaluationFailure { error: error.to_string(), lasts: false })?;
     if output.status == 0 {
         return Ok(output.stdout);
     }
@@ -172,14 +175,14 @@ async fn request_systems(
             what.version,
             nix::extract_error(&output.stderr)
         );
-        return Err(Unevaluated { error, lasts: true });
+        return Err(EvaluationFailure { error, lasts: true });
     }
     Err(match nix::explain_download_failure(&output.stderr) {
-        Some(failure) => Unevaluated { error: failure.to_string(), lasts: failure.is_misconfigured },
-        None => Unevaluated {
+        Some(failure) => EvaluationFailure { error: failure.to_string(), lasts: failure.is_misconfigured },
+        None => EvaluationFailure {
             error: nix::find_evaluation_error(&output.stderr)
                 .unwrap_or_else(|| nix::extract_error(&output.stderr)),
-            lasts: nix::is_refused(&output.stderr),
+            lasts: nix::is_permanent_evaluation_error(&output.stderr),
         },
     })
 }

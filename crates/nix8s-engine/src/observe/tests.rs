@@ -10,7 +10,7 @@ use nix8s_core::observed::Known;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::observed::System;
 
 use super::observe;
@@ -28,18 +28,18 @@ async fn planned_with(
     let world = fakes.world(cluster);
     let mut journal = Journal::open(fakes.store.clone(), world.ports.clock.clone(), "r".to_owned()).unwrap();
     journal.record(before.iter().cloned()).unwrap();
-    let mut heard = Heard::default();
+    let mut heard = RecordingObserver::default();
     let mut sharing =
         crate::sharing::Sharing::open(&world, &journal, crate::sharing::Direction::Import).unwrap();
     let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut heard).await.unwrap();
     let events =
-        fakes.store.events().unwrap().into_iter().map(|event| event.what).skip(before.len()).collect();
+        fakes.store.read_events().unwrap().into_iter().map(|event| event.what).skip(before.len()).collect();
     (seen, events, heard.0)
 }
 
 fn answers(fakes: &Fakes, machine: &str, probe: &Probe) {
     let line = format!("{machine}: nix8s on-node probe");
-    fakes.exec.on(&line, [says(serde_json::to_string(probe).unwrap())]);
+    fakes.exec.on(&line, [succeed_with(serde_json::to_string(probe).unwrap())]);
 }
 
 fn silent(fakes: &Fakes) {
@@ -58,16 +58,16 @@ fn joined(uid: &str) -> What {
 async fn facts_that_could_not_be_determined_are_unknown_and_reported() {
     let fakes = Fakes::new();
     silent(&fakes);
-    fakes.exec.on("nix eval", [fails(1, "error: attribute 'x' missing")]);
+    fakes.exec.on("nix eval", [fail_with(1, "error: attribute 'x' missing")]);
     fakes.exec.on("secrets check", [Reply::Hangs]);
-    fakes.exec.on("kubeconfig", [says("rubbish")]);
+    fakes.exec.on("kubeconfig", [succeed_with("rubbish")]);
     *fakes.api.is_away.lock().unwrap() = true;
     let (seen, events, heard) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(seen.api, Known::Unknown);
     assert_eq!(seen.wanted, Known::Unknown);
     assert_eq!(seen.secrets, Known::Unknown);
     assert_eq!(seen.kubeconfig, Known::Unknown);
-    assert_eq!(seen.machines[&name("w1")].reach, Reach::TimedOut);
+    assert_eq!(seen.machines[&name("w1")].reach, SshReachability::TimedOut);
     assert_eq!(events, []);
     assert!(heard.iter().any(|line| line.contains("attribute 'x' missing")), "{heard:?}");
     // Without an API server, a kubeconfig that cannot be checked is no news.
@@ -98,9 +98,9 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_cannot_be_understood_is_no_answer() {
     let fakes = Fakes::new();
-    fakes.exec.on("on-node probe", [says("{}")]);
+    fakes.exec.on("on-node probe", [succeed_with("{}")]);
     let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
-    assert_eq!(seen.machines[&name("cp1")].reach, Reach::Unknown);
+    assert_eq!(seen.machines[&name("cp1")].reach, SshReachability::Unknown);
     assert_eq!(seen.machines[&name("cp1")].probe, None);
 }
 
@@ -114,7 +114,7 @@ async fn skipped_machines_are_not_observed_unless_they_are_removed() {
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         std::sync::Arc::make_mut(cluster.machines.get_mut(&name("w1")).unwrap()).skip = true;
         planned_with(&fakes, cluster, &before).await;
-        assert_eq!(fakes.exec.ran("w1: nix8s on-node probe").len(), observations);
+        assert_eq!(fakes.exec.list_commands_with("w1: nix8s on-node probe").len(), observations);
     }
 }
 
@@ -127,7 +127,7 @@ async fn a_machine_that_left_the_configuration_is_observed_at_its_last_address()
     let former = std::collections::BTreeMap::new();
     crate::state::export::Exporter::default().export(&*fakes.store, &before, &former, &seen).unwrap();
     let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
-    assert_eq!(seen.machines[&name("w1")].reach, Reach::Answered);
+    assert_eq!(seen.machines[&name("w1")].reach, SshReachability::Answered);
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,7 +170,7 @@ async fn a_node_counts_as_joined_only_if_its_machine_has_our_mark() {
     ];
     for (case, before, probe, expected) in cases {
         let fakes = Fakes::new();
-        fakes.api.set("w1", node("u1"));
+        fakes.api.set_node("w1", node("u1"));
         if let Some(probe) = probe {
             answers(&fakes, "w1", &probe);
         }
@@ -186,9 +186,9 @@ async fn a_server_whose_node_has_no_label_yet_is_a_control_plane() {
     let fakes = Fakes::new();
     let server = Probe { kubelet: true, datastore: true, ..probe("cp1") };
     answers(&fakes, "cp1", &server);
-    fakes.api.set("cp1", node("u1"));
+    fakes.api.set_node("cp1", node("u1"));
     let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
-    assert!(seen.api.known().unwrap().nodes[&name("cp1")].control_plane);
+    assert!(seen.api.as_option().unwrap().nodes[&name("cp1")].control_plane);
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,7 +212,7 @@ async fn changes_of_reachability_and_readiness_are_each_recorded_once() {
     let (w1, base) = (|| name("w1"), vec![What::ClusterFound, recognised("i1", "uuid-w1"), joined("u1")]);
     let mut away = node("u1");
     away.ready = false;
-    fakes.api.set("w1", away);
+    fakes.api.set_node("w1", away);
     silent(&fakes);
     let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
     assert_eq!(events, [What::LostSight { machine: w1() }, What::NotReady { machine: w1() }]);
@@ -221,7 +221,7 @@ async fn changes_of_reachability_and_readiness_are_each_recorded_once() {
     let back = Fakes { exec: std::sync::Arc::default(), ..fakes };
     answers(&back, "w1", &probe("w1"));
     silent(&back);
-    back.api.set("w1", node("u1"));
+    back.api.set_node("w1", node("u1"));
     let (seen, events, _) = planned_with(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[5..], [What::Sighted { machine: w1() }, What::Ready { machine: w1() }]);
     assert_eq!(seen.history.machines[&w1()].silent_since, None, "what is returned includes the changes");
@@ -240,7 +240,7 @@ async fn a_restart_is_over_when_the_machine_itself_shows_it() {
         What::Done { effect: restart, took_ms: 0, note: None },
     ];
     // The API server is back and still reports the node as Ready; the machine does not answer.
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     silent(&fakes);
     let (seen, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
     assert_eq!(events, [What::ApiBack, What::LostSight { machine: name("w1") }]);
@@ -268,7 +268,7 @@ async fn a_tombstone_ends_when_its_member_leaves_the_configuration() {
 #[tokio::test(start_paused = true)]
 async fn the_last_observation_is_recalled_without_contacting_anything() {
     let fakes = Fakes::new();
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     answers(&fakes, "w1", &probe("w1"));
     silent(&fakes);
     let cluster = cluster(Distribution::K3s, &["w1"]);
@@ -281,6 +281,6 @@ async fn the_last_observation_is_recalled_without_contacting_anything() {
     let (last, begun) = crate::state::last_observation::read(&*away.store).unwrap().unwrap();
     let (recalled, _) = super::recall_last_observation(&world, &seen.history, last).await;
     assert_eq!((&recalled.machines, &recalled.api, begun), (&seen.machines, &seen.api, 0));
-    assert_eq!(away.exec.ran("on-node probe"), [""; 0]);
-    assert_eq!(away.exec.ran("kubeconfig"), [""; 0]);
+    assert_eq!(away.exec.list_commands_with("on-node probe"), [""; 0]);
+    assert_eq!(away.exec.list_commands_with("kubeconfig"), [""; 0]);
 }

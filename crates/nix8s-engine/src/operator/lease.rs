@@ -17,17 +17,17 @@ use tokio::time::Instant;
 use tokio::time::sleep;
 
 use super::resources::Resources;
-use super::resources::in_time;
+use super::resources::with_timeout;
 
 /// How long a Lease lasts after its last renewal.
-const DURATION: Duration = Duration::from_secs(20);
+const LEASE_DURATION: Duration = Duration::from_secs(20);
 
 /// How often the leader renews the Lease, and how often other instances check it. The leader has three attempts before the Lease
 /// expires.
-const PERIOD: Duration = Duration::from_secs(5);
+const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long before the Lease expires a leader stops if it cannot renew the Lease.
-const MARGIN: Duration = Duration::from_secs(2);
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
 /// The result of a request to renew a Lease.
 enum Renewal {
@@ -40,7 +40,7 @@ enum Renewal {
 /// Times a request out when the next renewal is due.
 async fn limit_to_period<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
-    tokio::time::timeout(PERIOD, request).await.unwrap_or_else(|_| Err(silent()))
+    tokio::time::timeout(RENEW_INTERVAL, request).await.unwrap_or_else(|_| Err(silent()))
 }
 
 /// A Lease that instances compete for.
@@ -62,11 +62,11 @@ impl Election {
     }
 
     /// Waits until this instance is the leader. Meanwhile `tell` receives messages about the current leader and about errors.
-    pub async fn win(&self, mut tell: impl FnMut(&str)) -> Leadership {
+    pub async fn wait_for_leadership(&self, mut tell: impl FnMut(&str)) -> Leadership {
         let mut seen: Option<(Option<String>, Instant)> = None;
         let mut last_message = String::new();
         loop {
-            let text = match self.attempt(&mut seen).await {
+            let text = match self.try_acquire(&mut seen).await {
                 Ok(Ok(held)) => return held,
                 Ok(Err(holder)) => format!("{holder} is the leader; this instance waits."),
                 Err(error) => format!("The lease {} cannot be taken: {error}", self.name),
@@ -75,19 +75,19 @@ impl Election {
                 tell(&text);
                 last_message = text;
             }
-            sleep(PERIOD).await;
+            sleep(RENEW_INTERVAL).await;
         }
     }
 
     /// Tries once to acquire the Lease. Returns the leadership, or the identity of the current holder.
-    async fn attempt(
+    async fn try_acquire(
         &self,
         seen: &mut Option<(Option<String>, Instant)>,
     ) -> Result<Result<Leadership, String>, kube::Error> {
-        let Some(lease) = in_time(self.api.get_opt(&self.name)).await? else {
+        let Some(lease) = with_timeout(self.api.get_opt(&self.name)).await? else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
-            let lease = Lease { metadata, spec: Some(self.spec(0)) };
-            return Ok(Ok(Leadership(in_time(self.api.create(&PostParams::default(), &lease)).await?)));
+            let lease = Lease { metadata, spec: Some(self.build_spec(0)) };
+            return Ok(Ok(Leadership(with_timeout(self.api.create(&PostParams::default(), &lease)).await?)));
         };
         let version = lease.metadata.resource_version.clone();
         let since = match seen {
@@ -96,25 +96,30 @@ impl Election {
         };
         let spec = lease.spec.clone().unwrap_or_default();
         let holder = spec.holder_identity.filter(|holder| !holder.is_empty());
-        if let Some(holder) = holder.filter(|_| since.elapsed() < DURATION) {
+        if let Some(holder) = holder.filter(|_| since.elapsed() < LEASE_DURATION) {
             return Ok(Err(holder));
         }
-        let lease = Lease { spec: Some(self.spec(spec.lease_transitions.unwrap_or(0) + 1)), ..lease };
+        let lease = Lease { spec: Some(self.build_spec(spec.lease_transitions.unwrap_or(0) + 1)), ..lease };
         // The Lease's resourceVersion makes the request fail if another instance has taken the Lease meanwhile.
-        Ok(Ok(Leadership(in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await?)))
+        Ok(Ok(Leadership(with_timeout(self.api.replace(&self.name, &PostParams::default(), &lease)).await?)))
     }
 
     /// Renews the Lease until it is lost, and returns why.
-    pub async fn hold(&self, held: &mut Leadership) -> String {
+    pub async fn renew_until_lost(&self, held: &mut Leadership) -> String {
         let mut renewed = Instant::now();
         let mut why = "the API server does not answer".to_owned();
         loop {
             let renewal = async {
-                sleep(PERIOD).await;
+                sleep(RENEW_INTERVAL).await;
                 (Instant::now(), self.renew(held).await)
             };
             // The leader stops before other instances may take over, even in the middle of a request.
-            match tokio::time::timeout((DURATION - MARGIN).saturating_sub(renewed.elapsed()), renewal).await {
+            match tokio::time::timeout(
+                (LEASE_DURATION - EXPIRY_MARGIN).saturating_sub(renewed.elapsed()),
+                renewal,
+            )
+            .await
+            {
                 Ok((asked, Ok(Renewal::Done))) => renewed = asked,
                 Ok((_, Ok(Renewal::Again))) => {}
                 Ok((_, Ok(Renewal::Lost))) => return "another instance is the leader".to_owned(),
@@ -127,7 +132,7 @@ impl Election {
     async fn renew(&self, held: &mut Leadership) -> Result<Renewal, kube::Error> {
         let transitions = held.0.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
         let acquired = held.0.spec.as_ref().and_then(|spec| spec.acquire_time.clone());
-        let spec = LeaseSpec { acquire_time: acquired, ..self.spec(transitions) };
+        let spec = LeaseSpec { acquire_time: acquired, ..self.build_spec(transitions) };
         let lease = Lease { spec: Some(spec), ..held.0.clone() };
         match limit_to_period(self.api.replace(&self.name, &PostParams::default(), &lease)).await {
             Ok(lease) => {
@@ -149,18 +154,18 @@ impl Election {
         let spec = LeaseSpec { lease_transitions: transitions, ..LeaseSpec::default() };
         let lease = Lease { spec: Some(spec), ..held.0 };
         // If this request fails, the other instances wait until the Lease expires.
-        let _ = in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await;
+        let _ = with_timeout(self.api.replace(&self.name, &PostParams::default(), &lease)).await;
     }
 
     fn is_mine(&self, lease: &Lease) -> bool {
         lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_ref()) == Some(&self.me)
     }
 
-    fn spec(&self, transitions: i32) -> LeaseSpec {
+    fn build_spec(&self, transitions: i32) -> LeaseSpec {
         let now = Some(MicroTime(Timestamp::now()));
         LeaseSpec {
             holder_identity: Some(self.me.clone()),
-            lease_duration_seconds: i32::try_from(DURATION.as_secs()).ok(),
+            lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
             acquire_time: now.clone(),
             renew_time: now,
             lease_transitions: Some(transitions),

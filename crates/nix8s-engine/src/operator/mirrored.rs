@@ -12,14 +12,14 @@ use crate::port::StoreLocation;
 use crate::state::dir::StateDir;
 
 /// A state directory that saves each event in the API server before writing it to disk.
-pub struct Mirrored {
+pub struct MirroredStore {
     /// The local state directory.
     pub local: Arc<StateDir>,
     /// The copy of the state in the API server.
     pub kept: Arc<SavedState>,
 }
 
-impl Store for Mirrored {
+impl Store for MirroredStore {
     fn root(&self) -> Option<&Path> {
         Some(self.local.root())
     }
@@ -29,12 +29,12 @@ impl Store for Mirrored {
         self.local.append(events)
     }
 
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
-        self.local.events_after(place)
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
+        self.local.read_events_after(place)
     }
 
-    fn end(&self) -> Option<StoreLocation> {
-        self.local.end()
+    fn log_end(&self) -> Option<StoreLocation> {
+        self.local.log_end()
     }
 
     fn take_warnings(&self) -> Vec<String> {

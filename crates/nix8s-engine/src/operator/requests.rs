@@ -14,16 +14,16 @@ use tower::util::MapRequestLayer;
 
 /// How many requests were sent, by method.
 #[derive(Debug, Clone, Default)]
-pub struct Requests(Arc<Mutex<BTreeMap<String, u64>>>);
+pub struct RequestCounts(Arc<Mutex<BTreeMap<String, u64>>>);
 
-impl Requests {
+impl RequestCounts {
     /// The number of requests so far, by HTTP method.
     pub fn by_method(&self) -> BTreeMap<String, u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Builds a client whose requests are counted.
-    pub(super) fn client(&self, config: Config) -> kube::Result<Client> {
+    pub(super) fn build_client(&self, config: Config) -> kube::Result<Client> {
         let requests = self.clone();
         let count = move |request: Request<Body>| {
             let mut counts = requests.0.lock().unwrap_or_else(PoisonError::into_inner);

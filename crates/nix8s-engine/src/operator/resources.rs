@@ -37,7 +37,7 @@ use nix8s_core::redacted::Redacted;
 use serde_json::Value;
 use serde_json::json;
 
-use super::requests::Requests;
+use super::requests::RequestCounts;
 pub use super::watch::Change;
 use super::watch::strip_managed_fields;
 use super::watch::watch_changes;
@@ -50,71 +50,71 @@ pub struct Resources {
     pub(super) client: Client,
     instance: String,
     /// The request counters of this client.
-    pub requests: Requests,
+    pub requests: RequestCounts,
     /// The objects that this client has written.
-    pub written: Written,
+    pub written: WrittenObjects,
 }
 
 /// Objects as the API server has returned them after a write. A watch reports them later, and until then a reader would repeat the
 /// write.
 #[derive(Clone, Default)]
-pub struct Written(Arc<Mutex<Vec<(Kind, Value)>>>);
+pub struct WrittenObjects(Arc<Mutex<Vec<(Kind, Value)>>>);
 
-impl Written {
+impl WrittenObjects {
     /// Removes and returns the written objects, the oldest first.
     pub fn take(&self) -> Vec<(Kind, Value)> {
-        std::mem::take(&mut self.all())
+        std::mem::take(&mut self.lock())
     }
 
     /// The number of written objects that have not been taken yet.
     pub fn count(&self) -> usize {
-        self.all().len()
+        self.lock().len()
     }
 
     fn add(&self, kind: Kind, object: Value) {
-        self.all().push((kind, object));
+        self.lock().push((kind, object));
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<(Kind, Value)>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<(Kind, Value)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// How long a connection may be silent: a little longer than the API server keeps a watch open.
-const SILENT_MAX: Duration = Duration::from_secs(310);
+const READ_TIMEOUT: Duration = Duration::from_secs(310);
 
 /// How long one request may take.
-const REQUEST: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The HTTP status with which the API server answers a JSON patch whose `test` fails.
-const CHANGED: u16 = 422;
+const PATCH_TEST_FAILED: u16 = 422;
 
 /// Awaits a request, and fails if the API server does not answer in time.
-pub(super) async fn in_time<T>(
+pub(super) async fn with_timeout<T>(
     request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
-    tokio::time::timeout(REQUEST, request).await.unwrap_or_else(|_| Err(silent()))
+    tokio::time::timeout(REQUEST_TIMEOUT, request).await.unwrap_or_else(|_| Err(silent()))
 }
 
 /// A reference to one of the operator's resources.
 #[derive(Debug, Clone, Copy)]
-pub struct About<'a> {
+pub struct ResourceRef<'a> {
     /// The object's kind.
     pub kind: Kind,
     /// The object's metadata, as it was last read.
     pub metadata: &'a Metadata,
 }
 
-impl fmt::Display for About<'_> {
+impl fmt::Display for ResourceRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}/{}", self.kind.row().kind, self.metadata.namespace, self.metadata.name)
+        write!(f, "{} {}/{}", self.kind.names().kind, self.metadata.namespace, self.metadata.name)
     }
 }
 
 /// The type of a Kubernetes Event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tone {
+pub enum EventType {
     /// The Event reports normal operation.
     Normal,
     /// The Event needs a person's attention.
@@ -137,9 +137,9 @@ impl Resources {
         })?;
         // The operator retries requests itself. A watch may be silent for up to five minutes.
         config.default_retry = false;
-        config.read_timeout = Some(SILENT_MAX);
-        let requests = Requests::default();
-        let client = requests.client(config).map_err(|error| not_reached(&error))?;
+        config.read_timeout = Some(READ_TIMEOUT);
+        let requests = RequestCounts::default();
+        let client = requests.build_client(config).map_err(|error| not_reached(&error))?;
         Ok(Self { requests, ..Self::new(client, instance) })
     }
 
@@ -148,13 +148,13 @@ impl Resources {
         Self {
             client,
             instance: instance.to_owned(),
-            requests: Requests::default(),
-            written: Written::default(),
+            requests: RequestCounts::default(),
+            written: WrittenObjects::default(),
         }
     }
 
     fn api(&self, kind: Kind, namespace: &str) -> Api<DynamicObject> {
-        Api::namespaced_with(self.client.clone(), namespace, &resource(kind))
+        Api::namespaced_with(self.client.clone(), namespace, &build_api_resource(kind))
     }
 
     /// Streams all objects of a kind in a namespace, and then every change, without end. The stream must be polled.
@@ -168,14 +168,15 @@ impl Resources {
     /// When the API server refuses, for example because the object was deleted and recreated.
     pub async fn set_status(
         &self,
-        about: About<'_>,
+        about: ResourceRef<'_>,
         before: &Value,
         after: &Value,
     ) -> Result<bool, KubeError> {
         let Some(changes) = compute_merge_patch(before, after) else { return Ok(false) };
         let patch = Patch::Merge(json!({ "metadata": { "uid": about.metadata.uid }, "status": changes }));
         let api = self.api(about.kind, &about.metadata.namespace);
-        let patched = in_time(api.patch_status(&about.metadata.name, &PatchParams::default(), &patch)).await;
+        let patched =
+            with_timeout(api.patch_status(&about.metadata.name, &PatchParams::default(), &patch)).await;
         self.written.add(
             about.kind,
             strip_managed_fields(
@@ -190,7 +191,11 @@ impl Resources {
     ///
     /// # Errors
     /// When another program has changed them meanwhile, or the API server refuses.
-    pub async fn set_finalizers(&self, about: About<'_>, finalizers: &[String]) -> Result<(), KubeError> {
+    pub async fn set_finalizers(
+        &self,
+        about: ResourceRef<'_>,
+        finalizers: &[String],
+    ) -> Result<(), KubeError> {
         let before = Some(&about.metadata.finalizers).filter(|all| !all.is_empty());
         self.compare_and_swap(about, ["metadata", "finalizers"], json!(before), json!(finalizers)).await
     }
@@ -201,7 +206,7 @@ impl Resources {
     /// When another program has changed them meanwhile, or the API server refuses.
     pub async fn set_annotations(
         &self,
-        about: About<'_>,
+        about: ResourceRef<'_>,
         annotations: &BTreeMap<String, String>,
     ) -> Result<(), KubeError> {
         let before = Some(&about.metadata.annotations).filter(|all| !all.is_empty());
@@ -212,7 +217,7 @@ impl Resources {
     ///
     /// # Errors
     /// When the Machine has a key by now, or the API server refuses.
-    pub async fn pin_host_key(&self, about: About<'_>, key: &str) -> Result<(), KubeError> {
+    pub async fn pin_host_key(&self, about: ResourceRef<'_>, key: &str) -> Result<(), KubeError> {
         self.compare_and_swap(about, ["spec", "hostKey"], Value::Null, key.into()).await
     }
 
@@ -220,7 +225,7 @@ impl Resources {
     /// `null`.
     async fn compare_and_swap(
         &self,
-        about: About<'_>,
+        about: ResourceRef<'_>,
         [part, field]: [&str; 2],
         before: Value,
         after: Value,
@@ -234,10 +239,10 @@ impl Resources {
         let operations = serde_json::from_value(operations).expect("these are operations of RFC 6902");
         let patch = Patch::<()>::Json(operations);
         let api = self.api(about.kind, &about.metadata.namespace);
-        let patched = in_time(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
+        let patched = with_timeout(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
         patched.map(|object| self.written.add(about.kind, strip_managed_fields(object))).map_err(|error| {
             match error {
-                kube::Error::Api(status) if status.code == CHANGED => {
+                kube::Error::Api(status) if status.code == PATCH_TEST_FAILED => {
                     KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
                 }
                 error => failure::classify_error(&about.to_string(), &error),
@@ -258,9 +263,9 @@ impl Resources {
     ) -> Result<Value, KubeError> {
         let params = PatchParams::apply(MANAGER).force();
         let api = self.api(kind, namespace);
-        let applied = in_time(api.patch(name, &params, &Patch::Apply(object))).await;
+        let applied = with_timeout(api.patch(name, &params, &Patch::Apply(object))).await;
         applied.map(strip_managed_fields).inspect(|object| self.written.add(kind, object.clone())).map_err(
-            |error| failure::classify_error(&format!("{} {namespace}/{name}", kind.row().kind), &error),
+            |error| failure::classify_error(&format!("{} {namespace}/{name}", kind.names().kind), &error),
         )
     }
 
@@ -268,7 +273,7 @@ impl Resources {
     ///
     /// # Errors
     /// When the API server refuses.
-    pub async fn delete(&self, about: About<'_>) -> Result<(), KubeError> {
+    pub async fn delete(&self, about: ResourceRef<'_>) -> Result<(), KubeError> {
         let uid = Some(about.metadata.uid.clone());
         let params = DeleteParams {
             preconditions: Some(Preconditions { uid, resource_version: None }),
@@ -276,7 +281,7 @@ impl Resources {
         };
         let api = self.api(about.kind, &about.metadata.namespace);
         ignore_not_found(
-            in_time(api.delete(&about.metadata.name, &params)).await.map(drop),
+            with_timeout(api.delete(&about.metadata.name, &params)).await.map(drop),
             &about.to_string(),
         )
     }
@@ -285,13 +290,13 @@ impl Resources {
     ///
     /// # Errors
     /// When the API server refuses.
-    pub async fn secret(
+    pub async fn read_secret(
         &self,
         namespace: &str,
         name: &str,
     ) -> Result<Option<BTreeMap<String, Redacted>>, KubeError> {
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
-        let found = in_time(api.get_opt(name)).await;
+        let found = with_timeout(api.get_opt(name)).await;
         let found = found
             .map_err(|error| failure::classify_error(&format!("the Secret {namespace}/{name}"), &error))?;
         let text = |value: ByteString| Redacted::from(String::from_utf8_lossy(&value.0).into_owned());
@@ -306,14 +311,14 @@ impl Resources {
     pub async fn set_secret(
         &self,
         (namespace, name): (&str, &str),
-        owner: Option<About<'_>>,
+        owner: Option<ResourceRef<'_>>,
         data: &BTreeMap<String, Redacted>,
     ) -> Result<(), KubeError> {
         let bytes = |value: &Redacted| ByteString(value.expose().as_bytes().to_vec());
         let secret = Secret {
             metadata: ObjectMeta {
                 name: Some(name.to_owned()),
-                owner_references: owner.map(|owner| vec![owned_by(owner)]),
+                owner_references: owner.map(|owner| vec![build_owner_reference(owner)]),
                 ..ObjectMeta::default()
             },
             data: Some(data.iter().map(|(key, value)| (key.clone(), bytes(value))).collect()),
@@ -321,16 +326,16 @@ impl Resources {
         };
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
         let params = PatchParams::apply(MANAGER).force();
-        let applied = in_time(api.patch(name, &params, &Patch::Apply(&secret))).await;
+        let applied = with_timeout(api.patch(name, &params, &Patch::Apply(&secret))).await;
         applied
             .map(drop)
             .map_err(|error| failure::classify_error(&format!("the Secret {namespace}/{name}"), &error))
     }
 
     /// Records an Event about an object. Nothing depends on it, so a failure is not an error.
-    pub async fn tell(&self, about: About<'_>, tone: Tone, reason: &str, note: &str) {
+    pub async fn record_event(&self, about: ResourceRef<'_>, tone: EventType, reason: &str, note: &str) {
         const NOTE_MAX: usize = 1000;
-        let row = about.kind.row();
+        let row = about.kind.names();
         let reference = ObjectReference {
             api_version: Some(format!("{}/{VERSION}", row.group)),
             kind: Some(row.kind.to_owned()),
@@ -340,8 +345,8 @@ impl Resources {
             ..ObjectReference::default()
         };
         let type_ = match tone {
-            Tone::Normal => "Normal",
-            Tone::Warning => "Warning",
+            EventType::Normal => "Normal",
+            EventType::Warning => "Warning",
         };
         let note = note.char_indices().take_while(|(at, _)| *at < NOTE_MAX).map(|(_, c)| c).collect();
         let event = Event {
@@ -360,7 +365,7 @@ impl Resources {
             ..Event::default()
         };
         let api = Api::<Event>::namespaced(self.client.clone(), &about.metadata.namespace);
-        let _ = in_time(api.create(&PostParams::default(), &event)).await;
+        let _ = with_timeout(api.create(&PostParams::default(), &event)).await;
     }
 
     /// The namespace of the kubeconfig, or of the pod.
@@ -374,15 +379,19 @@ impl Resources {
     /// When the API server refuses.
     pub async fn list(&self, kind: Kind, namespace: &str) -> Result<Vec<Value>, KubeError> {
         let listed = self.api(kind, namespace).list(&ListParams::default()).await;
-        let listed = listed.map_err(|error| failure::classify_error(kind.row().plural, &error))?;
+        let listed = listed.map_err(|error| failure::classify_error(kind.names().plural, &error))?;
         Ok(listed.items.into_iter().map(strip_managed_fields).collect())
     }
 
     /// Removes the finalizers of a Secret. Returns whether it exists.
-    pub(super) async fn release_secret(&self, namespace: &str, name: &str) -> Result<bool, KubeError> {
+    pub(super) async fn remove_secret_finalizers(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<bool, KubeError> {
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
         let patch = Patch::Merge(json!({ "metadata": { "finalizers": null } }));
-        match in_time(api.patch(name, &PatchParams::default(), &patch)).await {
+        match with_timeout(api.patch(name, &PatchParams::default(), &patch)).await {
             Ok(_) => Ok(true),
             Err(error) => match failure::classify_error(&format!("the Secret {namespace}/{name}"), &error) {
                 KubeError::NotFound { .. } => Ok(false),
@@ -400,18 +409,22 @@ impl Resources {
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
         let params = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
         match &secret.metadata.resource_version {
-            None => in_time(api.create(&params, secret)).await,
+            None => with_timeout(api.create(&params, secret)).await,
             Some(_) => {
-                in_time(api.replace(secret.metadata.name.as_deref().unwrap_or_default(), &params, secret))
-                    .await
+                with_timeout(api.replace(
+                    secret.metadata.name.as_deref().unwrap_or_default(),
+                    &params,
+                    secret,
+                ))
+                .await
             }
         }
     }
 }
 
 /// Builds the owner reference that points at `owner`.
-pub(super) fn owned_by(owner: About<'_>) -> OwnerReference {
-    let row = owner.kind.row();
+pub(super) fn build_owner_reference(owner: ResourceRef<'_>) -> OwnerReference {
+    let row = owner.kind.names();
     OwnerReference {
         api_version: format!("{}/{VERSION}", row.group),
         kind: row.kind.to_owned(),
@@ -422,8 +435,8 @@ pub(super) fn owned_by(owner: About<'_>) -> OwnerReference {
     }
 }
 
-fn resource(kind: Kind) -> ApiResource {
-    let row = kind.row();
+fn build_api_resource(kind: Kind) -> ApiResource {
+    let row = kind.names();
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(row.group, VERSION, row.kind), row.plural)
 }
 

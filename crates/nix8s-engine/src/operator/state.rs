@@ -4,6 +4,8 @@
 //! API server, and each write names the resourceVersion that it replaces. So a new leader continues where the former leader
 //! stopped, and a former leader cannot write an event, and therefore cannot start a step.
 
+mod files;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -22,10 +24,10 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
 use tokio::runtime::Handle;
 
-use super::resources::About;
+use super::resources::ResourceRef;
 use super::resources::Resources;
-use super::resources::in_time;
-use super::resources::owned_by;
+use super::resources::build_owner_reference;
+use super::resources::with_timeout;
 use super::retry::retry_request;
 use crate::port::KubeError;
 use crate::real::failure;
@@ -35,50 +37,23 @@ use crate::state::layout;
 use crate::state::log;
 
 /// The most bytes of the log in one Secret. The limit is low, because every event rewrites the last Secret.
-const LOG_MAX: usize = 64 << 10;
+const LOG_BYTES_MAX: usize = 64 << 10;
 
 /// The most bytes of files in one Secret. The API server accepts one megabyte.
-const FILES_MAX: usize = 700 << 10;
+const FILES_BYTES_MAX: usize = 700 << 10;
 
 /// The key of the log in its Secrets.
-const LOG: &str = "events.jsonl";
+const LOG_KEY: &str = "events.jsonl";
 
 /// The annotation of a Secret whose log continues in the next Secret.
-const FULL: &str = "nix8s.io/full";
+const FULL_ANNOTATION: &str = "nix8s.io/full";
 
 /// The finalizer of these Secrets. It keeps the state until the machines are released, even if the owner is deleted
 /// with all its dependents.
-const KEPT: &str = "nix8s.io/state";
+const STATE_FINALIZER: &str = "nix8s.io/state";
 
 /// The annotation that names the operator instance that last wrote the Secret.
-const WRITER: &str = "nix8s.io/writer";
-
-/// The entries of a state directory that are not saved as files: they are recreated, or concern only this computer.
-const LEFT_OUT: &[&str] = &[
-    layout::LOG,
-    layout::SNAPSHOT,
-    layout::OVERVIEW,
-    layout::LAST_OBSERVATION,
-    layout::LOCK,
-    layout::HEARTBEAT,
-    layout::WAKE,
-    layout::WAKE_ASKED,
-    layout::HANDOVER,
-    layout::EVALUATED,
-    layout::EVALUATIONS,
-    layout::FLAKE,
-    layout::RUNNING,
-    layout::RECONCILERS,
-    layout::PASSWORDS,
-    "runs",
-    "desired",
-    "project",
-    "project-file",
-    layout::WORLD,
-];
-
-/// Files of machines that are left out of the saved state.
-const LEFT_OUT_OF_MACHINES: &[&str] = &["state.json", "install.log"];
+const WRITER_ANNOTATION: &str = "nix8s.io/writer";
 
 /// A directory or file that is saved, and its name in the Secrets.
 #[derive(Debug, Clone)]
@@ -96,12 +71,12 @@ pub struct SavedState {
     owner: (Kind, Metadata),
     writer: String,
     roots: Vec<Root>,
-    written: Mutex<Option<Written>>,
+    written: Mutex<Option<KnownSecrets>>,
 }
 
 /// The content of the Secrets, as this instance last wrote or read it.
 #[derive(Debug, Default)]
-struct Written {
+struct KnownSecrets {
     /// The last Secret of the log.
     log: Option<Secret>,
     /// The number of the log's last Secret, counted from 1.
@@ -111,7 +86,7 @@ struct Written {
 }
 
 /// The parameters for opening the saved state of a cluster.
-pub struct Opening {
+pub struct StateOptions {
     /// The API client, whose connections belong to `runtime`.
     pub resources: Resources,
     /// The runtime on which requests run. It must not run on the thread that writes state.
@@ -129,8 +104,8 @@ pub struct Opening {
 ///
 /// # Errors
 /// When the files cannot be read, or the API server does not accept the state.
-pub async fn push_state(opening: Opening) -> io::Result<()> {
-    let Opening { resources, runtime, owner, writer, roots } = opening;
+pub async fn push_state(opening: StateOptions) -> io::Result<()> {
+    let StateOptions { resources, runtime, owner, writer, roots } = opening;
     let log = roots.first().map(|root| root.path.join(layout::LOG));
     let kept = SavedState { resources, runtime, owner, writer, roots, written: Mutex::default() };
     let lines = match log.map(fs::read) {
@@ -140,45 +115,52 @@ pub async fn push_state(opening: Opening) -> io::Result<()> {
     };
     let api = Api::<Secret>::namespaced(kept.resources.client.clone(), &kept.owner.1.namespace);
     let (mut files, mut logs) = (Vec::new(), Vec::new());
-    while let Some(secret) = kept.read(&kept.name("files", files.len() + 1)).await? {
+    while let Some(secret) = kept.read_secret(&kept.secret_name("files", files.len() + 1)).await? {
         files.push(Some(secret));
     }
-    while let Some(secret) = kept.read(&kept.name("log", logs.len() + 1)).await? {
+    while let Some(secret) = kept.read_secret(&kept.secret_name("log", logs.len() + 1)).await? {
         logs.push(secret);
     }
-    let rest = logs.iter().try_fold(lines.as_slice(), |rest, log| rest.strip_prefix(content(log, LOG)));
+    let rest = logs
+        .iter()
+        .try_fold(lines.as_slice(), |rest, log| rest.strip_prefix(read_secret_value(log, LOG_KEY)));
     if rest.is_none() {
         for name in logs.drain(..).rev().filter_map(|log| log.metadata.name) {
-            kept.resources.release_secret(&kept.owner.1.namespace, &name).await.map_err(io::Error::other)?;
-            in_time(api.delete(&name, &Default::default())).await.map_err(|error| io_error(&name, &error))?;
+            kept.resources
+                .remove_secret_finalizers(&kept.owner.1.namespace, &name)
+                .await
+                .map_err(io::Error::other)?;
+            with_timeout(api.delete(&name, &Default::default()))
+                .await
+                .map_err(|error| to_io_error(&name, &error))?;
         }
     }
-    let mut written = Written { number: logs.len(), log: logs.pop(), files, ..Written::default() };
+    let mut written = KnownSecrets { number: logs.len(), log: logs.pop(), files, ..KnownSecrets::default() };
     kept.take_over(&mut written).await?;
-    kept.put(&mut written, rest.unwrap_or(&lines)).await
+    kept.upload_changes(&mut written, rest.unwrap_or(&lines)).await
 }
 
 /// Removes the finalizers from an object's state Secrets once its machines are released, so they are deleted with the object.
 ///
 /// # Errors
 /// When the API server refuses.
-pub async fn release_state(resources: &Resources, about: About<'_>) -> Result<(), KubeError> {
+pub async fn release_state(resources: &Resources, about: ResourceRef<'_>) -> Result<(), KubeError> {
     let Metadata { namespace, name: object, .. } = about.metadata;
     for what in ["log", "files"] {
-        let (name, mut count) = (|number| name(about.kind, object, what, number), 0);
-        while resources.secret(namespace, &name(count + 1)).await?.is_some() {
+        let (name, mut count) = (|number| format_secret_name(about.kind, object, what, number), 0);
+        while resources.read_secret(namespace, &name(count + 1)).await?.is_some() {
             count += 1;
         }
         // Last Secret first: a released Secret may vanish at once, and a retry only counts up to the first missing Secret.
         for number in (1..=count).rev() {
-            resources.release_secret(namespace, &name(number)).await?;
+            resources.remove_secret_finalizers(namespace, &name(number)).await?;
         }
     }
     Ok(())
 }
 
 /// The name of a Secret with state.
-fn name(kind: Kind, object: &str, what: &str, number: usize) -> String {
+fn format_secret_name(kind: Kind, object: &str, what: &str, number: usize) -> String {
     // Objects of different kinds may have the same name.
     let kind = if kind == Kind::NixosConfiguration { ".system" } else { "" };
     format!("{object}{kind}-nix8s-{what}-{number}")
@@ -189,29 +171,29 @@ impl SavedState {
     ///
     /// # Errors
     /// When the API server does not answer, or files cannot be written.
-    pub async fn open(opening: Opening) -> io::Result<Self> {
-        let Opening { resources, runtime, owner, writer, roots } = opening;
+    pub async fn open(opening: StateOptions) -> io::Result<Self> {
+        let StateOptions { resources, runtime, owner, writer, roots } = opening;
         let kept = Self { resources, runtime, owner, writer, roots, written: Mutex::default() };
-        let mut written = Written::default();
+        let mut written = KnownSecrets::default();
         let mut text = Vec::new();
         for number in 1.. {
-            let Some(mut secret) = kept.read(&kept.name("log", number)).await? else { break };
+            let Some(mut secret) = kept.read_secret(&kept.secret_name("log", number)).await? else { break };
             // Only a manual edit can leave an incomplete last line, which would corrupt the next event.
-            if let Some(ByteString(lines)) = secret.data.as_mut().and_then(|data| data.get_mut(LOG)) {
+            if let Some(ByteString(lines)) = secret.data.as_mut().and_then(|data| data.get_mut(LOG_KEY)) {
                 lines.truncate(lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
             }
-            text.extend_from_slice(content(&secret, LOG));
+            text.extend_from_slice(read_secret_value(&secret, LOG_KEY));
             (written.log, written.number) = (Some(secret), number);
         }
         kept.take_over(&mut written).await?;
-        kept.clear()?;
+        kept.clear_local_files()?;
         let log = kept.roots.first().map(|root| root.path.join(layout::LOG));
         let mut files =
             log.filter(|_| !text.is_empty()).map(|path| (path, text)).into_iter().collect::<Vec<_>>();
         for number in 1.. {
-            let Some(secret) = kept.read(&kept.name("files", number)).await? else { break };
+            let Some(secret) = kept.read_secret(&kept.secret_name("files", number)).await? else { break };
             for (key, bytes) in secret.data.iter().flatten() {
-                files.extend(kept.path(key).map(|path| (path, bytes.0.clone())));
+                files.extend(kept.key_to_path(key).map(|path| (path, bytes.0.clone())));
             }
             written.files.push(Some(secret));
         }
@@ -225,12 +207,12 @@ impl SavedState {
     }
 
     /// Locks out the previous writer: its next write names an outdated resourceVersion, or creates a Secret that exists.
-    async fn take_over(&self, written: &mut Written) -> io::Result<()> {
+    async fn take_over(&self, written: &mut KnownSecrets) -> io::Result<()> {
         let last = written.log.take().filter(|last| !is_full(last)).unwrap_or_else(|| {
             written.number += 1;
             self.new_secret("log", written.number)
         });
-        written.log = Some(self.replace(last, |_| {}).await?);
+        written.log = Some(self.replace_secret(last, |_| {}).await?);
         Ok(())
     }
 
@@ -255,7 +237,7 @@ impl SavedState {
         let kept = Arc::clone(self);
         self.runtime.spawn(async move {
             let mut written = written;
-            let result = kept.put(&mut written, &lines).await;
+            let result = kept.upload_changes(&mut written, &lines).await;
             // The receiver is gone only if its thread is.
             let _ = tell.send(result.map(|()| written));
         });
@@ -264,7 +246,7 @@ impl SavedState {
         Ok(())
     }
 
-    async fn put(&self, written: &mut Written, lines: &[u8]) -> io::Result<()> {
+    async fn upload_changes(&self, written: &mut KnownSecrets, lines: &[u8]) -> io::Result<()> {
         let seen = self.list_file_stamps()?;
         if seen != written.seen {
             self.put_files(written).await?;
@@ -272,8 +254,8 @@ impl SavedState {
         }
         let mut part = Vec::new();
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let before = written.log.as_ref().map_or(0, |log| content(log, LOG).len());
-            if before + part.len() + line.len() > LOG_MAX && before + part.len() > 0 {
+            let before = written.log.as_ref().map_or(0, |log| read_secret_value(log, LOG_KEY).len());
+            if before + part.len() + line.len() > LOG_BYTES_MAX && before + part.len() > 0 {
                 self.put_log(written, std::mem::take(&mut part)).await?;
                 self.start_next_secret(written).await?;
             }
@@ -283,30 +265,36 @@ impl SavedState {
     }
 
     /// Appends to the last Secret of the log.
-    async fn put_log(&self, written: &mut Written, lines: Vec<u8>) -> io::Result<()> {
+    async fn put_log(&self, written: &mut KnownSecrets, lines: Vec<u8>) -> io::Result<()> {
         if lines.is_empty() {
             return Ok(());
         }
         let last = written.log.take().unwrap_or_else(|| self.new_secret("log", written.number));
         let add = |data: &mut BTreeMap<String, ByteString>| {
-            data.entry(LOG.to_owned()).or_insert_with(|| ByteString(Vec::new())).0.extend_from_slice(&lines);
+            data.entry(LOG_KEY.to_owned())
+                .or_insert_with(|| ByteString(Vec::new()))
+                .0
+                .extend_from_slice(&lines);
         };
-        written.log = Some(self.replace(last, add).await?);
+        written.log = Some(self.replace_secret(last, add).await?);
         Ok(())
     }
 
     /// Continues the log in a new Secret. Only the writer of the last Secret can close it and start the next.
-    async fn start_next_secret(&self, written: &mut Written) -> io::Result<()> {
+    async fn start_next_secret(&self, written: &mut KnownSecrets) -> io::Result<()> {
         if let Some(mut last) = written.log.take() {
-            last.metadata.annotations.get_or_insert_default().insert(FULL.to_owned(), "true".to_owned());
-            self.replace(last, |_| {}).await?;
+            last.metadata
+                .annotations
+                .get_or_insert_default()
+                .insert(FULL_ANNOTATION.to_owned(), "true".to_owned());
+            self.replace_secret(last, |_| {}).await?;
         }
         written.number += 1;
-        written.log = Some(self.replace(self.new_secret("log", written.number), |_| {}).await?);
+        written.log = Some(self.replace_secret(self.new_secret("log", written.number), |_| {}).await?);
         Ok(())
     }
 
-    async fn put_files(&self, written: &mut Written) -> io::Result<()> {
+    async fn put_files(&self, written: &mut KnownSecrets) -> io::Result<()> {
         // A file stays in its Secret or moves to a later Secret, so that a failed write does not lose the file.
         let held = |secret: &Option<Secret>| {
             secret.as_ref().and_then(|secret| secret.data.clone()).unwrap_or_default()
@@ -314,19 +302,20 @@ impl SavedState {
         let before: Vec<BTreeMap<String, ByteString>> = written.files.iter().map(held).collect();
         let mut parts = vec![BTreeMap::new(); before.len().max(1)];
         let mut sizes = vec![0; parts.len()];
-        for (key, path) in self.files()? {
+        for (key, path) in self.list_saved_files()? {
             let bytes = match fs::read(&path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 bytes => bytes?,
             };
-            if bytes.len() > FILES_MAX {
+            if bytes.len() > FILES_BYTES_MAX {
                 let message =
                     format!("{} is too large for the API server: {} bytes", path.display(), bytes.len());
                 return Err(io::Error::other(message));
             }
             let size = bytes.len() + key.len();
             let own = before.iter().position(|part| part.contains_key(&key)).unwrap_or(0);
-            let at = (own..sizes.len()).find(|at| sizes[*at] + size <= FILES_MAX).unwrap_or(sizes.len());
+            let at =
+                (own..sizes.len()).find(|at| sizes[*at] + size <= FILES_BYTES_MAX).unwrap_or(sizes.len());
             if at == sizes.len() {
                 sizes.push(0);
                 parts.push(BTreeMap::new());
@@ -340,21 +329,23 @@ impl SavedState {
                 continue;
             }
             let secret = place.take().unwrap_or_else(|| self.new_secret("files", at + 1));
-            *place = Some(self.replace(secret, |data| *data = part).await?);
+            *place = Some(self.replace_secret(secret, |data| *data = part).await?);
         }
         Ok(())
     }
 
-    async fn read(&self, name: &str) -> io::Result<Option<Secret>> {
+    async fn read_secret(&self, name: &str) -> io::Result<Option<Secret>> {
         let api = Api::<Secret>::namespaced(self.resources.client.clone(), &self.owner.1.namespace);
-        let found =
-            retry_request(|| in_time(api.get_opt(name))).await.map_err(|error| io_error(name, &error))?;
+        let found = retry_request(|| with_timeout(api.get_opt(name)))
+            .await
+            .map_err(|error| to_io_error(name, &error))?;
         let uid = &self.owner.1.uid;
         // A Secret that still has the finalizer holds the state of a running cluster, even if its owner was deleted by force or
         // restored from a backup.
         let is_managed = |secret: &Secret| {
             let owners = secret.metadata.owner_references.as_deref().unwrap_or_default();
-            let is_held = secret.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == KEPT);
+            let is_held =
+                secret.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == STATE_FINALIZER);
             is_held || owners.is_empty() || owners.iter().any(|owner| owner.uid == *uid)
         };
         match found {
@@ -368,109 +359,42 @@ impl SavedState {
     }
 
     /// Replaces a Secret that is still the version that was read.
-    async fn replace(
+    async fn replace_secret(
         &self,
         mut secret: Secret,
         change: impl FnOnce(&mut BTreeMap<String, ByteString>),
     ) -> io::Result<Secret> {
         change(secret.data.get_or_insert_default());
         let annotations = secret.metadata.annotations.get_or_insert_default();
-        annotations.insert(WRITER.to_owned(), self.writer.clone());
-        let owner = owned_by(About { kind: self.owner.0, metadata: &self.owner.1 });
+        annotations.insert(WRITER_ANNOTATION.to_owned(), self.writer.clone());
+        let owner = build_owner_reference(ResourceRef { kind: self.owner.0, metadata: &self.owner.1 });
         secret.metadata.owner_references = Some(vec![owner]);
-        secret.metadata.finalizers = Some(vec![KEPT.to_owned()]);
+        secret.metadata.finalizers = Some(vec![STATE_FINALIZER.to_owned()]);
         let name = secret.metadata.name.clone().unwrap_or_default();
         match retry_request(|| self.resources.replace_secret(&self.owner.1.namespace, &secret)).await {
             // An earlier attempt may have been carried out although its answer was lost.
             Err(error) if is_conflict(&error) => {
                 let content =
                     |it: &Secret| (it.metadata.annotations.clone(), it.data.clone().unwrap_or_default());
-                self.read(&name)
+                self.read_secret(&name)
                     .await?
                     .filter(|there| content(there) == content(&secret))
-                    .ok_or_else(|| io_error(&name, &error))
+                    .ok_or_else(|| to_io_error(&name, &error))
             }
-            replaced => replaced.map_err(|error| io_error(&name, &error)),
+            replaced => replaced.map_err(|error| to_io_error(&name, &error)),
         }
     }
 
     fn new_secret(&self, what: &str, number: usize) -> Secret {
-        let metadata = ObjectMeta { name: Some(self.name(what, number)), ..ObjectMeta::default() };
+        let metadata = ObjectMeta { name: Some(self.secret_name(what, number)), ..ObjectMeta::default() };
         Secret { metadata, type_: Some("nix8s.io/state".to_owned()), ..Secret::default() }
     }
 
-    fn name(&self, what: &str, number: usize) -> String {
-        name(self.owner.0, &self.owner.1.name, what, number)
+    fn secret_name(&self, what: &str, number: usize) -> String {
+        format_secret_name(self.owner.0, &self.owner.1.name, what, number)
     }
 
-    /// Removes what an earlier instance or an earlier start left on disk.
-    fn clear(&self) -> io::Result<()> {
-        for (_, path) in self.files()? {
-            fs::remove_file(path)?;
-        }
-        let own = [layout::LOG, layout::SNAPSHOT];
-        for name in self.roots.first().into_iter().flat_map(|root| own.map(|name| root.path.join(name))) {
-            match fs::remove_file(name) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Lists the files to save, by Secret key. Names that are not valid keys are skipped: nix8s did not write those files.
-    fn files(&self) -> io::Result<BTreeMap<String, PathBuf>> {
-        let mut all = BTreeMap::new();
-        for root in &self.roots {
-            let mut next = vec![(root.name.to_owned(), root.path.clone())];
-            while let Some((key, path)) = next.pop() {
-                match fs::symlink_metadata(&path) {
-                    Ok(found) if found.is_dir() => {
-                        for entry in fs::read_dir(&path)? {
-                            let entry = entry?;
-                            let Ok(name) = entry.file_name().into_string() else { continue };
-                            let is_top = key == root.name;
-                            let is_left_out = (is_top && LEFT_OUT.contains(&name.as_str()))
-                                || (key.contains("__nodes__")
-                                    && LEFT_OUT_OF_MACHINES.contains(&name.as_str()));
-                            if !is_left_out && !name.starts_with('.') && is_plain(&name) {
-                                next.push((format!("{key}__{name}"), entry.path()));
-                            }
-                        }
-                    }
-                    Ok(found) if found.is_file() => drop(all.insert(key, path)),
-                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                    Ok(_) | Err(_) => {}
-                }
-            }
-        }
-        Ok(all)
-    }
-
-    /// Converts a key in the Secrets to a path on disk; `None` if the key names no file below a root.
-    fn path(&self, key: &str) -> Option<PathBuf> {
-        let mut names = key.split("__");
-        let root = names.next()?;
-        let root = self.roots.iter().find(|known| known.name == root)?;
-        let names: Vec<&str> = names.collect();
-        let is_below = names.iter().all(|name| is_plain(name) && !name.starts_with('.'));
-        is_below.then(|| names.iter().fold(root.path.clone(), |path, name| path.join(name)))
-    }
-
-    /// Lists the path, size and modification time of each file, to detect changes.
-    fn list_file_stamps(&self) -> io::Result<Vec<(PathBuf, u64, Option<SystemTime>)>> {
-        let mut all = Vec::new();
-        for path in self.files()?.into_values() {
-            match fs::metadata(&path) {
-                Ok(found) => all.push((path, found.len(), found.modified().ok())),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(all)
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Written>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Option<KnownSecrets>> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -480,19 +404,14 @@ fn is_conflict(error: &kube::Error) -> bool {
 }
 
 fn is_full(secret: &Secret) -> bool {
-    secret.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(FULL))
+    secret.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(FULL_ANNOTATION))
 }
 
-fn is_plain(name: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    !name.is_empty() && name.bytes().all(is_plain) && !name.contains("__")
-}
-
-fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
+fn read_secret_value<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
     secret.data.as_ref().and_then(|data| data.get(key)).map(|bytes| bytes.0.as_slice()).unwrap_or_default()
 }
 
-fn io_error(name: &str, error: &kube::Error) -> io::Error {
+fn to_io_error(name: &str, error: &kube::Error) -> io::Error {
     let conflict = "another instance has changed the Secret";
     let why = if is_conflict(error) { conflict.to_owned() } else { failure::format_error_chain(error) };
     io::Error::other(format!("could not read or write the state Secret {name}: {why}"))

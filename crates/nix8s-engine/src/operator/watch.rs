@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::real::failure;
 
 /// The status with which the API server reports that it no longer has the changes since a version.
-const EXPIRED: u16 = 410;
+const STATUS_GONE: u16 = 410;
 
 /// An event of a watch.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,7 +53,7 @@ fn convert_event(event: Result<Event<DynamicObject>, Error>) -> Option<Change> {
             Change::Gone(metadata.namespace.unwrap_or_default(), metadata.name.unwrap_or_default())
         }
         // Versions expire routinely, and the watcher lists the objects again.
-        Err(Error::WatchError(status)) if status.code == EXPIRED => return None,
+        Err(Error::WatchError(status)) if status.code == STATUS_GONE => return None,
         Err(Error::InitialListFailed(cause) | Error::WatchStartFailed(cause) | Error::WatchFailed(cause)) => {
             Change::Failed(failure::format_error_chain(&cause))
         }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::ssh::Why;
+use nix8s_core::tool::ssh::ConnectionFailureCause;
 use nix8s_core::tool::ssh::choose_denied_hint;
 
 use super::systems::SystemsRequest;
@@ -89,12 +89,12 @@ impl ExecError {
     /// The error, followed by advice.
     pub fn describe_with_advice(&self) -> String {
         let advice = match self {
-            Self::Refused => Why::Refused.advice(),
-            Self::TimedOut => Why::TimedOut.advice(),
-            Self::NoAddress => Why::NoAddress.advice(),
-            Self::WrongKey { .. } => Why::WrongKey.advice(),
-            Self::UnknownKey { .. } => Why::UnknownKey.advice(),
-            Self::NotConnected { .. } | Self::Lost => Why::Closed.advice(),
+            Self::Refused => ConnectionFailureCause::Refused.advice(),
+            Self::TimedOut => ConnectionFailureCause::TimedOut.advice(),
+            Self::NoAddress => ConnectionFailureCause::NoAddress.advice(),
+            Self::WrongKey { .. } => ConnectionFailureCause::WrongKey.advice(),
+            Self::UnknownKey { .. } => ConnectionFailureCause::UnknownKey.advice(),
+            Self::NotConnected { .. } | Self::Lost => ConnectionFailureCause::Closed.advice(),
             Self::Denied { message } => choose_denied_hint(message),
             Self::Missing { .. } => "`nix8s doctor` lists what is needed",
         };

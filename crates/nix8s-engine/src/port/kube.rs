@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ApiSeen;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedNode;
 
 use super::KubeError;
 use super::Objects;
@@ -13,10 +13,10 @@ use super::Objects;
 #[async_trait]
 pub trait Kube: Send + Sync {
     /// Reads the cluster's Nodes and platforms.
-    async fn inspect(&self) -> Result<ApiSeen, KubeError>;
+    async fn inspect(&self) -> Result<ObservedApi, KubeError>;
 
     /// Reads one Node. Waiting steps poll only their own Node, so that the cost of a rollout does not grow with the cluster.
-    async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
+    async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {
         Ok(self.inspect().await?.nodes.remove(node))
     }
 
@@ -32,16 +32,16 @@ pub trait Kube: Send + Sync {
     async fn set_paused(&self, node: &MachineName, paused: bool) -> Result<(), KubeError>;
 
     /// Pods on a node that a drain has to evict: no mirror pods, no DaemonSet pods, none that have ended.
-    async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError>;
+    async fn list_pods_to_evict(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError>;
 
     /// How many attached volumes the kubelet of a node reports as mounted.
-    async fn volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
+    async fn count_volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
         Ok(0)
     }
 
     /// Requests the eviction of this pod, which respects PodDisruptionBudgets, and never of another pod that has its
     /// name by now. Does nothing if the pod is ending already.
-    async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError>;
+    async fn evict(&self, pod: &Pod) -> Result<EvictionOutcome, KubeError>;
 
     /// Deletes a Node object if it still has this uid; a missing node is no error.
     async fn delete_node(&self, node: &MachineName, uid: &str) -> Result<(), KubeError>;
@@ -55,12 +55,12 @@ pub trait Kube: Send + Sync {
 
     /// Acquires or renews the Lease that permits changing this cluster. `me` is `HOST/ID`; a holder with the same id is a run that
     /// has ended. `outlived` is a version of the Lease whose holder has not renewed it in time.
-    async fn claim(&self, _me: &str, _outlived: Option<&str>) -> Result<Claimed, KubeError> {
-        Ok(Claimed::NotNeeded)
+    async fn acquire_lease(&self, _me: &str, _outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
+        Ok(LeaseOutcome::NotNeeded)
     }
 
     /// Releases the Lease, if `me` holds it.
-    async fn release(&self, _me: &str) -> Result<(), KubeError> {
+    async fn release_lease(&self, _me: &str) -> Result<(), KubeError> {
         Ok(())
     }
 
@@ -70,7 +70,7 @@ pub trait Kube: Send + Sync {
 
 /// The result of an attempt to acquire the cluster's Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Claimed {
+pub enum LeaseOutcome {
     /// There is no Lease: no other run can know this cluster.
     NotNeeded,
     /// This run holds the Lease.
@@ -108,7 +108,7 @@ pub struct Pod {
 
 /// The result of an eviction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Evicted {
+pub enum EvictionOutcome {
     /// The pod is terminating now.
     Going,
     /// The pod was gone, or was already terminating.

@@ -16,11 +16,11 @@ use super::KubeError;
 #[async_trait]
 pub trait Objects: Send + Sync {
     /// Whether objects of a kind have namespaces; `None`: the API server does not have the kind.
-    async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError>;
+    async fn find_scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError>;
 
     /// The objects of a kind that nix8s has applied, by name, each with a digest of the fields that nix8s owns
     /// ([`nix8s_core::objects::digest_owned_fields`]).
-    async fn owned(
+    async fn list_owned_digests(
         &self,
         kind: &ObjectKind,
         namespace: Option<&str>,

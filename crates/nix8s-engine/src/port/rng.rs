@@ -3,5 +3,5 @@
 /// Random numbers.
 pub trait Rng: Send + Sync {
     /// 64 random bits.
-    fn next(&self) -> u64;
+    fn next_u64(&self) -> u64;
 }

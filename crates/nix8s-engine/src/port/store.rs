@@ -28,18 +28,18 @@ pub trait Store: Send + Sync {
     fn append(&self, events: &[Event]) -> io::Result<()>;
 
     /// Every complete event; an incomplete last line is ignored (and cut off by the next append).
-    fn events(&self) -> io::Result<Vec<Event>> {
-        Ok(self.events_after(StoreLocation::default())?.0)
+    fn read_events(&self) -> io::Result<Vec<Event>> {
+        Ok(self.read_events_after(StoreLocation::default())?.0)
     }
 
     /// Reads the events after the position where an earlier read ended. Also returns the position where this read ends.
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] when the log is damaged, or is shorter than the position.
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)>;
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)>;
 
     /// The end of the log, if it is known without reading the log; otherwise no snapshot of the history is saved.
-    fn end(&self) -> Option<StoreLocation> {
+    fn log_end(&self) -> Option<StoreLocation> {
         None
     }
 

@@ -7,7 +7,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::nix::Evaluates;
+use nix8s_core::tool::nix::SystemEvaluation;
 use tokio::sync::watch;
 
 /// The probe results that affect an evaluation, by machine.
@@ -16,7 +16,7 @@ pub type MachineStates = Arc<BTreeMap<MachineName, MachineState>>;
 /// A request for [`super::Exec::evaluate_systems`].
 pub struct SystemsRequest<'a> {
     /// The systems to evaluate.
-    pub what: &'a Evaluates,
+    pub what: &'a SystemEvaluation,
     /// One command that evaluates all of the systems.
     pub command: &'a Command,
     /// The results of the probes, which run at the same time.

@@ -8,7 +8,7 @@ mod prepare;
 mod request;
 mod run;
 
-pub use prepare::Prepared;
+pub use prepare::PreparedProcedure;
 pub use prepare::prepare_procedure;
 pub use request::ProcedureError;
 pub use request::Request;

@@ -12,17 +12,17 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::procedure_plan;
 use nix8s_core::procedure_plan::BackupToken;
+use nix8s_core::procedure_plan::DowngradeSteps;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::Refusal;
 use nix8s_core::procedure_plan::RestoreRequest;
 use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::WayBack;
 use nix8s_core::procedure_plan::ensure_no_member_is_left_out;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::SHORT;
+use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::backup::check_keys;
 use nix8s_core::tool::backup::print_uid;
 use nix8s_core::tool::k3s;
@@ -30,7 +30,7 @@ use nix8s_core::tool::k3s;
 use super::request::ProcedureError;
 use super::request::Request;
 use super::request::Restart;
-use crate::observe::last_backup;
+use crate::observe::read_last_backup;
 use crate::observe::survey;
 use crate::state::marker;
 use crate::state::snapshot;
@@ -39,7 +39,7 @@ use crate::world::World;
 
 /// A checked plan, and the facts that it was made from.
 #[derive(Debug, Clone)]
-pub struct Prepared {
+pub struct PreparedProcedure {
     /// The answers of the machines.
     pub survey: Survey,
     /// The plan.
@@ -54,17 +54,20 @@ pub struct Prepared {
 ///
 /// # Panics
 /// If the world lacks the supplies that the request needs.
-pub async fn prepare_procedure(world: &World, request: &Request) -> Result<Prepared, ProcedureError> {
+pub async fn prepare_procedure(
+    world: &World,
+    request: &Request,
+) -> Result<PreparedProcedure, ProcedureError> {
     let history = snapshot::read_history(&*world.ports.store)?.history;
-    prepare_with_history(world, request, &history, WayBack::default()).await
+    prepare_with_history(world, request, &history, DowngradeSteps::default()).await
 }
 
 pub(super) async fn prepare_with_history(
     world: &World,
     request: &Request,
     history: &History,
-    way_back: WayBack,
-) -> Result<Prepared, ProcedureError> {
+    way_back: DowngradeSteps,
+) -> Result<PreparedProcedure, ProcedureError> {
     let (cluster, gone) = (&*world.cluster, list_gone_machines(world, history)?);
     let (procedure, survey) = match request {
         Request::Restore { .. } | Request::Recover(_) | Request::RotateAuthorities(_)
@@ -127,7 +130,7 @@ pub(super) async fn prepare_with_history(
     }
     match procedure_plan::check_procedure(cluster, &survey, &procedure.plan).into_iter().next() {
         Some(violation) => Err(ProcedureError::Bug(violation)),
-        None => Ok(Prepared { survey, procedure }),
+        None => Ok(PreparedProcedure { survey, procedure }),
     }
 }
 
@@ -211,9 +214,11 @@ async fn survey_for_delivery(
 /// Whether a backup comes from another cluster with the same name. Restoring it would bring that cluster's workloads and CAs.
 async fn is_of_another_cluster(world: &World, survey: &Survey, backup: &DecryptedBackup) -> bool {
     let cluster = &world.cluster;
-    let running =
-        survey::ask_api(world, survey, |via| Command::on(via, print_uid(cluster.distribution), SHORT)).await;
-    let last = last_backup(world);
+    let running = survey::run_kubectl_query(world, survey, |via| {
+        Command::on_machine(via, print_uid(cluster.distribution), SHORT_TIMEOUT)
+    })
+    .await;
+    let last = read_last_backup(world);
     let backed_up = last.as_ref().and_then(|last| backup::parse_name(&cluster.name, &last.name)?.uid);
     let own: Vec<&str> = running.as_deref().into_iter().chain(backed_up).collect();
     let in_name = || backup::parse_name(&cluster.name, backup.name.rsplit('/').next()?)?.uid;
@@ -228,7 +233,7 @@ async fn compare_tokens(world: &World, survey: &Survey, backup: &DecryptedBackup
     if k3s::extract_password(&current.text) == k3s::extract_password(former) && current.before.is_none() {
         return BackupToken::Current;
     }
-    match survey.find_unfinished(&world.cluster).and_then(|record| survey.find(&record.on)) {
+    match survey.find_unfinished(&world.cluster).and_then(|record| survey.find_control_plane(&record.on)) {
         Some(first) if survey::has_saved_token(world, &first.machine, &current.text).await => {
             BackupToken::Replaced
         }
@@ -261,7 +266,11 @@ async fn ensure_api_endpoint(world: &World, on: &MachineName) -> Result<(), Refu
         .and_then(|first| first.ip)
         .filter(|_| is_fixed && on != first_server);
     let (Some(ip), Some(machine)) = (ip, cluster.machines.get(on)) else { return Ok(()) };
-    let show = Command::on(machine, ["ip", "-oneline", "address", "show", "to", &ip.to_string()], SHORT);
+    let show = Command::on_machine(
+        machine,
+        ["ip", "-oneline", "address", "show", "to", &ip.to_string()],
+        SHORT_TIMEOUT,
+    );
     if survey::require_answer(world, machine, &show).await?.trim().is_empty() {
         return Err(Refusal::EndpointIsElsewhere { on: on.clone(), first: first_server.clone(), ip });
     }

@@ -11,16 +11,16 @@ use nix8s_core::plan::Plan;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::procedure_plan;
+use nix8s_core::procedure_plan::DowngradeSteps;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::WayBack;
 
-use super::prepare::Prepared;
+use super::prepare::PreparedProcedure;
 use super::prepare::prepare_with_history;
 use super::request::ProcedureError;
 use super::request::Request;
 use super::request::skip_lost_machines;
-use crate::converge::Exclusive;
+use crate::converge::ExclusiveLease;
 use crate::ending::Ending;
 use crate::execute::Limits;
 use crate::execute::execute;
@@ -44,18 +44,18 @@ const TIME_LIMIT: Duration = Duration::from_secs(30 * 24 * 3600);
 pub async fn carry_out_procedure(
     world: &World,
     request: &Request,
-    approved: &Prepared,
+    approved: &PreparedProcedure,
     stop: &mut Stop,
     observer: &mut dyn Observer,
 ) -> Result<ProcedurePlan, ProcedureError> {
     let lease = match &approved.procedure.record {
-        Some(_) => Some(unless_stopped(stop, Exclusive::wait(world.clone(), observer)).await??),
+        Some(_) => Some(unless_stopped(stop, ExclusiveLease::acquire(world.clone(), observer)).await??),
         None => None,
     };
     let journal = Journal::open(world.ports.store.clone(), world.ports.clock.clone(), world.run.clone())?;
     let result = Run { world, journal, stop, observer, cycle: 0 }.replan_and_execute(request, approved).await;
     if let Some(lease) = lease {
-        lease.end().await;
+        lease.release().await;
     }
     result
 }
@@ -64,7 +64,7 @@ pub async fn carry_out_procedure(
 async fn unless_stopped<T>(stop: &mut Stop, work: impl Future<Output = T>) -> Result<T, ProcedureError> {
     tokio::select! {
         biased;
-        () = stop.reaches(Level::AfterRunning) => Err(ProcedureError::Interrupted),
+        () = stop.wait_for_level(Level::AfterRunning) => Err(ProcedureError::Interrupted),
         result = work => Ok(result),
     }
 }
@@ -81,13 +81,14 @@ impl Run<'_> {
     async fn replan_and_execute(
         &mut self,
         request: &Request,
-        approved: &Prepared,
+        approved: &PreparedProcedure,
     ) -> Result<ProcedurePlan, ProcedureError> {
         let is_restore = matches!(request, Request::Restore { .. });
-        let way_back = if is_restore { self.plan_way_back(approved).await? } else { WayBack::default() };
+        let way_back =
+            if is_restore { self.plan_way_back(approved).await? } else { DowngradeSteps::default() };
         // The machines may have changed while nix8s waited for the user or for the lock. For example, a quorum may have returned.
         let preparing = prepare_with_history(self.world, request, self.journal.history(), way_back);
-        let Prepared { procedure, .. } = unless_stopped(self.stop, preparing).await??;
+        let PreparedProcedure { procedure, .. } = unless_stopped(self.stop, preparing).await??;
         if !procedure_plan::is_covered_by(&procedure.plan, &approved.procedure.plan) {
             return Err(Refusal::PlanChanged.into());
         }
@@ -105,20 +106,23 @@ impl Run<'_> {
             Err(_) => Ending::WaitsOutside { waits: Vec::new() },
         };
         self.journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
-        self.observer.hear(&Progress::Ended { ending });
+        self.observer.on_progress(&Progress::Ended { ending });
         result.map(|()| procedure)
     }
 
-    async fn plan_way_back(&mut self, approved: &Prepared) -> Result<WayBack, ProcedureError> {
+    async fn plan_way_back(
+        &mut self,
+        approved: &PreparedProcedure,
+    ) -> Result<DowngradeSteps, ProcedureError> {
         let is_needed = procedure_plan::returns_to_earlier_release(&self.world.cluster, &approved.survey);
         let record = approved.procedure.record.as_ref();
         let Some(record) = record.filter(|record| is_needed && record.stage == ProcedureStage::Begun) else {
-            return Ok(WayBack::default());
+            return Ok(DowngradeSteps::default());
         };
         let mut world = self.world.clone();
         world.cluster = skip_lost_machines(&world.cluster, &record.lost);
         let (seen, _) = unless_stopped(self.stop, inspect_cluster(&world, self.journal.history())).await?;
-        Ok(procedure_plan::plan_way_back(&world.cluster, &seen, &record.on)?)
+        Ok(procedure_plan::plan_downgrade(&world.cluster, &seen, &record.on)?)
     }
 
     async fn end_restore(&mut self, record: &ProcedureRecord) -> Result<(), ProcedureError> {
@@ -149,7 +153,7 @@ impl Run<'_> {
             return Ok(());
         }
         self.cycle += 1;
-        self.observer.hear(&Progress::CycleBegan { cycle: self.cycle, plan: Arc::new(plan.clone()) });
+        self.observer.on_progress(&Progress::CycleBegan { cycle: self.cycle, plan: Arc::new(plan.clone()) });
         let mut first_failure = None;
         let mut observer = |progress: &Progress| {
             if let Progress::StepFailed { step, failure, .. } = progress
@@ -160,7 +164,7 @@ impl Run<'_> {
                     cause: failure.message.clone(),
                 });
             }
-            self.observer.hear(progress);
+            self.observer.on_progress(progress);
         };
         let limits = Limits {
             covered: Risk::Removes,

@@ -15,7 +15,7 @@ use tokio::io::BufReader;
 use tokio::process::Child;
 
 use super::Processes;
-use super::private::Private;
+use super::private::PrivateDir;
 use crate::port::Exec;
 
 /// An ssh-agent that runs until this value is dropped. If nix8s is killed, the agent exits by itself within ten seconds.
@@ -25,7 +25,7 @@ pub struct Agent {
     child: Child,
     pid: Option<Pid>,
     socket: PathBuf,
-    _private: Private,
+    _private: PrivateDir,
 }
 
 /// Why ssh-agent could not be started, or could not load a key.
@@ -48,7 +48,7 @@ impl Agent {
     /// # Errors
     /// When OpenSSH's ssh-agent or ssh-add is missing, or fails.
     pub async fn start(keys: Vec<Redacted>) -> Result<Self, AgentError> {
-        let private = Private::new().map_err(AgentError::Start)?;
+        let private = PrivateDir::new().map_err(AgentError::Start)?;
         let socket = private.path().join("agent");
         let argv = ssh_agent::build_start_argv(&socket.display().to_string());
         let mut child = tokio::process::Command::new(&argv[0])
@@ -73,12 +73,12 @@ impl Agent {
         };
         let agent = Self { child, pid: Some(pid), socket, _private: private };
         for key in keys {
-            agent.add(key).await?;
+            agent.add_key(key).await?;
         }
         Ok(agent)
     }
 
-    async fn add(&self, key: Redacted) -> Result<(), AgentError> {
+    async fn add_key(&self, key: Redacted) -> Result<(), AgentError> {
         let command = ssh_agent::add_key(&self.socket.display().to_string(), key);
         let directory = Processes::in_directory(".".into());
         let refused = |stderr: &str| AgentError::Refused(stderr.trim().to_owned());
@@ -119,20 +119,23 @@ mod tests {
 
     async fn listed(socket: &Path) -> nix8s_core::tool::Output {
         let socket = format!("SSH_AUTH_SOCK={}", socket.display());
-        let list = Command::here(["env", &socket, "ssh-add", "-L"], nix8s_core::tool::SHORT);
+        let list = Command::local(["env", &socket, "ssh-add", "-L"], nix8s_core::tool::SHORT_TIMEOUT);
         Processes::in_directory(".".into()).run(&list).await.unwrap()
     }
 
     #[tokio::test]
     async fn an_agent_has_the_keys_and_ends_with_its_owner() {
         if !is_there("ssh-agent") || !is_there("ssh-add") {
-            nix8s_lab::skipped("OpenSSH's ssh-agent and ssh-add are not on the PATH");
+            nix8s_lab::report_skipped("OpenSSH's ssh-agent and ssh-add are not on the PATH");
             return;
         }
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("key");
         let argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", path.to_str().unwrap()];
-        Processes::in_directory(".".into()).run(&Command::here(argv, nix8s_core::tool::SHORT)).await.unwrap();
+        Processes::in_directory(".".into())
+            .run(&Command::local(argv, nix8s_core::tool::SHORT_TIMEOUT))
+            .await
+            .unwrap();
         let key = std::fs::read_to_string(&path).unwrap();
         let agent = Agent::start(vec![key.into()]).await.unwrap();
         let socket = agent.socket().to_owned();

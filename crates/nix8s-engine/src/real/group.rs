@@ -17,7 +17,7 @@ pub const GRACE: Duration = Duration::from_secs(10);
 
 /// How a program is asked to end.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Ending {
+pub(super) enum StopMethod {
     /// Every process of the group gets SIGTERM.
     Terminate,
     /// Only the first process gets SIGINT. Terraform then ends its providers and saves its state.
@@ -25,7 +25,7 @@ pub(super) enum Ending {
 }
 
 /// The leaders of all running groups. Signals concern the whole process, so this list is global.
-static RUNNING: Mutex<Vec<(Pid, Ending)>> = Mutex::new(Vec::new());
+static RUNNING: Mutex<Vec<(Pid, StopMethod)>> = Mutex::new(Vec::new());
 
 /// Asks all running programs to end, because the caller is about to end this process. From then on, every thread that
 /// starts a program or waits for a program blocks, so that no thread reports these programs as failed.
@@ -40,12 +40,15 @@ pub fn end_running_programs() {
 /// A process group, which is killed when this value is dropped.
 pub(super) struct Group {
     leader: Option<Pid>,
-    ending: Ending,
+    ending: StopMethod,
 }
 
 impl Group {
     /// Starts a program as the leader of a new group.
-    pub(super) fn spawn(command: &mut tokio::process::Command, ending: Ending) -> io::Result<(Child, Self)> {
+    pub(super) fn spawn(
+        command: &mut tokio::process::Command,
+        ending: StopMethod,
+    ) -> io::Result<(Child, Self)> {
         // The lock is taken first, so that a signal cannot miss a program that has just started.
         let mut running = lock_running();
         let child = command.process_group(0).kill_on_drop(true).spawn()?;
@@ -82,14 +85,14 @@ impl Drop for Group {
     }
 }
 
-fn ask_to_end(leader: Pid, ending: Ending) {
+fn ask_to_end(leader: Pid, ending: StopMethod) {
     // The program may have ended already.
     let _ = match ending {
-        Ending::Terminate => kill_process_group(leader, Signal::TERM),
-        Ending::InterruptLeader => kill_process(leader, Signal::INT),
+        StopMethod::Terminate => kill_process_group(leader, Signal::TERM),
+        StopMethod::InterruptLeader => kill_process(leader, Signal::INT),
     };
 }
 
-fn lock_running() -> MutexGuard<'static, Vec<(Pid, Ending)>> {
+fn lock_running() -> MutexGuard<'static, Vec<(Pid, StopMethod)>> {
     RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -29,18 +29,18 @@ pub(super) enum Input<'a> {
 }
 
 /// The size of the chunks in which a file is streamed.
-const PART: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 
 /// Feeds a program's stdin pipe, and tracks how much of the input is still unread.
-pub(super) struct Left {
+pub(super) struct InputPipe {
     /// A duplicate of the pipe's read end, for querying the number of unread bytes.
     end: PipeReader,
     given: AtomicUsize,
 }
 
-impl Left {
+impl InputPipe {
     /// Creates a pipe. Returns the read end for the program, the write end for nix8s, and the tracker.
-    pub(super) fn pipe() -> io::Result<(Stdio, ChildStdin, Self)> {
+    pub(super) fn create() -> io::Result<(Stdio, ChildStdin, Self)> {
         let (end, managed) = io::pipe()?;
         let theirs = Stdio::from(end.try_clone()?);
         let managed = ChildStdin::from_std(OwnedFd::from(managed).into())?;
@@ -49,7 +49,7 @@ impl Left {
 
     /// Writes the program's input. With [`Input::Open`], stdin stays open until this future is dropped. Write errors are ignored:
     /// if a program does not read all of its input, its exit status explains why.
-    pub(super) async fn give(&self, mut stdin: ChildStdin, input: Input<'_>) {
+    pub(super) async fn feed(&self, mut stdin: ChildStdin, input: Input<'_>) {
         let _ = match input {
             Input::None => Ok(()),
             Input::Whole(text) | Input::Open(text) => self.write(&mut stdin, text).await,
@@ -57,7 +57,7 @@ impl Left {
                 Ok(()) => self.write(&mut stdin, more).await,
                 failed => failed,
             },
-            Input::AndFile(text, file) => self.write_with(&mut stdin, text, file).await,
+            Input::AndFile(text, file) => self.write_with_file(&mut stdin, text, file).await,
         };
         if let Input::Open(_) = input {
             std::future::pending::<()>().await;
@@ -73,9 +73,9 @@ impl Left {
         Ok(())
     }
 
-    async fn write_with(&self, stdin: &mut ChildStdin, text: &[u8], file: &File) -> io::Result<()> {
+    async fn write_with_file(&self, stdin: &mut ChildStdin, text: &[u8], file: &File) -> io::Result<()> {
         self.write(stdin, text).await?;
-        let (mut part, mut at) = (vec![0; PART], 0);
+        let (mut part, mut at) = (vec![0; CHUNK_BYTES], 0);
         loop {
             let read = file.read_at(&mut part, at)?;
             if read == 0 {
@@ -87,7 +87,7 @@ impl Left {
     }
 
     /// Whether the program has read none of this input.
-    pub(super) fn is_all(&self) -> bool {
+    pub(super) fn is_unread(&self) -> bool {
         let given = self.given.load(Ordering::Relaxed);
         ioctl_fionread(&self.end).is_ok_and(|left| usize::try_from(left) == Ok(given))
     }

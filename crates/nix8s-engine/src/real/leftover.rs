@@ -17,12 +17,12 @@ use crate::port::Store;
 use crate::state::layout;
 
 /// The record of a running program in the state directory. Dropping this value removes the record.
-pub(super) struct OnRecord {
+pub(super) struct ProcessRecord {
     store: Arc<dyn Store>,
     path: String,
 }
 
-impl OnRecord {
+impl ProcessRecord {
     /// Records the leader of a process group, and how long it may take to finish.
     pub(super) fn new(
         store: &Arc<dyn Store>,
@@ -40,7 +40,7 @@ impl OnRecord {
     }
 }
 
-impl Drop for OnRecord {
+impl Drop for ProcessRecord {
     fn drop(&mut self) {
         // If the record stays after the program has ended, the next nix8s ignores it.
         let _ = self.store.remove(&self.path);

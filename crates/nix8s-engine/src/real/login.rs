@@ -26,7 +26,7 @@ use crate::port::ExecError;
 pub struct LoginCredentials {
     /// Compares an unknown host key with the project's secrets, so that a computer without state trusts the cluster's machines.
     pub accept_host_key: Option<AcceptHostKey>,
-    /// The command that prints the keys to log in with ([`secrets::ask_logins`]).
+    /// The command that prints the keys to log in with ([`secrets::request_login_keys`]).
     pub keys: Option<Command>,
     /// The password for sudo, if sudo needs one.
     pub password: Option<Redacted>,
@@ -64,7 +64,7 @@ impl Login {
     }
 
     /// The socket of the agent with the deploy key; `None` if there is no such key.
-    pub async fn socket(
+    pub async fn ensure_agent_socket(
         &self,
         here: &Processes,
         completed: impl FnOnce(&Command) -> io::Result<Command>,
@@ -73,7 +73,7 @@ impl Login {
         let mut held = self.agent.lock().await;
         if let DeployKey::Unasked = &*held {
             *held = match completed(command) {
-                Ok(command) => load(here, &command).await,
+                Ok(command) => load_deploy_key(here, &command).await,
                 Err(error) => DeployKey::Nothing(Some(error.to_string())),
             };
         }
@@ -129,7 +129,7 @@ impl Login {
     }
 }
 
-async fn load(here: &Processes, command: &Command) -> DeployKey {
+async fn load_deploy_key(here: &Processes, command: &Command) -> DeployKey {
     let output = match tokio::time::timeout(command.timeout, here.run(command)).await {
         Ok(Ok(output)) if output.status == 0 => output,
         Ok(Ok(output)) => return DeployKey::Nothing(Some(last_lines(&output.stderr))),

@@ -39,23 +39,23 @@ use super::process::Processes;
 use super::process::run_to_completion;
 use super::programs::Programs;
 use super::programs::find_own_binary;
-use super::ssh_options::Ways;
+use super::ssh_options::SshOptions;
 use crate::port::Exec;
 use crate::port::ExecError;
 use crate::port::systems::SystemsRequest;
 use connect::Connections;
-use connect::Errand;
-use connect::Watched;
-pub use host_key::NotAccepted;
+use connect::LinkGuard;
+use connect::SshInvocation;
+pub use host_key::HostKeyError;
 
 /// The timeout of an upload: enough for several gigabytes over a slow line.
-const SEND: Duration = Duration::from_secs(3600);
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Runs programs on this computer and on machines.
 pub struct Machines {
     state: PathBuf,
     pub(super) here: Processes,
-    pub(super) ways: Ways,
+    pub(super) ways: SshOptions,
     connections: Connections,
     pub(super) passwords: Passwords,
     own: OnceLock<Programs>,
@@ -69,7 +69,7 @@ impl Machines {
         Self {
             passwords: Passwords::new(here.directory().to_owned(), &state),
             here,
-            ways: Ways::new(state.clone()),
+            ways: SshOptions::new(state.clone()),
             state,
             connections: Connections::default(),
             own: OnceLock::new(),
@@ -79,7 +79,7 @@ impl Machines {
     }
 
     /// Logs in with more credentials than OpenSSH finds by itself.
-    pub fn logging_in(self, given: LoginCredentials) -> Self {
+    pub fn with_credentials(self, given: LoginCredentials) -> Self {
         Self { login: Login::new(given), ..self }
     }
 
@@ -88,7 +88,7 @@ impl Machines {
         Self { env, ..self }
     }
 
-    fn own(&self) -> io::Result<&Programs> {
+    fn load_own_binaries(&self) -> io::Result<&Programs> {
         if let Some(own) = self.own.get() {
             return Ok(own);
         }
@@ -105,7 +105,7 @@ impl Machines {
     ) -> Option<Result<Output, ExecError>> {
         let Some(host) = ssh.host.as_deref() else { return Some(Err(ExecError::NoAddress)) };
         let target = Target { name, ssh, host };
-        let program = match self.own() {
+        let program = match self.load_own_binaries() {
             Ok(own) => own.name.as_str(),
             Err(error) => return Some(Ok(build_start_failure("read its own binary", &error))),
         };
@@ -121,7 +121,7 @@ impl Machines {
             if let Err(ExecError::Denied { message }) = &outcome
                 && !is_tried
                 && !message.starts_with(SUDO_REFUSES)
-                && self.socket().await.is_some()
+                && self.ensure_agent_socket().await.is_some()
             {
                 // Switches between the deploy key and the user's own keys. If that works, later commands start with the same
                 // choice.
@@ -138,11 +138,11 @@ impl Machines {
             let lacks = outcome
                 .as_ref()
                 .ok()
-                .filter(|_| command.is_own())
+                .filter(|_| command.runs_nix8s())
                 .and_then(remote::parse_missing_architecture);
             let (Some(architecture), false) = (lacks, is_put) else { return Some(outcome) };
             is_put = true;
-            match self.put(&target, architecture, &mut stop).await? {
+            match self.upload_own_binary(&target, architecture, &mut stop).await? {
                 Ok(output) if output.status == 0 => {}
                 other => return Some(other),
             }
@@ -150,24 +150,26 @@ impl Machines {
     }
 
     /// The socket of the agent with the deploy key, if there is such a key.
-    pub(super) async fn socket(&self) -> Option<String> {
-        self.login.socket(&self.here, |command| self.complete_command(command).map(Cow::into_owned)).await
+    pub(super) async fn ensure_agent_socket(&self) -> Option<String> {
+        self.login
+            .ensure_agent_socket(&self.here, |command| self.complete_command(command).map(Cow::into_owned))
+            .await
     }
 
     /// Adds the agent with the deploy key to a local program that connects to a machine itself, if the machine accepts
     /// that key.
     async fn add_agent(&self, command: &mut Cow<'_, Command>) {
         let Some((name, _)) = &command.reaches else { return };
-        if let Some(socket) = self.agent_for(name).await {
+        if let Some(socket) = self.find_agent_socket(name).await {
             command.to_mut().environment.insert("SSH_AUTH_SOCK".to_owned(), socket);
         }
     }
 
     /// The socket of the agent with the deploy key, unless this machine has refused that key.
-    pub async fn agent_for(&self, name: &MachineName) -> Option<String> {
+    pub async fn find_agent_socket(&self, name: &MachineName) -> Option<String> {
         match self.connections.link(name).is_theirs.load(Ordering::Relaxed) {
             true => None,
-            false => self.socket().await,
+            false => self.ensure_agent_socket().await,
         }
     }
 
@@ -175,20 +177,20 @@ impl Machines {
     ///
     /// # Errors
     /// When a file with such keys cannot be read.
-    pub fn host_keys(&self, ssh: &Ssh) -> io::Result<String> {
-        self.ways.host_keys(ssh)
+    pub fn read_host_keys(&self, ssh: &Ssh) -> io::Result<String> {
+        self.ways.read_host_keys(ssh)
     }
 
     /// Adds what a local command cannot know: the accepted host keys, and the path of this program.
     fn complete_command<'a>(&self, command: &'a Command) -> io::Result<Cow<'a, Command>> {
         let mut command = Cow::Borrowed(command);
         if let Some((name, ssh)) = &command.reaches {
-            let keys = self.ways.host_keys(ssh)?;
-            let environment = self.passwords.environment(name, ssh)?;
+            let keys = self.ways.read_host_keys(ssh)?;
+            let environment = self.passwords.prepare_environment(name, ssh)?;
             command.to_mut().environment.extend(environment);
             command.to_mut().files.insert(KNOWN_HOSTS.to_owned(), delivery::File::private(keys));
         }
-        if command.is_own() {
+        if command.runs_nix8s() {
             let program = find_own_binary()?.display().to_string();
             // The settings of this process apply to the nix8s subprocess too.
             let env = self.env.iter().map(|(name, value)| format!("{name}={value}"));
@@ -199,14 +201,14 @@ impl Machines {
     }
 
     /// Copies nix8s to a machine, for its architecture.
-    async fn put(
+    async fn upload_own_binary(
         &self,
         target: &Target<'_>,
         architecture: &str,
         stop: &mut BoxFuture<'_, ()>,
     ) -> Option<Result<Output, ExecError>> {
         let own = self.own.get()?;
-        let program = match own.of(architecture) {
+        let program = match own.find_for_architecture(architecture) {
             Ok(program) => program,
             Err(why) => return Some(Ok(Output { status: 126, stdout: String::new(), stderr: why })),
         };
@@ -217,15 +219,15 @@ impl Machines {
         let password = self.login.sudo_password(target.name, target.ssh).ok().flatten();
         let Remote { line, input } =
             remote::upload_nix8s(&own.name, &program.digest, target.ssh.sudo, password);
-        let errand = Errand {
+        let errand = SshInvocation {
             connection: Connection::Shared,
             make: |argv: Vec<String>| {
-                Command::here(argv.into_iter().chain([line.clone()]), Duration::from_secs(600))
+                Command::local(argv.into_iter().chain([line.clone()]), Duration::from_secs(600))
             },
             input: Input::AndFile(input.expose().as_bytes(), &file),
             logs_in: true,
         };
-        Some(match self.reach(target, errand, stop).await? {
+        Some(match self.run_ssh(target, errand, stop).await? {
             Ok(output) if output.status == 255 => Err(ExecError::Lost),
             Ok(output) => Ok(Output {
                 stderr: format!("could not copy nix8s to {}: {}", remote::PROGRAMS, output.stderr),
@@ -243,14 +245,14 @@ impl Machines {
         let target = Target { name, ssh, host };
         let Remote { line, input } =
             remote::upload_file(path, digest, ssh.sudo, self.login.sudo_password(name, ssh)?);
-        let errand = Errand {
+        let errand = SshInvocation {
             connection: Connection::Shared,
-            make: |argv: Vec<String>| Command::here(argv.into_iter().chain([line.clone()]), SEND),
+            make: |argv: Vec<String>| Command::local(argv.into_iter().chain([line.clone()]), UPLOAD_TIMEOUT),
             input: Input::AndBytes(input.expose().as_bytes(), content),
             logs_in: true,
         };
         let mut never: BoxFuture<'_, ()> = Box::pin(std::future::pending());
-        let sent = self.reach(&target, errand, &mut never).await;
+        let sent = self.run_ssh(&target, errand, &mut never).await;
         sent.expect("only a stop leaves no answer, and none is asked for")
     }
 
@@ -262,25 +264,25 @@ impl Machines {
         remote: &Remote,
         stop: &mut BoxFuture<'_, ()>,
     ) -> Option<Result<Output, ExecError>> {
-        let errand = Errand {
+        let errand = SshInvocation {
             connection: command.connection,
             make: |argv: Vec<String>| {
-                let here = Command::here(argv.into_iter().chain([remote.line.clone()]), command.timeout);
+                let here = Command::local(argv.into_iter().chain([remote.line.clone()]), command.timeout);
                 Command { saves: command.saves.clone(), ..here }
             },
             input: Input::Open(remote.input.expose().as_bytes()),
             logs_in: true,
         };
-        let watched = Watched::new(self.connections.link(target.name));
-        let outcome = self.reach(target, errand, stop).await?;
+        let watched = LinkGuard::new(self.connections.link(target.name));
+        let outcome = self.run_ssh(target, errand, stop).await?;
         Some(match outcome.map(remote::parse_remote_output) {
             Ok(Ok(output)) => {
-                watched.trust();
+                watched.disarm();
                 Ok(output)
             }
             Ok(Err(left)) => Err(self.explain_unfinished(target, &left)),
             Err(ExecError::UnknownKey { .. }) => {
-                let fingerprint = self.shown(target).await.unwrap_or_else(|| "a key".to_owned());
+                let fingerprint = self.fetch_fingerprint(target).await.unwrap_or_else(|| "a key".to_owned());
                 Err(ExecError::UnknownKey { fingerprint })
             }
             Err(ExecError::Denied { message }) => {

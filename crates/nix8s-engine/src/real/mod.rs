@@ -29,10 +29,10 @@ pub use kube::check_kubeconfig;
 pub(crate) use kube::failure;
 pub use login::AcceptHostKey;
 pub use login::LoginCredentials;
+pub use machines::HostKeyError;
 pub use machines::Machines;
-pub use machines::NotAccepted;
 pub use process::Processes;
-pub use ssh_options::Ways;
+pub use ssh_options::SshOptions;
 
 use crate::port::Clock;
 use crate::port::Ports;
@@ -50,10 +50,10 @@ pub fn create_ports(
     given: LoginCredentials,
     servers: BTreeSet<String>,
 ) -> Ports {
-    let machines = Machines::new(Processes::on_record(directory, Arc::clone(&store)), state);
+    let machines = Machines::new(Processes::with_process_records(directory, Arc::clone(&store)), state);
     Ports {
-        exec: Arc::new(machines.with_environment(env).logging_in(given)),
-        kube: Arc::new(Api::new(store.clone()).or_at(servers)),
+        exec: Arc::new(machines.with_environment(env).with_credentials(given)),
+        kube: Arc::new(Api::new(store.clone()).with_fallback_servers(servers)),
         clock: Arc::new(SystemClock),
         store,
         rng: Arc::new(SystemRng),
@@ -80,7 +80,7 @@ impl Clock for SystemClock {
 pub struct SystemRng;
 
 impl Rng for SystemRng {
-    fn next(&self) -> u64 {
+    fn next_u64(&self) -> u64 {
         getrandom::u64().expect("the kernel gives random bytes")
     }
 }

@@ -29,10 +29,10 @@ pub(super) struct Passwords {
 
 /// How long to wait before a refused password is tried again. The machine may accept the password after a change of its own
 /// settings, and one failure per hour locks no account.
-const REST: Duration = Duration::from_secs(3600);
+const RETRY_DELAY: Duration = Duration::from_secs(3600);
 
 /// The beginning of the askpass script for a refused password. A salt and a digest of the password follow.
-const REFUSED: &str = "#!/bin/sh\n# refused: ";
+const REFUSED_SCRIPT_PREFIX: &str = "#!/bin/sh\n# refused: ";
 
 impl Passwords {
     pub(super) fn new(project: PathBuf, state: &Path) -> Self {
@@ -43,13 +43,17 @@ impl Passwords {
     ///
     /// # Errors
     /// When the state directory cannot be written.
-    pub(super) fn environment(&self, name: &MachineName, ssh: &Ssh) -> io::Result<Vec<(String, String)>> {
+    pub(super) fn prepare_environment(
+        &self,
+        name: &MachineName,
+        ssh: &Ssh,
+    ) -> io::Result<Vec<(String, String)>> {
         let (Some(file), Some(host)) = (&ssh.password_file, &ssh.host) else { return Ok(Vec::new()) };
         let path = self.programs.join(name.as_str());
         if !self.is_refused(name, file) {
             // An unreadable file is reported when the login fails.
             let content = fs::read(self.resolve_path(file)).unwrap_or_default();
-            self.write(
+            self.write_script(
                 name,
                 &password::render_askpass_script(
                     ssh,
@@ -75,9 +79,13 @@ impl Passwords {
         if !["password", "keyboard-interactive"].iter().any(|way| offers.contains(way)) {
             return Some(format!("the machine does not allow password login, so {file} cannot be used"));
         }
-        let salt = SystemRng.next();
-        let program = format!("{REFUSED}{salt} {}\nexit 1\n", digest_password(&salt.to_string(), &password));
-        let kept = self.write(name, &program).map_or_else(|error| format!(" ({error})"), |()| String::new());
+        let salt = SystemRng.next_u64();
+        let program = format!(
+            "{REFUSED_SCRIPT_PREFIX}{salt} {}\nexit 1\n",
+            digest_password(&salt.to_string(), &password)
+        );
+        let kept =
+            self.write_script(name, &program).map_or_else(|error| format!(" ({error})"), |()| String::new());
         Some(format!(
             "the password in {file} was refused, and is tried again in an hour, or when the file changes{kept}"
         ))
@@ -94,18 +102,19 @@ impl Passwords {
         let path = self.programs.join(name.as_str());
         let noted_at = fs::metadata(&path).and_then(|found| found.modified());
         // If the clock has gone back, the password still counts as refused.
-        if noted_at.is_ok_and(|at| at.elapsed().is_ok_and(|passed| passed > REST)) {
+        if noted_at.is_ok_and(|at| at.elapsed().is_ok_and(|passed| passed > RETRY_DELAY)) {
             return false;
         }
         let program = fs::read_to_string(&path).unwrap_or_default();
-        let noted = program.strip_prefix(REFUSED).and_then(|rest| rest.lines().next()?.split_once(' '));
+        let noted =
+            program.strip_prefix(REFUSED_SCRIPT_PREFIX).and_then(|rest| rest.lines().next()?.split_once(' '));
         let password = fs::read(self.resolve_path(file)).unwrap_or_default();
         noted.is_some_and(|(salt, digest)| digest_password(salt, &password) == digest)
     }
 
     /// Writes a machine's askpass script atomically, because another command may be running the script. Its content depends only
     /// on the configuration.
-    fn write(&self, name: &MachineName, program: &str) -> io::Result<()> {
+    fn write_script(&self, name: &MachineName, program: &str) -> io::Result<()> {
         let path = self.programs.join(name.as_str());
         if fs::read_to_string(&path).is_ok_and(|is| is == program) {
             return Ok(());
@@ -120,7 +129,7 @@ impl Passwords {
 }
 
 fn digest_password(salt: &str, password: &[u8]) -> String {
-    digest::of(&[salt.as_bytes(), password].concat())
+    digest::short_sha256(&[salt.as_bytes(), password].concat())
 }
 
 #[cfg(test)]
@@ -132,9 +141,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let passwords = Passwords::new(directory.path().to_owned(), &directory.path().join("state"));
         let name: MachineName = "cp1".parse().unwrap();
-        let ssh = Ssh { password_file: Some("pass".to_owned()), ..Ssh::root_at(Some("10.0.0.1".to_owned())) };
+        let ssh =
+            Ssh { password_file: Some("pass".to_owned()), ..Ssh::for_root(Some("10.0.0.1".to_owned())) };
         let asked = |question: &str| {
-            let environment = passwords.environment(&name, &ssh).unwrap();
+            let environment = passwords.prepare_environment(&name, &ssh).unwrap();
             let program = &environment.iter().find(|(variable, _)| variable == "SSH_ASKPASS").unwrap().1;
             let output = std::process::Command::new(program).arg(question).output().unwrap();
             String::from_utf8(output.stdout).unwrap()
@@ -152,7 +162,7 @@ mod tests {
         assert!(message.contains("the password in pass was refused"), "{message}");
         assert_eq!(answer(), "");
         let program = fs::File::open(directory.path().join("state/passwords/cp1")).unwrap();
-        program.set_modified(std::time::SystemTime::now() - REST * 2).unwrap();
+        program.set_modified(std::time::SystemTime::now() - RETRY_DELAY * 2).unwrap();
         assert_eq!(answer(), "old", "the machine may accept it by now");
         passwords.record_refusal(&name, &ssh, "Permission denied (publickey,password).");
         assert!(!fs::read_to_string(directory.path().join("state/passwords/cp1")).unwrap().contains("old"));
@@ -169,12 +179,12 @@ mod tests {
         let ssh = Ssh {
             host: Some("server".to_owned()),
             password_file: Some("password".to_owned()),
-            ..Ssh::root_at(None)
+            ..Ssh::for_root(None)
         };
         for content in [b"\xef\xbb\xbfpw".as_slice(), b"\xff\xfep\0w\0", b"\xfe\xff\0p\0w"] {
             fs::write(directory.path().join("password"), content).unwrap();
             let passwords = Passwords::new(directory.path().to_owned(), directory.path());
-            let (_, program) = passwords.environment(&"w1".parse().unwrap(), &ssh).unwrap().remove(0);
+            let (_, program) = passwords.prepare_environment(&"w1".parse().unwrap(), &ssh).unwrap().remove(0);
             let answer = std::process::Command::new("sh")
                 .args([&program, "root@server's password: "])
                 .output()

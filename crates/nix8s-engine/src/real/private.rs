@@ -20,14 +20,14 @@ use rustix::fs::flock;
 
 /// A directory below the runtime directory, with mode 0700, which is removed when this is dropped.
 #[derive(Debug)]
-pub struct Private {
+pub struct PrivateDir {
     directory: PathBuf,
     root: PathBuf,
     /// The lock on the directory. Any nix8s process may remove an unlocked directory.
     _held: Open,
 }
 
-impl Private {
+impl PrivateDir {
     /// Creates a new directory, so that no other user can have put anything into it.
     ///
     /// # Errors
@@ -35,7 +35,7 @@ impl Private {
     pub fn new() -> io::Result<Self> {
         let above = find_runtime_directory();
         for at in 0_u32.. {
-            let directory = above.join(format!("{NAME}{}-{at}", std::process::id()));
+            let directory = above.join(format!("{NAME_PREFIX}{}-{at}", std::process::id()));
             match DirBuilder::new().mode(0o700).create(&directory) {
                 // Another nix8s may have removed the directory before it was locked.
                 Ok(()) => match try_lock_directory(&directory) {
@@ -49,20 +49,20 @@ impl Private {
         Err(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Creates a directory with these files below its [`Private::root`]. The files and their directories have the permissions that
+    /// Creates a directory with these files below its [`PrivateDir::root`]. The files and their directories have the permissions that
     /// they should get on a machine, because the program that copies them preserves permissions. Other users cannot enter the
     /// parent directory.
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn holding(files: &BTreeMap<String, File>) -> io::Result<Self> {
+    pub fn with_files(files: &BTreeMap<String, File>) -> io::Result<Self> {
         let private = Self::new()?;
-        make(&private.root, directory_mode(""))?;
+        create_directory(&private.root, directory_mode(""))?;
         for (name, file) in files {
             for (at, _) in name.match_indices('/') {
                 let directory = private.root.join(&name[..at]);
                 if !directory.is_dir() {
-                    make(&directory, directory_mode(&name[..at]))?;
+                    create_directory(&directory, directory_mode(&name[..at]))?;
                 }
             }
             write_new_file(&private.root.join(name), file)?;
@@ -81,7 +81,7 @@ impl Private {
     }
 }
 
-impl Drop for Private {
+impl Drop for PrivateDir {
     fn drop(&mut self) {
         // Files that cannot be removed are still unreadable for other users.
         let _ = fs::remove_dir_all(&self.directory);
@@ -89,7 +89,7 @@ impl Drop for Private {
 }
 
 /// The prefix of the directories' names; the process id and a number follow.
-const NAME: &str = "nix8s-";
+const NAME_PREFIX: &str = "nix8s-";
 
 /// The runtime directory.
 fn find_runtime_directory() -> PathBuf {
@@ -111,7 +111,7 @@ pub fn remove_abandoned_directories() {
     // A directory that cannot be read or removed is still private.
     for entry in fs::read_dir(find_runtime_directory()).into_iter().flatten().flatten() {
         let name = entry.file_name();
-        let numbers = name.to_str().and_then(|name| name.strip_prefix(NAME)?.split_once('-'));
+        let numbers = name.to_str().and_then(|name| name.strip_prefix(NAME_PREFIX)?.split_once('-'));
         let is_one = numbers.is_some_and(|(process, at)| is_number(process) && is_number(at));
         let uid = rustix::process::getuid().as_raw();
         if !is_one || !entry.metadata().is_ok_and(|found| found.is_dir() && found.uid() == uid) {
@@ -126,9 +126,9 @@ pub fn remove_abandoned_directories() {
 }
 
 /// Creates a directory with exactly this mode, whatever the umask is.
-fn make(directory: &Path, mode: u32) -> io::Result<()> {
+fn create_directory(directory: &Path, mode: u32) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(directory)?;
-    set(directory, mode)
+    set_mode(directory, mode)
 }
 
 /// Writes a new file with exactly its mode.
@@ -138,10 +138,10 @@ fn make(directory: &Path, mode: u32) -> io::Result<()> {
 pub fn write_new_file(path: &Path, file: &File) -> io::Result<()> {
     let mut to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     to.write_all(file.text.expose().as_bytes())?;
-    set(path, file.mode)
+    set_mode(path, file.mode)
 }
 
-fn set(path: &Path, mode: u32) -> io::Result<()> {
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))
 }
 
@@ -157,13 +157,13 @@ mod tests {
 
     #[test]
     fn only_directories_of_killed_processes_are_removed() {
-        let left = find_runtime_directory().join(format!("{NAME}{}-4000000000", std::process::id()));
-        let shared = find_runtime_directory().join(format!("{NAME}{}", std::process::id()));
+        let left = find_runtime_directory().join(format!("{NAME_PREFIX}{}-4000000000", std::process::id()));
+        let shared = find_runtime_directory().join(format!("{NAME_PREFIX}{}", std::process::id()));
         for directory in [&left, &shared] {
             DirBuilder::new().mode(0o700).create(directory).unwrap();
             fs::write(directory.join("key"), "secret").unwrap();
         }
-        let mine = Private::new().unwrap();
+        let mine = PrivateDir::new().unwrap();
         let held = try_lock_directory(&left).unwrap();
         remove_abandoned_directories();
         assert!(left.exists() && mine.path().exists());
@@ -181,7 +181,7 @@ mod tests {
             ("etc/ssh/key.pub".to_owned(), File::public("public")),
             ("var/lib/nix8s/secrets/token".to_owned(), File::private("secret")),
         ]);
-        let private = Private::holding(&files).unwrap();
+        let private = PrivateDir::with_files(&files).unwrap();
         assert_eq!(mode(private.path()), 0o700);
         let modes = [
             "",

@@ -23,7 +23,7 @@ use nix8s_core::tool::FILES;
 use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::PROGRAMS;
-use nix8s_core::tool::SHORT;
+use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::script::is_user_command;
 use tokio::io::AsyncBufReadExt;
 use tokio::io::AsyncRead;
@@ -32,13 +32,13 @@ use tokio::io::BufReader;
 use tokio::process::Child;
 use tokio::process::ChildStdin;
 
-use super::group::Ending;
 use super::group::GRACE;
 use super::group::Group;
+use super::group::StopMethod;
 use super::input::Input;
-use super::input::Left;
-use super::leftover::OnRecord;
-use super::private::Private;
+use super::input::InputPipe;
+use super::leftover::ProcessRecord;
+use super::private::PrivateDir;
 use crate::port::Exec;
 use crate::port::ExecError;
 use crate::port::Store;
@@ -49,7 +49,7 @@ pub(super) const TAIL_MAX: usize = 64 * 1024;
 
 /// How long output is still read after a program has ended: processes that keep its pipes open have left its process
 /// group.
-const PIPES: Duration = Duration::from_secs(1);
+const PIPE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs programs on this computer.
 pub struct Processes {
@@ -70,7 +70,7 @@ impl Processes {
 
     /// Runs programs in this directory, and records users' programs and other long-running programs in a state directory while
     /// they run.
-    pub fn on_record(directory: PathBuf, store: Arc<dyn Store>) -> Self {
+    pub fn with_process_records(directory: PathBuf, store: Arc<dyn Store>) -> Self {
         Self { directory, record: Some(store) }
     }
 }
@@ -97,12 +97,12 @@ impl Exec for Processes {
             Some(text) => Input::Whole(text.expose().as_bytes()),
             None => Input::None,
         };
-        Some(self.feed(command, input, stop).await?.map(|ended| ended.output))
+        Some(self.run_with_input(command, input, stop).await?.map(|ended| ended.output))
     }
 }
 
 /// How a program ended.
-pub(super) struct Ended {
+pub(super) struct FinishedProcess {
     /// The program's output.
     pub(super) output: Output,
     /// Whether the program has read none of its input.
@@ -119,30 +119,31 @@ impl Processes {
         command: &Command,
         filter: LineFilter<'_>,
     ) -> Result<Output, ExecError> {
-        let ended = self.feed_and_filter(command, Input::None, Some(filter), std::future::pending()).await;
+        let ended =
+            self.run_with_input_and_filter(command, Input::None, Some(filter), std::future::pending()).await;
         ended.expect("only a stop leaves no answer, and none is asked for").map(|ended| ended.output)
     }
 
     /// Runs a command on this computer with this stdin, even if the command names a machine.
-    pub(super) async fn feed(
+    pub(super) async fn run_with_input(
         &self,
         command: &Command,
         input: Input<'_>,
         stop: impl Future<Output = ()> + Unpin + Send,
-    ) -> Option<Result<Ended, ExecError>> {
-        self.feed_and_filter(command, input, None, stop).await
+    ) -> Option<Result<FinishedProcess, ExecError>> {
+        self.run_with_input_and_filter(command, input, None, stop).await
     }
 
-    async fn feed_and_filter(
+    async fn run_with_input_and_filter(
         &self,
         command: &Command,
         input: Input<'_>,
         filter: Option<LineFilter<'_>>,
         stop: impl Future<Output = ()> + Unpin + Send,
-    ) -> Option<Result<Ended, ExecError>> {
+    ) -> Option<Result<FinishedProcess, ExecError>> {
         let failed = |stderr: String| {
             let output = Output { status: 126, stdout: String::new(), stderr };
-            Some(Ok(Ended { output, has_read_nothing: true }))
+            Some(Ok(FinishedProcess { output, has_read_nothing: true }))
         };
         let log = match self.create_log(command) {
             Ok(log) => log,
@@ -152,19 +153,19 @@ impl Processes {
             Ok(saved) => saved,
             Err(error) => return failed(format!("could not save the command's output: {error}")),
         };
-        match Running::start(command, input, &self.directory, self.record.as_ref()) {
+        match RunningProcess::start(command, input, &self.directory, self.record.as_ref()) {
             Ok(running) => {
-                let taken = Taken { log: log.as_ref(), saved: saved.as_ref(), filter };
-                let ended = running.end(command, input, taken, stop).await?;
+                let taken = OutputSinks { log: log.as_ref(), saved: saved.as_ref(), filter };
+                let ended = running.wait_for_exit(command, input, taken, stop).await?;
                 ended.map_or_else(
-                    |error| failed(format!("could not wait for {}: {error}", program(command))),
+                    |error| failed(format!("could not wait for {}: {error}", program_name(command))),
                     |ended| Some(Ok(ended)),
                 )
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Some(Err(ExecError::Missing { program: program(command).to_owned() }))
+                Some(Err(ExecError::Missing { program: program_name(command).to_owned() }))
             }
-            Err(error) => failed(format!("could not start {}: {error}", program(command))),
+            Err(error) => failed(format!("could not start {}: {error}", program_name(command))),
         }
     }
 }
@@ -174,7 +175,7 @@ impl Processes {
     fn create_log(&self, command: &Command) -> io::Result<Option<File>> {
         let root = self.record.as_ref().and_then(|store| store.root());
         let (Some(root), Some(machine)) = (root, &command.log) else { return Ok(None) };
-        let path = root.join(layout::install_log(machine));
+        let path = root.join(layout::install_log_path(machine));
         if let Some(directory) = path.parent() {
             std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         }
@@ -199,7 +200,7 @@ fn read_file_tail(path: &Path, max: usize) -> String {
 }
 
 /// Files that receive a program's output.
-struct Taken<'a> {
+struct OutputSinks<'a> {
     /// Receives all output.
     log: Option<&'a File>,
     /// Receives standard output.
@@ -208,7 +209,7 @@ struct Taken<'a> {
     filter: Option<LineFilter<'a>>,
 }
 
-fn program(command: &Command) -> &str {
+fn program_name(command: &Command) -> &str {
     command.argv.first().map(String::as_str).unwrap_or_default()
 }
 
@@ -222,15 +223,15 @@ fn expand_home(command: &Command, word: String, home: &str) -> String {
 }
 
 /// A running program. Dropping it kills its process group and removes its files.
-struct Running {
+struct RunningProcess {
     child: Child,
     group: Group,
-    pipe: Option<(ChildStdin, Left)>,
-    _record: Option<OnRecord>,
-    files: Option<Private>,
+    pipe: Option<(ChildStdin, InputPipe)>,
+    _record: Option<ProcessRecord>,
+    files: Option<PrivateDir>,
 }
 
-impl Running {
+impl RunningProcess {
     fn start(
         command: &Command,
         input: Input<'_>,
@@ -241,7 +242,7 @@ impl Running {
         // to files.
         let writes = command.finishes_in.is_some();
         let needs_files = writes || !command.files.is_empty();
-        let files = needs_files.then(|| Private::holding(&command.files)).transpose()?;
+        let files = needs_files.then(|| PrivateDir::with_files(&command.files)).transpose()?;
         let output = |name: &str| match &files {
             Some(files) if writes => create_output_file(files.path().join(name)).map(Stdio::from),
             _ => Ok(Stdio::piped()),
@@ -257,13 +258,13 @@ impl Running {
         let (stdin, pipe) = match input {
             Input::None => (Stdio::null(), None),
             Input::Whole(_) | Input::Open(_) | Input::AndFile(..) | Input::AndBytes(..) => {
-                let (theirs, managed, left) = Left::pipe()?;
+                let (theirs, managed, left) = InputPipe::create()?;
                 (theirs, Some((managed, left)))
             }
         };
         let mut child = tokio::process::Command::new(program);
         if let Some(files) = files.as_ref().filter(|files| files.root().join(PROGRAMS).is_dir()) {
-            child.env("PATH", first_on_path(&files.root().join(PROGRAMS)));
+            child.env("PATH", prepend_to_path(&files.root().join(PROGRAMS)));
         }
         child
             .args(arguments)
@@ -272,11 +273,12 @@ impl Running {
             .stdin(stdin)
             .stdout(output(STDOUT)?)
             .stderr(output(STDERR)?);
-        let ending = if command.finishes_in.is_some() { Ending::InterruptLeader } else { Ending::Terminate };
+        let ending =
+            if command.finishes_in.is_some() { StopMethod::InterruptLeader } else { StopMethod::Terminate };
         let (child, group) = Group::spawn(&mut child, ending)?;
         let record = match (group.leader(), record) {
-            (Some(id), Some(store)) if outlives_us(command) => {
-                Some(OnRecord::new(store, id, command.finishes_in)?)
+            (Some(id), Some(store)) if may_outlive_nix8s(command) => {
+                Some(ProcessRecord::new(store, id, command.finishes_in)?)
             }
             _ => None,
         };
@@ -284,14 +286,14 @@ impl Running {
     }
 
     /// Waits until the program exits; `None` if the program was stopped.
-    async fn end(
+    async fn wait_for_exit(
         mut self,
         command: &Command,
         input: Input<'_>,
-        Taken { log, saved, filter }: Taken<'_>,
+        OutputSinks { log, saved, filter }: OutputSinks<'_>,
         stop: impl Future<Output = ()> + Unpin + Send,
-    ) -> Option<io::Result<Ended>> {
-        let answer = if saved.is_some() { 0 } else { answer_max(command) };
+    ) -> Option<io::Result<FinishedProcess>> {
+        let answer = if saved.is_some() { 0 } else { choose_stdout_limit(command) };
         let stdout_tail = Tail {
             must_be_complete: saved.is_none() && !is_user_command(command),
             ..Tail::new(answer, saved.or(log))
@@ -304,7 +306,7 @@ impl Running {
         let (stdin, left) = self.pipe.take().unzip();
         let mut write = std::pin::pin!(async {
             if let (Some(stdin), Some(left)) = (stdin, &left) {
-                left.give(stdin, input).await;
+                left.feed(stdin, input).await;
             }
         });
         let (mut is_read, mut is_written) = (false, false);
@@ -328,9 +330,9 @@ impl Running {
         // Processes that the program left running are killed too.
         self.group.kill();
         if !is_read {
-            let _ = tokio::time::timeout(PIPES, read).await;
+            let _ = tokio::time::timeout(PIPE_DRAIN_TIMEOUT, read).await;
         }
-        let has_read_nothing = left.as_ref().is_none_or(Left::is_all);
+        let has_read_nothing = left.as_ref().is_none_or(InputPipe::is_unread);
         let written = |name: &str, max: usize| {
             let files = self.files.as_ref().filter(|_| command.finishes_in.is_some())?;
             Some(read_file_tail(&files.path().join(name), max))
@@ -338,7 +340,7 @@ impl Running {
         Some(status.map(|status| {
             if stdout_tail.has_overflowed() {
                 let stderr = format!("its output exceeds the limit of {} MiB", answer >> 20);
-                return Ended {
+                return FinishedProcess {
                     output: Output { status: 1, stdout: String::new(), stderr },
                     has_read_nothing,
                 };
@@ -346,13 +348,13 @@ impl Running {
             let stdout = written(STDOUT, answer).unwrap_or_else(|| stdout_tail.text());
             let stderr = written(STDERR, TAIL_MAX).unwrap_or_else(|| complained.text());
             let output = Output { status: to_exit_code(status), stdout, stderr };
-            Ended { output, has_read_nothing }
+            FinishedProcess { output, has_read_nothing }
         }))
     }
 }
 
 /// The PATH with a directory in front.
-fn first_on_path(directory: &Path) -> OsString {
+fn prepend_to_path(directory: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut all = directory.as_os_str().to_owned();
     all.push(":");
@@ -362,11 +364,11 @@ fn first_on_path(directory: &Path) -> OsString {
 
 /// Whether a program would keep running for long if nix8s were killed. A command on a machine ends with its connection, whose
 /// other end this process holds.
-fn outlives_us(command: &Command) -> bool {
-    is_user_command(command) || (command.on == Host::Here && command.timeout > SHORT)
+fn may_outlive_nix8s(command: &Command) -> bool {
+    is_user_command(command) || (command.on == Host::Here && command.timeout > SHORT_TIMEOUT)
 }
 
-fn answer_max(command: &Command) -> usize {
+fn choose_stdout_limit(command: &Command) -> usize {
     if is_user_command(command) { TAIL_MAX } else { command.stdout_max }
 }
 
@@ -442,7 +444,7 @@ mod tests {
     #[test]
     fn paths_in_the_users_home_are_expanded_for_nixos_anywhere() {
         let of = |program: &str, word: &str| {
-            let command = Command::here([program], Duration::from_secs(1));
+            let command = Command::local([program], Duration::from_secs(1));
             expand_home(&command, word.to_owned(), "/root")
         };
         assert_eq!(of("nixos-anywhere", "~/.ssh/deploy"), "/root/.ssh/deploy");

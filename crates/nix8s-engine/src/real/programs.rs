@@ -63,7 +63,7 @@ impl Programs {
         let read = |(architecture, path): (String, PathBuf)| {
             let mut headers = Vec::new();
             File::open(&path)?.take(ELF_HEADERS_MAX).read_to_end(&mut headers)?;
-            let digest = digest::sha256_of(File::open(&path)?)?;
+            let digest = digest::sha256_from_reader(File::open(&path)?)?;
             Ok((architecture, Program { path, digest, is_static: is_static_elf(&headers) }))
         };
         let by_architecture = files.into_iter().map(read).collect::<io::Result<BTreeMap<_, _>>>()?;
@@ -89,7 +89,7 @@ impl Programs {
     ///
     /// # Errors
     /// If there is no such binary, with a message for the user.
-    pub fn of(&self, architecture: &str) -> Result<&Program, String> {
+    pub fn find_for_architecture(&self, architecture: &str) -> Result<&Program, String> {
         self.by_architecture.get(architecture).ok_or_else(|| {
             let advice = node_program::format_install_hint(architecture, &self.prefix.display().to_string());
             format!("{}. {advice}", node_program::describe_missing(architecture))
@@ -156,16 +156,16 @@ mod tests {
         let own = write("bin/nix8s");
         let find = || Programs::find_for(own.clone(), &own).unwrap();
         let alone = find();
-        assert_eq!(alone.of(ARCH).unwrap().path, own);
-        let why = alone.of("riscv64").unwrap_err();
+        assert_eq!(alone.find_for_architecture(ARCH).unwrap().path, own);
+        let why = alone.find_for_architecture("riscv64").unwrap_err();
         assert!(why.contains(&format!("MACHINES=riscv64 PREFIX={}`", directory.path().display())), "{why}");
         let other = write("libexec/nix8s/nix8s-riscv64-linux");
-        assert_eq!(find().of("riscv64").unwrap().path, other);
+        assert_eq!(find().find_for_architecture("riscv64").unwrap().path, other);
         assert_ne!(find().name, alone.name);
         let in_libexec = write(&format!("libexec/nix8s/nix8s-{ARCH}-linux"));
-        assert_eq!(find().of(ARCH).unwrap().path, in_libexec);
+        assert_eq!(find().find_for_architecture(ARCH).unwrap().path, in_libexec);
         let sibling = write("bin/nix8s-node");
-        assert_eq!(find().of(ARCH).unwrap().path, sibling);
+        assert_eq!(find().find_for_architecture(ARCH).unwrap().path, sibling);
         write("libexec/nix8s/README");
         assert_eq!(find().by_architecture.len(), 2);
     }

@@ -11,7 +11,7 @@ use nix8s_core::model::Ssh;
 use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::ssh;
-use nix8s_core::tool::ssh::Asks;
+use nix8s_core::tool::ssh::Prompting;
 use nix8s_core::tool::ssh::SshFiles;
 use nix8s_core::tool::ssh::known_hosts;
 
@@ -19,11 +19,11 @@ use crate::state::layout;
 
 /// How the machines of one cluster are reached.
 #[derive(Debug, Clone)]
-pub struct Ways {
+pub struct SshOptions {
     state: PathBuf,
 }
 
-impl Ways {
+impl SshOptions {
     /// Creates the options for a cluster whose host keys are in this state directory.
     pub fn new(state: PathBuf) -> Self {
         Self { state }
@@ -33,16 +33,16 @@ impl Ways {
     ///
     /// # Errors
     /// When the state directory cannot be written.
-    pub fn line(
+    pub fn build_argv(
         &self,
         name: &MachineName,
         ssh: &Ssh,
         host: &str,
-        asks: Asks,
+        asks: Prompting,
         connection: Connection,
     ) -> io::Result<Vec<String>> {
         let known_hosts = match &ssh.host_key {
-            None => self.known_hosts()?,
+            None => self.prepare_known_hosts_path()?,
             Some(key) => self.write_pinned_host_key(name, key)?,
         };
         let kept = SshFiles {
@@ -55,14 +55,17 @@ impl Ways {
 
     /// Reads the accepted host keys of a machine, as `known_hosts` lines: the pinned key, or else all keys that nix8s and its user
     /// know.
-    pub fn host_keys(&self, ssh: &Ssh) -> io::Result<String> {
+    pub fn read_host_keys(&self, ssh: &Ssh) -> io::Result<String> {
         if let Some(key) = &ssh.host_key {
             return Ok(known_hosts::render_single_key_file(key));
         }
         let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default().join(".ssh");
         let users = ["known_hosts", "known_hosts2"].map(|name| home.join(name));
         let mut lines = String::new();
-        for path in [self.known_hosts()?].into_iter().chain(users).chain(["/etc/ssh/ssh_known_hosts".into()])
+        for path in [self.prepare_known_hosts_path()?]
+            .into_iter()
+            .chain(users)
+            .chain(["/etc/ssh/ssh_known_hosts".into()])
         {
             match std::fs::read(&path) {
                 Ok(bytes) => {
@@ -82,7 +85,7 @@ impl Ways {
     ///
     /// # Errors
     /// When the state directory cannot be created.
-    pub fn known_hosts(&self) -> io::Result<PathBuf> {
+    pub fn prepare_known_hosts_path(&self) -> io::Result<PathBuf> {
         create_private_directory(&self.state)?;
         Ok(self.state.join(layout::KNOWN_HOSTS))
     }

@@ -29,13 +29,16 @@ struct LocalCopy<R> {
 /// Reads this computer's copy. A copy that is damaged or ahead of the event log is ignored, so that all facts are imported again.
 pub fn read_copy(store: &dyn Store, journal: &Journal) -> io::Result<Option<SharedRecord>> {
     let copy = store
-        .read(layout::SHARED)?
+        .read(layout::SHARED_RECORD)?
         .and_then(|bytes| serde_json::from_slice::<LocalCopy<SharedRecord>>(&bytes).ok());
     Ok(copy.filter(|copy| copy.events <= journal.count_events()).map(|copy| copy.record))
 }
 
 pub fn save_copy(store: &dyn Store, journal: &Journal, record: &SharedRecord) -> io::Result<()> {
-    store.write(layout::SHARED, &serde_json::to_vec(&LocalCopy { events: journal.count_events(), record })?)
+    store.write(
+        layout::SHARED_RECORD,
+        &serde_json::to_vec(&LocalCopy { events: journal.count_events(), record })?,
+    )
 }
 
 fn read_state_versions(store: &dyn Store) -> io::Result<BTreeMap<String, String>> {

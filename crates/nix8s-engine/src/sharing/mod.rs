@@ -15,7 +15,7 @@ use nix8s_core::history::Fact;
 use nix8s_core::history::History;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::MachineSeen;
+use nix8s_core::observed::ObservedMachine;
 use nix8s_core::observed::Os;
 use nix8s_core::shared_record;
 use nix8s_core::shared_record::SharedRecord;
@@ -59,7 +59,7 @@ pub struct RemoteCopy {
 }
 
 /// Whether a machine runs the system that nix8s has installed for this cluster.
-pub fn is_installed(world: &World, name: &MachineName, seen: &MachineSeen) -> bool {
+pub fn is_installed(world: &World, name: &MachineName, seen: &ObservedMachine) -> bool {
     let probe = seen.probe.as_ref().filter(|probe| matches!(probe.os, Os::NixOs { .. }));
     let mark = probe.and_then(|probe| probe.mark.as_ref());
     mark.is_some_and(|mark| mark.cluster == world.cluster.name.as_str() && mark.machine == name.as_str())
@@ -116,7 +116,7 @@ impl Sharing {
     /// When the state directory cannot be read.
     pub fn open(world: &World, journal: &Journal, direction: Direction) -> io::Result<Self> {
         let record = local::read_copy(&*world.ports.store, journal)?;
-        let digest = record.as_ref().map(|record| digest::of(render_record(record).as_bytes()));
+        let digest = record.as_ref().map(|record| digest::short_sha256(render_record(record).as_bytes()));
         Ok(Self {
             direction,
             record,
@@ -161,7 +161,7 @@ impl Sharing {
         &mut self,
         world: &mut World,
         journal: &mut Journal,
-        machines: &BTreeMap<MachineName, MachineSeen>,
+        machines: &BTreeMap<MachineName, ObservedMachine>,
     ) -> io::Result<bool> {
         let find_probe = |machine: &Arc<Machine>| machines.get(&machine.name)?.probe.as_ref();
         self.holders = list_control_planes(world, journal.history());
@@ -267,7 +267,8 @@ impl Sharing {
 
     /// Replaces the record of a destroyed cluster, so that every computer may create the cluster again.
     pub async fn publish_destruction(&mut self, world: &World) {
-        let Some(record) = self.record.as_ref().map(|record| record.start_again(world.ports.clock.now()))
+        let Some(record) =
+            self.record.as_ref().map(|record| record.create_successor(world.ports.clock.now()))
         else {
             return;
         };
@@ -277,7 +278,7 @@ impl Sharing {
 
     async fn distribute(&mut self, world: &World, record: SharedRecord, copies: &[RemoteCopy]) {
         let text = render_record(&record);
-        self.digest = Some(digest::of(text.as_bytes()));
+        self.digest = Some(digest::short_sha256(text.as_bytes()));
         self.record = Some(record);
         let outdated = copies.iter().filter(|copy| copy.record != self.record);
         let commands: Vec<_> =

@@ -59,7 +59,7 @@ pub async fn run_evaluation(command: &Command, exec: &dyn Exec) -> Result<String
         let why = nix::classify_failure(&output);
         return Err(EvaluateError::Refused { why, words: last_lines(&output.stderr) });
     }
-    nix::is_json(&output.stdout).map_err(|error| EvaluateError::NotJson(error.why))?;
+    nix::ensure_json(&output.stdout).map_err(|error| EvaluateError::NotJson(error.why))?;
     Ok(output.stdout)
 }
 
@@ -99,20 +99,20 @@ mod tests {
     }
 
     async fn fails(script: &str) -> String {
-        let command = Command::here(["sh", "-c", script], Duration::from_secs(60));
+        let command = Command::local(["sh", "-c", script], Duration::from_secs(60));
         run_evaluation(&command, &here()).await.expect_err("it cannot be read").to_string()
     }
 
     #[tokio::test]
     async fn what_nix_prints_is_the_document() {
-        let command = Command::here(["sh", "-c", "echo a warning >&2; echo '{}'"], Duration::from_secs(60));
+        let command = Command::local(["sh", "-c", "echo a warning >&2; echo '{}'"], Duration::from_secs(60));
         assert_eq!(run_evaluation(&command, &here()).await.expect("it is JSON"), "{}\n");
     }
 
     #[tokio::test]
     async fn the_last_lines_of_a_refusal_are_kept() {
         let script = "for i in 1 2 3 4 5 6 7 8 9 10 11; do echo \"line $i\"; echo; done >&2; exit 1";
-        let command = Command::here(["sh", "-c", script], Duration::from_secs(60));
+        let command = Command::local(["sh", "-c", script], Duration::from_secs(60));
         let Err(EvaluateError::Refused { why: Refusal::Other, words }) =
             run_evaluation(&command, &here()).await
         else {

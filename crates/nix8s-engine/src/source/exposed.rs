@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use nix8s_core::syntax::text::decode_lossy;
 
 /// The names of configuration keys for files with keys and passwords.
-const PRIVATE: [&str; 2] = ["keyFile", "passwordFile"];
+const SECRET_FILE_KEYS: [&str; 2] = ["keyFile", "passwordFile"];
 
 /// How many bytes of each file are searched for a key.
-const LOOKED_AT: u64 = 1 << 20;
+const SCAN_BYTES_MAX: u64 = 1 << 20;
 
 /// Finds the private keys that Nix would copy from a flake outside a Git repository: files that look like a key, and files that
 /// the flake's own source names as a key.
@@ -31,26 +31,26 @@ pub fn find_exposed_keys(flake: &Path) -> Vec<PathBuf> {
 /// The key files named in a configuration that are in the part of a flake's directory that Nix copies.
 pub fn find_exposed_named_keys<'a>(flake: &Path, names: impl IntoIterator<Item = &'a str>) -> Vec<PathBuf> {
     let names = names.into_iter().filter(|_| is_copied_whole(flake));
-    let mut found: Vec<PathBuf> = names.filter_map(|name| inside(flake, &flake.join(name))).collect();
+    let mut found: Vec<PathBuf> = names.filter_map(|name| resolve_inside(flake, &flake.join(name))).collect();
     found.sort();
     found.dedup();
     found
 }
 
 /// The files that a document names as keys, anywhere in it.
-pub fn key_files(document: &serde_json::Value) -> Vec<&str> {
+pub fn list_key_files(document: &serde_json::Value) -> Vec<&str> {
     match document {
         serde_json::Value::Object(map) => {
-            let own = PRIVATE.iter().filter_map(|key| map.get(*key)?.as_str());
-            own.chain(map.values().flat_map(key_files)).collect()
+            let own = SECRET_FILE_KEYS.iter().filter_map(|key| map.get(*key)?.as_str());
+            own.chain(map.values().flat_map(list_key_files)).collect()
         }
-        serde_json::Value::Array(list) => list.iter().flat_map(key_files).collect(),
+        serde_json::Value::Array(list) => list.iter().flat_map(list_key_files).collect(),
         _ => Vec::new(),
     }
 }
 
 /// Whether a string holds a private key of OpenSSH, OpenSSL, PuTTY or age, or a kubeconfig with a client key.
-pub fn is_key(text: &str) -> bool {
+pub fn contains_private_key(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| {
         line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----")
             || line.starts_with("AGE-SECRET-KEY-1")
@@ -65,7 +65,7 @@ fn is_copied_whole(flake: &Path) -> bool {
 }
 
 /// Resolves the links in a file's path; `None` if the file is missing or outside `directory`.
-fn inside(directory: &Path, file: &Path) -> Option<PathBuf> {
+fn resolve_inside(directory: &Path, file: &Path) -> Option<PathBuf> {
     let file = file.canonicalize().ok().filter(|file| file.is_file())?;
     Some(directory.join(file.strip_prefix(directory.canonicalize().ok()?).ok()?))
 }
@@ -79,18 +79,19 @@ fn search_below(flake: &Path, directory: &Path, found: &mut Vec<PathBuf>) {
             search_below(flake, &path, found);
         }
         let mut bytes = Vec::new();
-        let read = |bytes| fs::File::open(&path).and_then(|file| file.take(LOOKED_AT).read_to_end(bytes));
+        let read =
+            |bytes| fs::File::open(&path).and_then(|file| file.take(SCAN_BYTES_MAX).read_to_end(bytes));
         if !kind.is_file() || read(&mut bytes).is_err() {
             continue;
         }
         let text = decode_lossy(&bytes);
         if path.extension().is_some_and(|end| end == "nix") {
             // `keyFile = "./keys/disk";`
-            let after = |line| PRIVATE.iter().find_map(|key| Some(str::split_once(line, key)?.1));
+            let after = |line| SECRET_FILE_KEYS.iter().find_map(|key| Some(str::split_once(line, key)?.1));
             let names = text.lines().filter_map(|line| after(line)?.split('"').nth(1));
-            found.extend(names.filter_map(|name| inside(flake, &flake.join(name))));
+            found.extend(names.filter_map(|name| resolve_inside(flake, &flake.join(name))));
         }
-        if is_key(&text) {
+        if contains_private_key(&text) {
             found.push(path);
         }
     }
@@ -147,7 +148,7 @@ mod tests {
             "nodes": { "a": { "install": { "encryption": { "keyFile": "keys/../keys/disk" } } } },
             "clusters": [{ "ssh": { "keyFile": "~/.ssh/id", "passwordFile": "./keys/admin" } }, { "keyFile": "/etc/passwd" }],
         });
-        let files = key_files(&document);
+        let files = list_key_files(&document);
         assert_eq!(files.len(), 4);
         assert_eq!(
             names(directory.path(), &find_exposed_named_keys(directory.path(), files)),

@@ -8,27 +8,27 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::manifest;
 use nix8s_core::syntax::parse::SOURCE_MAX;
 use nix8s_core::syntax::text;
 
+use super::DOCUMENT_NAMES;
 use super::FLAKE;
 use super::FRAGMENTS;
 use super::Flake;
-use super::Found;
+use super::FoundConfiguration;
 use super::HIVE;
-use super::KEYS;
-use super::NAMES;
 use super::Search;
 use super::SourceError;
+use super::TOP_LEVEL_KEYS;
 use super::read_limited;
 
 /// The limit for the total size of a directory's files. 100,000 machines take about 30 MiB.
-const TOTAL_MAX: usize = 256 << 20;
+const TOTAL_BYTES_MAX: usize = 256 << 20;
 /// File name extensions of the parts of a configuration.
-const ENDS: [&str; 3] = ["yaml", "yml", "json"];
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// The location of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,15 +72,18 @@ impl ConfigLocation {
 ///
 /// # Errors
 /// When there is no configuration, there are several, or a file cannot be read.
-pub fn find_configuration(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceError> {
+pub fn find_configuration(
+    search: &Search<'_>,
+    stdin: &mut dyn Read,
+) -> Result<FoundConfiguration, SourceError> {
     let found = match locate_configuration(search)? {
         None => {
             let bytes = read_limited(stdin, "<stdin>")?;
             if is_blank(&bytes) {
                 return Err(SourceError::NoInput);
             }
-            let source = Source { name: "<stdin>".to_owned(), at: At::Document, bytes };
-            Found { texts: vec![source], ..Found::default() }
+            let source = Source { name: "<stdin>".to_owned(), at: DocumentPart::Document, bytes };
+            FoundConfiguration { texts: vec![source], ..FoundConfiguration::default() }
         }
         Some(ConfigLocation { dir, shown, form }) => match form {
             Form::Directory(wanted) => read_directory(&dir, &shown, wanted)?,
@@ -107,14 +110,14 @@ pub fn find_configuration(search: &Search<'_>, stdin: &mut dyn Read) -> Result<F
 pub fn locate_configuration(search: &Search<'_>) -> Result<Option<ConfigLocation>, SourceError> {
     match search.config {
         Some(path) if path == Path::new("-") => Ok(None),
-        Some(path) => place_named(&search.from.join(path), path).map(Some),
+        Some(path) => locate_named(&search.from.join(path), path).map(Some),
         None => find_nearest(search.from).map(Some),
     }
 }
 
 /// Resolves the location that `--config` names. Naming a standard document has the same result as running the command in the
 /// document's directory.
-fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> {
+fn locate_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> {
     let is_directory = full.is_dir();
     let whole = || {
         let is_flake = list_documents(full).is_empty() && !has_parts(full) && entry_exists(&full.join(FLAKE));
@@ -133,7 +136,7 @@ fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> 
     if is_directory {
         return Ok(whole());
     }
-    let document = NAMES.iter().copied().find(|name| file == *name);
+    let document = DOCUMENT_NAMES.iter().copied().find(|name| file == *name);
     let form = match document {
         _ if !entry_exists(full) => Form::Named(file.into()),
         Some(name) => Form::Directory(Some(name)),
@@ -144,12 +147,12 @@ fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> 
 }
 
 /// A document that is used without the directory's other files.
-fn read_named_document(dir: &Path, shown: &Path, name: &Path) -> Result<Found, SourceError> {
-    let text = read_file(&dir.join(name), &shown.join(name), At::Document)?;
-    let mut found = Found { texts: vec![text], ..Found::default() };
+fn read_named_document(dir: &Path, shown: &Path, name: &Path) -> Result<FoundConfiguration, SourceError> {
+    let text = read_file(&dir.join(name), &shown.join(name), DocumentPart::Document)?;
+    let mut found = FoundConfiguration { texts: vec![text], ..FoundConfiguration::default() };
     // Fragments belong to the directory's own document. Only if there is none, they belong to the named document.
-    if list_documents(dir).is_empty() && !has_both(dir) && !entry_exists(&dir.join(FLAKE)) {
-        found.read(list_fragments(dir, shown)?)?;
+    if list_documents(dir).is_empty() && !has_clusters_and_nodes(dir) && !entry_exists(&dir.join(FLAKE)) {
+        found.read_parts(list_fragments(dir, shown)?)?;
     }
     Ok(found)
 }
@@ -157,7 +160,7 @@ fn read_named_document(dir: &Path, shown: &Path, name: &Path) -> Result<Found, S
 /// The nearest configuration, in this directory or its parents.
 fn find_nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
     for dir in from.ancestors() {
-        let form = if !list_documents(dir).is_empty() || has_directories(dir) && has_parts(dir) {
+        let form = if !list_documents(dir).is_empty() || has_config_directories(dir) && has_parts(dir) {
             Form::Directory(None)
         } else if entry_exists(&dir.join(FLAKE)) {
             Form::Flake
@@ -184,46 +187,46 @@ fn entry_exists(path: &Path) -> bool {
 /// The names of documents in a directory. A directory with such a name does not count.
 fn list_documents(dir: &Path) -> Vec<&'static str> {
     let is_document = |name: &&str| entry_exists(&dir.join(name)) && !dir.join(name).is_dir();
-    NAMES.iter().copied().filter(is_document).collect()
+    DOCUMENT_NAMES.iter().copied().filter(is_document).collect()
 }
 
-fn has_both(dir: &Path) -> bool {
+fn has_clusters_and_nodes(dir: &Path) -> bool {
     entry_exists(&dir.join("clusters")) && entry_exists(&dir.join("nodes"))
 }
 
-fn has_directories(dir: &Path) -> bool {
-    entry_exists(&dir.join(FRAGMENTS)) || has_both(dir)
+fn has_config_directories(dir: &Path) -> bool {
+    entry_exists(&dir.join(FRAGMENTS)) || has_clusters_and_nodes(dir)
 }
 
 /// A flake, and the fragments next to it.
-fn read_flake(dir: &Path, shown: &Path) -> Result<Found, SourceError> {
+fn read_flake(dir: &Path, shown: &Path) -> Result<FoundConfiguration, SourceError> {
     let name = shown.join(FLAKE).display().to_string();
     let fail = |source| SourceError::Read { name: name.clone(), source };
     let flake = Flake { dir: dir.canonicalize().map_err(fail)?, name: name.clone() };
-    let mut found = Found { flake: Some(flake), ..Found::default() };
-    found.read(list_fragments(dir, shown)?)?;
+    let mut found = FoundConfiguration { flake: Some(flake), ..FoundConfiguration::default() };
+    found.read_parts(list_fragments(dir, shown)?)?;
     Ok(found)
 }
 
 /// Reads a directory: its document (`wanted` if there are several), a file for each template, cluster and top-level key, and
 /// fragments.
-fn read_directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Found, SourceError> {
+fn read_directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<FoundConfiguration, SourceError> {
     let here = list_documents(dir);
     if wanted.is_none() && here.len() > 1 {
         let names = here.into_iter().map(ToOwned::to_owned).collect();
         return Err(SourceError::Several { dir: dir.to_owned(), names });
     }
-    let mut found = Found::default();
+    let mut found = FoundConfiguration::default();
     if let Some(name) = wanted.or(here.first().copied()) {
-        found.texts.push(read_file(&dir.join(name), &shown.join(name), At::Document)?);
+        found.texts.push(read_file(&dir.join(name), &shown.join(name), DocumentPart::Document)?);
     }
-    found.read(list_parts(dir, shown)?)?;
+    found.read_parts(list_parts(dir, shown)?)?;
     found.hive = dir
         .canonicalize()
         .ok()
         .map(|dir| dir.join(HIVE))
         .filter(|hive| found.texts.is_empty() && hive.is_dir());
-    found.read(list_fragments(dir, shown)?)?;
+    found.read_parts(list_fragments(dir, shown)?)?;
     if found.texts.is_empty() && found.hive.is_none() {
         return Err(SourceError::EmptyDirectory { dir: dir.to_owned() });
     }
@@ -235,12 +238,12 @@ fn read_directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Foun
 struct Part {
     path: PathBuf,
     shown: PathBuf,
-    at: At,
+    at: DocumentPart,
 }
 
-impl Found {
+impl FoundConfiguration {
     /// Reads the parts into `texts`. Kubernetes manifests are only listed, because they do not belong to the configuration.
-    fn read(&mut self, parts: Vec<Part>) -> Result<(), SourceError> {
+    fn read_parts(&mut self, parts: Vec<Part>) -> Result<(), SourceError> {
         for Part { path, shown, at } in parts {
             let part = read_file(&path, &shown, at)?;
             if manifest::is_kubernetes_manifest(&part) {
@@ -248,9 +251,9 @@ impl Found {
                 continue;
             }
             self.texts.push(part);
-            if self.texts.iter().map(|text| text.bytes.len()).sum::<usize>() > TOTAL_MAX {
+            if self.texts.iter().map(|text| text.bytes.len()).sum::<usize>() > TOTAL_BYTES_MAX {
                 let name = shown.parent().unwrap_or(&shown).display().to_string();
-                return Err(SourceError::TooLarge { name, limit_mib: TOTAL_MAX >> 20 });
+                return Err(SourceError::TooLarge { name, limit_mib: TOTAL_BYTES_MAX >> 20 });
             }
         }
         Ok(())
@@ -267,24 +270,27 @@ fn has_parts(dir: &Path) -> bool {
 
 /// The files for templates, clusters and top-level keys.
 fn list_parts(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
-    let mut parts = list_files(&dir.join("nodes"), &shown.join("nodes"), At::Node)?;
-    parts.extend(list_files(&dir.join("clusters"), &shown.join("clusters"), At::Cluster)?);
-    for key in KEYS {
+    let mut parts = list_files(&dir.join("nodes"), &shown.join("nodes"), DocumentPart::Node)?;
+    parts.extend(list_files(&dir.join("clusters"), &shown.join("clusters"), DocumentPart::Cluster)?);
+    for key in TOP_LEVEL_KEYS {
         let names =
-            ENDS.iter().map(|end| format!("{key}.{end}")).filter(|name| entry_exists(&dir.join(name)));
-        let part =
-            |name| Part { path: dir.join(&name), shown: shown.join(&name), at: At::Key((*key).to_owned()) };
+            EXTENSIONS.iter().map(|end| format!("{key}.{end}")).filter(|name| entry_exists(&dir.join(name)));
+        let part = |name| Part {
+            path: dir.join(&name),
+            shown: shown.join(&name),
+            at: DocumentPart::Key((*key).to_owned()),
+        };
         parts.extend(names.map(part));
     }
     Ok(parts)
 }
 
 fn list_fragments(dir: &Path, shown: &Path) -> Result<Vec<Part>, SourceError> {
-    list_files(&dir.join(FRAGMENTS), &shown.join(FRAGMENTS), |_| At::Document)
+    list_files(&dir.join(FRAGMENTS), &shown.join(FRAGMENTS), |_| DocumentPart::Document)
 }
 
 /// Every YAML and JSON file in a directory, sorted by name, except hidden ones.
-fn list_files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part>, SourceError> {
+fn list_files(dir: &Path, shown: &Path, at: fn(String) -> DocumentPart) -> Result<Vec<Part>, SourceError> {
     if !entry_exists(dir) {
         return Ok(Vec::new());
     }
@@ -296,7 +302,7 @@ fn list_files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part
     paths.sort();
     let mut parts = Vec::new();
     for path in paths {
-        let is_managed = |end: &str| ENDS.iter().any(|managed| managed.eq_ignore_ascii_case(end));
+        let is_managed = |end: &str| EXTENSIONS.iter().any(|managed| managed.eq_ignore_ascii_case(end));
         let is_managed = path.extension().and_then(OsStr::to_str).is_some_and(is_managed);
         let hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
         if !is_managed || hidden {
@@ -316,7 +322,7 @@ fn list_files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part
     Ok(parts)
 }
 
-fn read_file(path: &Path, shown: &Path, at: At) -> Result<Source, SourceError> {
+fn read_file(path: &Path, shown: &Path, at: DocumentPart) -> Result<Source, SourceError> {
     let name = shown.display().to_string();
     let mut open = fs::File::open(path).map_err(|source| explain_read_error(path, shown, source))?;
     if open.metadata().is_ok_and(|file| file.len() > SOURCE_MAX as u64) {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 
 use super::Search;
 use super::find_configuration;
@@ -17,15 +17,15 @@ fn put(dir: &Path, name: &str, text: &str) {
     fs::write(path, text).expect("the file can be written");
 }
 
-fn read_in(dir: &Path, config: Option<&str>) -> Result<Vec<(String, At)>, String> {
+fn read_in(dir: &Path, config: Option<&str>) -> Result<Vec<(String, DocumentPart)>, String> {
     let search = Search { config: config.map(Path::new), from: dir };
     let found = find_configuration(&search, &mut &b"from: stdin"[..]).map_err(|error| error.to_string())?;
-    let flake = found.flake.map(|flake| (flake.name, At::Flake));
+    let flake = found.flake.map(|flake| (flake.name, DocumentPart::Flake));
     Ok(flake.into_iter().chain(found.texts.into_iter().map(|text| (text.name, text.at))).collect())
 }
 
-fn document(name: &str) -> (String, At) {
-    (name.to_owned(), At::Document)
+fn document(name: &str) -> (String, DocumentPart) {
+    (name.to_owned(), DocumentPart::Document)
 }
 
 fn link(to: &str, dir: &Path, name: &str) {
@@ -55,7 +55,7 @@ fn a_document_means_the_same_however_it_is_named() {
     for config in
         [".", "./", "nix8s.yaml", "./nix8s.yaml", "../p/nix8s.yaml", "clusters/../nix8s.yaml", &absolute]
     {
-        let files = |found: Vec<(String, At)>| -> Vec<_> {
+        let files = |found: Vec<(String, DocumentPart)>| -> Vec<_> {
             found
                 .into_iter()
                 .map(|(name, at)| (p.join(name).canonicalize().expect("it is there"), at))
@@ -165,11 +165,11 @@ fn a_directory_has_a_source_per_file() {
     assert_eq!(
         sources,
         [
-            ("conf/nodes/cp.yml".to_owned(), At::Node("cp".to_owned())),
-            ("conf/nodes/w.yaml".to_owned(), At::Node("w".to_owned())),
-            ("conf/clusters/prod.json".to_owned(), At::Cluster("prod".to_owned())),
-            ("conf/policy.yaml".to_owned(), At::Key("policy".to_owned())),
-            ("conf/users.yaml".to_owned(), At::Key("users".to_owned())),
+            ("conf/nodes/cp.yml".to_owned(), DocumentPart::Node("cp".to_owned())),
+            ("conf/nodes/w.yaml".to_owned(), DocumentPart::Node("w".to_owned())),
+            ("conf/clusters/prod.json".to_owned(), DocumentPart::Cluster("prod".to_owned())),
+            ("conf/policy.yaml".to_owned(), DocumentPart::Key("policy".to_owned())),
+            ("conf/users.yaml".to_owned(), DocumentPart::Key("users".to_owned())),
             document("conf/nix8s.d/x.yaml"),
         ]
     );
@@ -207,7 +207,10 @@ fn a_flake_is_found_with_its_fragments_where_there_is_no_yaml() {
     put(dir.path(), "p/nodes/worker.nix", "{}");
     put(dir.path(), "p/clusters/prod.nix", "{}");
     let both = |shown: &str| {
-        vec![(format!("{shown}flake.nix"), At::Flake), document(&format!("{shown}nix8s.d/found.yaml"))]
+        vec![
+            (format!("{shown}flake.nix"), DocumentPart::Flake),
+            document(&format!("{shown}nix8s.d/found.yaml")),
+        ]
     };
     assert_eq!(read_in(dir.path(), Some("p")), Ok(both("p/")));
     assert_eq!(read_in(dir.path(), Some("p/flake.nix")), Ok(both("p/")));
@@ -286,7 +289,10 @@ fn yaml_wins_over_a_flake_next_to_it_unless_that_is_named() {
     put(dir.path(), "flake.nix", "{}");
     assert_eq!(read_in(dir.path(), None), Ok(vec![document("nix8s.yaml")]));
     assert_eq!(read_in(dir.path(), Some(".")), Ok(vec![document("./nix8s.yaml")]));
-    assert_eq!(read_in(dir.path(), Some("flake.nix")), Ok(vec![("flake.nix".to_owned(), At::Flake)]));
+    assert_eq!(
+        read_in(dir.path(), Some("flake.nix")),
+        Ok(vec![("flake.nix".to_owned(), DocumentPart::Flake)])
+    );
     let search = Search { config: None, from: dir.path() };
     let found = find_configuration(&search, &mut io::empty()).expect("it can be read");
     assert_eq!(found.passed_over, Some(PathBuf::from("flake.nix")));

@@ -11,7 +11,7 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::syntax::parse::SOURCE_MAX;
 use nix8s_core::tool::nix;
@@ -25,8 +25,8 @@ pub use find::find_configuration;
 pub use find::locate_configuration;
 
 /// File names that are searched for in the current directory and its parents, in this order.
-const NAMES: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json"];
-/// The flake's file name. A flake is used only if none of [`NAMES`] exists, because a project configured in YAML may have a flake
+const DOCUMENT_NAMES: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json"];
+/// The flake's file name. A flake is used only if none of [`DOCUMENT_NAMES`] exists, because a project configured in YAML may have a flake
 /// for other purposes.
 const FLAKE: &str = "flake.nix";
 /// The directory of fragments, which belong to the document or flake next to it.
@@ -35,19 +35,19 @@ const FRAGMENTS: &str = "nix8s.d";
 const HIVE: &str = "nixConfigs";
 
 /// Top-level keys that may have their own file in a directory.
-const KEYS: &[&str] = &["provisioning", "reconciler", "policy", "bootstrap", "users"];
+const TOP_LEVEL_KEYS: &[&str] = &["provisioning", "reconciler", "policy", "bootstrap", "users"];
 
 /// Why there is no configuration to read.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// No configuration was named, and none was found.
-    #[error("no configuration: looked for {} and {FLAKE} in {from} and the directories above it", NAMES.join(", "))]
+    #[error("no configuration: looked for {} and {FLAKE} in {from} and the directories above it", DOCUMENT_NAMES.join(", "))]
     NotFound {
         /// Where the search began.
         from: PathBuf,
     },
     /// The directory holds none of the files of a configuration.
-    #[error("no configuration in {dir}: looked for {}, and for nodes/, clusters/, nix8s.d/, {} and {FLAKE}", NAMES.join(", "), key_files())]
+    #[error("no configuration in {dir}: looked for {}, and for nodes/, clusters/, nix8s.d/, {} and {FLAKE}", DOCUMENT_NAMES.join(", "), format_key_file_names())]
     EmptyDirectory {
         /// The directory.
         dir: PathBuf,
@@ -117,8 +117,8 @@ pub enum SourceError {
     },
 }
 
-fn key_files() -> String {
-    KEYS.iter().map(|key| format!("{key}.yaml")).collect::<Vec<_>>().join(", ")
+fn format_key_file_names() -> String {
+    TOP_LEVEL_KEYS.iter().map(|key| format!("{key}.yaml")).collect::<Vec<_>>().join(", ")
 }
 
 /// Where to look for the configuration.
@@ -132,7 +132,7 @@ pub struct Search<'a> {
 
 /// The configuration as it was found: files that have been read, and a flake that has not been evaluated yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct FoundConfiguration {
     /// YAML and JSON files; with a flake, the fragments next to it.
     pub texts: Vec<Source>,
     /// The flake.
@@ -159,8 +159,8 @@ pub struct Flake {
 ///
 /// # Errors
 /// When the evaluation fails.
-pub async fn read_sources(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
-    let Found { mut texts, flake, .. } = found;
+pub async fn read_sources(found: FoundConfiguration, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
+    let FoundConfiguration { mut texts, flake, .. } = found;
     if let Some(flake) = flake {
         texts.insert(0, evaluate_flake(&flake, exec).await?);
     }
@@ -171,21 +171,24 @@ pub async fn read_sources(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, 
 ///
 /// # Errors
 /// When `keys` is not empty.
-pub fn keep_private(keys: &[PathBuf]) -> Result<(), SourceError> {
+pub fn ensure_no_exposed_keys(keys: &[PathBuf]) -> Result<(), SourceError> {
     let names: Vec<String> = keys.iter().map(|key| key.display().to_string()).collect();
     if names.is_empty() { Ok(()) } else { Err(SourceError::Exposed { names }) }
 }
 
 async fn evaluate_flake(flake: &Flake, exec: &dyn Exec) -> Result<Source, SourceError> {
-    keep_private(&exposed::find_exposed_keys(&flake.dir))?;
+    ensure_no_exposed_keys(&exposed::find_exposed_keys(&flake.dir))?;
     let fail = |source| SourceError::Flake { name: flake.name.clone(), source };
     let dir = flake.dir.to_str().filter(|dir| !dir.contains(['#', '?']));
     let dir = dir.ok_or_else(|| fail(EvaluateError::Name))?;
     let text = evaluate::run_evaluation(&nix::evaluate_document(dir), exec).await.map_err(fail)?;
     // Some key files are named only in the evaluated configuration.
     let document = serde_json::from_str(&text).unwrap_or_default();
-    keep_private(&exposed::find_exposed_named_keys(&flake.dir, exposed::key_files(&document)))?;
-    Ok(Source { name: flake.name.clone(), at: At::Flake, bytes: text.into_bytes() })
+    ensure_no_exposed_keys(&exposed::find_exposed_named_keys(
+        &flake.dir,
+        exposed::list_key_files(&document),
+    ))?;
+    Ok(Source { name: flake.name.clone(), at: DocumentPart::Flake, bytes: text.into_bytes() })
 }
 
 /// Reads to the end or to the limit: a device or an endless pipe must not use up the memory.

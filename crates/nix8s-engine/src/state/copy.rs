@@ -25,7 +25,7 @@ pub fn copy_into_memory(root: &Path) -> io::Result<Memory> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(error),
     };
-    Memory::holding(log, files)
+    Memory::from_log_and_files(log, files)
 }
 
 fn read_directory(directory: &Path, prefix: &str, files: &mut BTreeMap<String, Vec<u8>>) -> io::Result<()> {

@@ -20,23 +20,23 @@ use crate::port::Store;
 /// # Errors
 /// When the state directory cannot be read.
 pub fn read(store: &dyn Store) -> io::Result<Created> {
-    of(|path| store.read(path))
+    read_with(|path| store.read(path))
 }
 
 /// Like [`read`], but from the path of a state directory that is not open.
 ///
 /// # Errors
 /// When a file cannot be read.
-pub fn read_in(state: &Path) -> io::Result<Created> {
-    of(|path| match std::fs::read(state.join(path)) {
+pub fn read_from_directory(state: &Path) -> io::Result<Created> {
+    read_with(|path| match std::fs::read(state.join(path)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some),
     })
 }
 
-fn of(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created> {
-    let created = read(layout::CREATED)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let addresses = read(layout::REPORTED)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+fn read_with(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created> {
+    let created = read(layout::CREATED_MACHINES)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    let addresses = read(layout::REPORTED_ADDRESSES)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(Created { reported_addresses: addresses.unwrap_or_default(), ..created.unwrap_or_default() })
 }
 
@@ -45,12 +45,12 @@ fn of(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created>
 /// # Errors
 /// When a file cannot be read or written.
 pub fn record_reported_address(state: &Path, machine: &MachineName, ip: IpAddr) -> io::Result<()> {
-    let mut addresses: BTreeMap<MachineName, IpAddr> = read_in(state)?.reported_addresses;
+    let mut addresses: BTreeMap<MachineName, IpAddr> = read_from_directory(state)?.reported_addresses;
     if addresses.insert(machine.clone(), ip) == Some(ip) {
         return Ok(());
     }
     let text = serde_json::to_vec_pretty(&addresses).map_err(io::Error::other)?;
-    file::replace_private_files(&[(state.join(layout::REPORTED), &text)], Durability::Fsync)
+    file::replace_private_files(&[(state.join(layout::REPORTED_ADDRESSES), &text)], Durability::Fsync)
 }
 
 /// Writes the record of created machines.
@@ -58,5 +58,5 @@ pub fn record_reported_address(state: &Path, machine: &MachineName, ip: IpAddr) 
 /// # Errors
 /// When the record could not be written.
 pub fn save(store: &dyn Store, created: &Created) -> io::Result<()> {
-    store.write(layout::CREATED, &serde_json::to_vec_pretty(created).map_err(io::Error::other)?)
+    store.write(layout::CREATED_MACHINES, &serde_json::to_vec_pretty(created).map_err(io::Error::other)?)
 }

@@ -21,7 +21,7 @@ use super::layout;
 use super::lock::Holder;
 use super::lock::Lock;
 use super::lock::LockError;
-use super::lock::is_at;
+use super::lock::is_file_at_path;
 use super::log;
 use crate::port::Store;
 use crate::port::StoreLocation;
@@ -72,7 +72,7 @@ pub enum OpenError {
 }
 
 impl StateKind {
-    fn word(self) -> &'static str {
+    fn describe(self) -> &'static str {
         match self {
             Self::Real => "real machines",
             Self::Simulated => "simulated machines",
@@ -80,7 +80,7 @@ impl StateKind {
     }
 
     /// The name of a cluster's directory, which also shows whether its state is simulated.
-    pub fn directory(self, cluster: &ClusterName) -> String {
+    pub fn directory_name(self, cluster: &ClusterName) -> String {
         match self {
             Self::Real => cluster.to_string(),
             Self::Simulated => format!("{cluster}.sim"),
@@ -123,7 +123,7 @@ impl StateDir {
         kind: StateKind,
         access: Access,
     ) -> Result<Self, OpenError> {
-        let root = base.join(kind.directory(cluster));
+        let root = base.join(kind.directory_name(cluster));
         let failed = |source| OpenError::Io { dir: root.clone(), source };
         let named =
             |source: io::Error| failed(io::Error::new(source.kind(), format!("{}: {source}", layout::KIND)));
@@ -134,7 +134,7 @@ impl StateDir {
             Some(_) => {
                 let why = format!(
                     "its file `kind` is damaged: write `{}` into it",
-                    kind.word().split(' ').next().unwrap_or_default()
+                    kind.describe().split(' ').next().unwrap_or_default()
                 );
                 return Err(failed(io::Error::other(why)));
             }
@@ -142,7 +142,7 @@ impl StateDir {
         // The file of a simulation identifies it even if `kind` was lost.
         let found = found.or_else(|| root.join(layout::WORLD).exists().then_some(StateKind::Simulated));
         if let Some(found) = found.filter(|found| *found != kind) {
-            return Err(OpenError::OtherKind { dir: root, found: found.word(), wanted: kind.word() });
+            return Err(OpenError::OtherKind { dir: root, found: found.describe(), wanted: kind.describe() });
         }
         let durability = kind.durability();
         let lock = match access {
@@ -151,7 +151,7 @@ impl StateDir {
                 file::make_directory(&root).map_err(failed)?;
                 let lock = super::lock::take(&root.join(layout::LOCK), &holder)?;
                 if let Some(killed) = &lock.killed {
-                    file::remove_torn(&root, killed.pid).map_err(failed)?;
+                    file::remove_temporary_files(&root, killed.pid).map_err(failed)?;
                 }
                 if found.is_none() {
                     let word: &[u8] = if kind == StateKind::Real { b"real\n" } else { b"simulated\n" };
@@ -174,17 +174,17 @@ impl StateDir {
         self.lock.is_some()
     }
 
-    fn log(&self) -> MutexGuard<'_, Log> {
+    fn lock_log(&self) -> MutexGuard<'_, Log> {
         self.log.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     /// Checks that this process may write a path. Without the lock, a process may only write markers, requests and wake-up files.
-    fn may_write(&self, path: &str) -> io::Result<()> {
+    fn ensure_may_write(&self, path: &str) -> io::Result<()> {
         let is_marker = path.ends_with("/DELETE") || path.ends_with("/UNDELETE");
-        let is_call = path == layout::WAKE || path == layout::WAKE_ASKED;
-        let is_ask = path.strip_prefix(layout::ASKED).is_some_and(|rest| rest.starts_with('/'));
+        let is_call = path == layout::WAKE || path == layout::WAKE_FOR_REQUEST;
+        let is_ask = path.strip_prefix(layout::REQUESTS).is_some_and(|rest| rest.starts_with('/'));
         if let Some(lock) = &self.lock {
-            return lock.check(&self.root.join(layout::LOCK));
+            return lock.ensure_still_held(&self.root.join(layout::LOCK));
         }
         if is_marker || is_call || is_ask {
             return Ok(());
@@ -193,7 +193,7 @@ impl StateDir {
         Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
     }
 
-    fn damage(&self, damage: &log::Damage) -> io::Error {
+    fn explain_damage(&self, damage: &log::Damage) -> io::Error {
         let path = self.root.join(layout::LOG);
         let path = path.display();
         let from = damage.line;
@@ -214,14 +214,14 @@ impl StateDir {
     fn reopen_log(&self) -> io::Result<()> {
         let path = self.root.join(layout::LOG);
         let end = {
-            let mut log = self.log();
-            if log.file.as_ref().map_or(Ok(true), |file| is_at(file, &path))? {
+            let mut log = self.lock_log();
+            if log.file.as_ref().map_or(Ok(true), |file| is_file_at_path(file, &path))? {
                 return Ok(());
             }
             log.file = None;
             log.end
         };
-        if self.events_after(StoreLocation::default())?.1.seq == end.unwrap_or_default().seq {
+        if self.read_events_after(StoreLocation::default())?.1.seq == end.unwrap_or_default().seq {
             return Ok(());
         }
         let message = format!("{} was changed by another program during this run", path.display());
@@ -229,7 +229,7 @@ impl StateDir {
     }
 
     /// Returns a function that adds the file's path to an error.
-    fn of(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
+    fn add_path_to_error(&self, path: &str) -> impl Fn(io::Error) -> io::Error {
         let path = self.root.join(path);
         move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
     }
@@ -249,20 +249,22 @@ impl Store for StateDir {
     }
 
     fn append(&self, events: &[Event]) -> io::Result<()> {
-        self.may_write(layout::LOG)?;
-        if self.log().end.is_none() {
-            self.events_after(StoreLocation::default())?;
+        self.ensure_may_write(layout::LOG)?;
+        if self.lock_log().end.is_none() {
+            self.read_events_after(StoreLocation::default())?;
         }
         self.reopen_log()?;
-        let mut log = self.log();
+        let mut log = self.lock_log();
         let end = log.end.expect("reading the log sets it");
         if log.file.is_none() {
             let path = self.root.join(layout::LOG);
             let is_new = !path.exists();
-            let file =
-                file::private_open_options().truncate(false).open(&path).map_err(self.of(layout::LOG))?;
+            let file = file::private_open_options()
+                .truncate(false)
+                .open(&path)
+                .map_err(self.add_path_to_error(layout::LOG))?;
             // Bytes after the last complete event were never reported as done.
-            file.set_len(end.offset).map_err(self.of(layout::LOG))?;
+            file.set_len(end.offset).map_err(self.add_path_to_error(layout::LOG))?;
             if is_new && self.durability == Durability::Fsync {
                 File::open(&self.root)?.sync_all()?;
             }
@@ -278,7 +280,7 @@ impl Store for StateDir {
             // A partial write is cut off now, or when the next append opens the file again.
             let _ = file.set_len(end.offset);
             log.file = None;
-            return Err(self.of(layout::LOG)(error));
+            return Err(self.add_path_to_error(layout::LOG)(error));
         }
         log.end = Some(StoreLocation {
             offset: end.offset + bytes.len() as u64,
@@ -287,7 +289,7 @@ impl Store for StateDir {
         Ok(())
     }
 
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let mut bytes = Vec::new();
         let short = || io::Error::new(io::ErrorKind::InvalidData, "the event log is shorter than expected");
         match File::open(self.root.join(layout::LOG)) {
@@ -301,14 +303,14 @@ impl Store for StateDir {
                         return Err(short());
                     }
                 }
-                file.read_to_end(&mut bytes).map_err(self.of(layout::LOG))?;
+                file.read_to_end(&mut bytes).map_err(self.add_path_to_error(layout::LOG))?;
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound && place == StoreLocation::default() => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(short()),
-            Err(error) => return Err(self.of(layout::LOG)(error)),
+            Err(error) => return Err(self.add_path_to_error(layout::LOG)(error)),
         }
-        let decoded = log::decode(&bytes, place).map_err(|damage| self.damage(&damage))?;
-        let mut log = self.log();
+        let decoded = log::decode(&bytes, place).map_err(|damage| self.explain_damage(&damage))?;
+        let mut log = self.lock_log();
         log.end = Some(decoded.end);
         if decoded.torn > 0 {
             let (torn, seq) = (decoded.torn, decoded.end.seq);
@@ -321,7 +323,7 @@ impl Store for StateDir {
     }
 
     fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>> {
-        read_if_there(&file::resolve_below(&self.root, path)?).map_err(self.of(path))
+        read_if_there(&file::resolve_below(&self.root, path)?).map_err(self.add_path_to_error(path))
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
@@ -329,15 +331,15 @@ impl Store for StateDir {
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
-        self.may_write(path)?;
+        self.ensure_may_write(path)?;
         file::replace_private_files(&[(file::resolve_below(&self.root, path)?, bytes)], self.durability)
-            .map_err(self.of(path))
+            .map_err(self.add_path_to_error(path))
     }
 
     fn write_all(&self, files: &[(String, Vec<u8>)]) -> io::Result<()> {
         let mut below = Vec::with_capacity(files.len());
         for (path, bytes) in files {
-            self.may_write(path)?;
+            self.ensure_may_write(path)?;
             below.push((file::resolve_below(&self.root, path)?, bytes.as_slice()));
         }
         file::replace_private_files(&below, self.durability)
@@ -345,7 +347,7 @@ impl Store for StateDir {
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        self.may_write(path)?;
+        self.ensure_may_write(path)?;
         let path = file::resolve_below(&self.root, path)?;
         let removed = match fs::symlink_metadata(&path) {
             Ok(meta) if meta.is_dir() => fs::remove_dir(&path),
@@ -377,16 +379,16 @@ impl Store for StateDir {
         Ok(names)
     }
 
-    fn end(&self) -> Option<StoreLocation> {
-        self.log().end
+    fn log_end(&self) -> Option<StoreLocation> {
+        self.lock_log().end
     }
 
     fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut self.log().warnings)
+        std::mem::take(&mut self.lock_log().warnings)
     }
 
     fn warn(&self, text: String) {
-        let warnings = &mut self.log().warnings;
+        let warnings = &mut self.lock_log().warnings;
         if !warnings.contains(&text) {
             warnings.push(text);
         }

@@ -85,14 +85,14 @@ pub fn add_evaluation(state: &Path, machine: &MachineName, new: Evaluation, runn
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Index {
     /// The systems for each digest of a flake and its output, with the newest digest first.
-    states: Vec<(String, BTreeMap<MachineName, Indexed>)>,
+    states: Vec<(String, BTreeMap<MachineName, IndexEntry>)>,
     /// Identifies the evaluation that each machine is known to have a record of.
     pub recorded: BTreeMap<MachineName, String>,
 }
 
 /// The part of an [`Evaluation`] that every observation needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Indexed {
+pub struct IndexEntry {
     /// The system as Nix has described it.
     pub system: Value,
     /// The digest of the system's origin.
@@ -101,13 +101,13 @@ pub struct Indexed {
     pub is_from_machine: bool,
 }
 
-impl Indexed {
+impl IndexEntry {
     /// Summarises an evaluation.
-    pub fn of(evaluation: &Evaluation) -> Self {
+    pub fn from_evaluation(evaluation: &Evaluation) -> Self {
         let origin = serde_json::to_vec(&evaluation.origin).expect("an origin is plain data");
         Self {
             system: evaluation.system.clone(),
-            origin: nix8s_core::digest::of(&origin),
+            origin: nix8s_core::digest::short_sha256(&origin),
             is_from_machine: evaluation.is_from_machine,
         }
     }
@@ -120,7 +120,7 @@ impl Index {
     }
 
     /// The systems of the flake with this digest.
-    pub fn select_state(&mut self, digest: &str) -> &mut BTreeMap<MachineName, Indexed> {
+    pub fn select_state(&mut self, digest: &str) -> &mut BTreeMap<MachineName, IndexEntry> {
         let position = self.states.iter().position(|(known, _)| known == digest).unwrap_or_else(|| {
             self.states.truncate(STATES_MAX - 1);
             self.states.insert(0, (digest.to_owned(), BTreeMap::new()));

@@ -19,7 +19,7 @@ use nix8s_core::model::Version;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::Os;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -51,7 +51,7 @@ struct Desired<'a> {
 pub struct State {
     schema: u32,
     /// How the machine answered.
-    pub reach: Reach,
+    pub reach: SshReachability,
     os: Option<Os>,
     system: Option<StorePath>,
     /// The machine's Node object.
@@ -136,7 +136,7 @@ pub fn save_former(store: &dyn Store, machine: &Machine) -> io::Result<()> {
 
 /// The last recorded state of a machine.
 #[derive(Debug, Clone, Default)]
-pub struct Recorded {
+pub struct MachineRecord {
     /// The machine's last configuration.
     pub machine: Option<Machine>,
     /// The machine's last observed state.
@@ -147,12 +147,12 @@ pub struct Recorded {
 ///
 /// # Errors
 /// When the state directory could not be read.
-pub fn read_machine_record(store: &dyn Store, name: &MachineName) -> io::Result<Recorded> {
+pub fn read_machine_record(store: &dyn Store, name: &MachineName) -> io::Result<MachineRecord> {
     let config = store.read(&layout::config_path(name))?;
     let config = config.and_then(|bytes| serde_json::from_slice::<Config<Machine>>(&bytes).ok());
     let state = store.read(&layout::observation_path(name))?;
     let state = state.and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
-    Ok(Recorded {
+    Ok(MachineRecord {
         machine: config.filter(|config| config.schema == SCHEMA).map(|config| config.machine),
         state: state.filter(|state| state.schema == SCHEMA),
     })
@@ -162,8 +162,8 @@ pub fn read_machine_record(store: &dyn Store, name: &MachineName) -> io::Result<
 ///
 /// # Errors
 /// When the state directory could not be read.
-pub fn removed_hash(store: &dyn Store, name: &MachineName) -> io::Result<Option<(MachineName, String)>> {
-    if store.exists(&layout::config_hash(name))? {
+pub fn find_removed_hash(store: &dyn Store, name: &MachineName) -> io::Result<Option<(MachineName, String)>> {
+    if store.exists(&layout::config_hash_path(name))? {
         return Ok(None);
     }
     let Some(bytes) = store.read(&layout::observation_path(name))? else { return Ok(None) };
@@ -185,7 +185,7 @@ impl Exporter {
     ) -> io::Result<()> {
         let mut out = Vec::new();
         for machine in cluster.machines.values() {
-            self.recall(store, machine)?;
+            self.load_previous_state(store, machine)?;
             self.add_machine_files(machine, seen, &mut out);
         }
         self.add_cluster_files(seen, &mut out);
@@ -195,7 +195,7 @@ impl Exporter {
             store.write_all(&out).inspect_err(|_| self.machines.clear())?;
         }
         for (path, bytes) in &out {
-            self.files.insert(path.clone(), digest::of(bytes));
+            self.files.insert(path.clone(), digest::short_sha256(bytes));
         }
         let joined = seen
             .history
@@ -203,13 +203,13 @@ impl Exporter {
             .iter()
             .filter_map(|(name, history)| Some((name, history.joined.as_ref()?.role)));
         self.members.extend(joined.map(|(name, role)| (name.clone(), role)));
-        self.members_that_left(store, &seen.history)?;
-        platform_that_left(store, seen)?;
-        forget(store, former, &seen.history)
+        self.remove_former_member_files(store, &seen.history)?;
+        remove_absent_platform_files(store, seen)?;
+        remove_forgotten_machine_files(store, former, &seen.history)
     }
 
     /// Reads what an earlier run wrote for a machine.
-    fn recall(&mut self, store: &dyn Store, machine: &Machine) -> io::Result<()> {
+    fn load_previous_state(&mut self, store: &dyn Store, machine: &Machine) -> io::Result<()> {
         if !self.machines.contains_key(&machine.name) {
             let bytes = store.read(&layout::observation_path(&machine.name))?;
             let state = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -231,7 +231,7 @@ impl Exporter {
             out.push((layout::config_path(name), to_json(&Config { schema: SCHEMA, machine: &**machine })));
             written.machine = Some(machine.clone());
         }
-        let wanted = seen.wanted.known().and_then(|systems| systems.get(name));
+        let wanted = seen.wanted.as_option().and_then(|systems| systems.get(name));
         if let Some(wanted) = wanted
             && written.system.as_ref() != Some(&wanted.path)
         {
@@ -242,7 +242,7 @@ impl Exporter {
                 version: wanted.version.as_ref(),
             };
             let bytes = to_json(&desired);
-            written.desired_hash = Some(digest::of(&bytes));
+            written.desired_hash = Some(digest::short_sha256(&bytes));
             written.system = Some(wanted.path.clone());
             out.push((layout::desired_state_path(name), bytes));
         }
@@ -254,7 +254,9 @@ impl Exporter {
         let state = build_state(seen, name, hash);
         if written.state.as_ref() != Some(&state) {
             out.push((layout::observation_path(name), to_json(&state)));
-            out.extend(state.config_hash.clone().map(|hash| (layout::config_hash(name), hash.into_bytes())));
+            out.extend(
+                state.config_hash.clone().map(|hash| (layout::config_hash_path(name), hash.into_bytes())),
+            );
             written.state = Some(state);
         }
     }
@@ -284,7 +286,7 @@ impl Exporter {
                 out.push((layout::member_path(machine), to_json(&member)));
             }
         }
-        if let Some(version) = seen.api.known().and_then(|api| api.platforms.get("cozystack")) {
+        if let Some(version) = seen.api.as_option().and_then(|api| api.platforms.get("cozystack")) {
             out.push((layout::platform_path("cozystack", "installed"), b"true".to_vec()));
             out.push((layout::platform_path("cozystack", "version"), version.clone().into_bytes()));
         }
@@ -298,7 +300,7 @@ impl Exporter {
     ) -> io::Result<Vec<(String, Vec<u8>)>> {
         let mut changed = Vec::new();
         for (path, bytes) in out {
-            let hash = digest::of(&bytes);
+            let hash = digest::short_sha256(&bytes);
             let is_same = match self.files.get(&path) {
                 Some(before) => *before == hash,
                 None => store.read(&path)?.is_some_and(|there| there == bytes),
@@ -313,7 +315,7 @@ impl Exporter {
     }
 
     /// Removes the files of machines that are no longer members, if the files say that nix8s wrote them.
-    fn members_that_left(&mut self, store: &dyn Store, history: &History) -> io::Result<()> {
+    fn remove_former_member_files(&mut self, store: &dyn Store, history: &History) -> io::Result<()> {
         let is_member =
             |name: &MachineName| history.machines.get(name).is_some_and(|history| history.joined.is_some());
         let left: Vec<MachineName> = if self.members_were_listed {
@@ -339,8 +341,8 @@ impl Exporter {
 }
 
 /// Removes the export about Cozystack when the API server reports that it is not installed.
-fn platform_that_left(store: &dyn Store, seen: &Observed) -> io::Result<()> {
-    let is_absent = seen.api.known().is_some_and(|api| !api.platforms.contains_key("cozystack"));
+fn remove_absent_platform_files(store: &dyn Store, seen: &Observed) -> io::Result<()> {
+    let is_absent = seen.api.as_option().is_some_and(|api| !api.platforms.contains_key("cozystack"));
     let installed = layout::platform_path("cozystack", "installed");
     if is_absent && store.read(&installed)?.is_some_and(|bytes| bytes == b"true") {
         store.remove(&layout::platform_path("cozystack", "version"))?;
@@ -351,7 +353,7 @@ fn platform_that_left(store: &dyn Store, seen: &Observed) -> io::Result<()> {
 
 /// Removes the files of forgotten machines that are no longer configured, each by its name; other files in their
 /// directories stay, and so do those directories.
-fn forget(
+fn remove_forgotten_machine_files(
     store: &dyn Store,
     former: &BTreeMap<MachineName, Arc<Machine>>,
     history: &History,
@@ -362,7 +364,7 @@ fn forget(
         }
         store.remove(&layout::desired_state_path(name))?;
         store.remove(&layout::observation_path(name))?;
-        store.remove(&layout::config_hash(name))?;
+        store.remove(&layout::config_hash_path(name))?;
         store.remove(&layout::delete_marker_path(name))?;
         store.remove(&layout::undelete_marker_path(name))?;
         // This file is removed last, because it shows that the others belong to nix8s.
@@ -380,12 +382,12 @@ fn build_state(seen: &Observed, name: &MachineName, config_hash: Option<String>)
     let machine = seen.machines.get(name);
     let probe = machine.and_then(|m| m.probe.as_ref());
     let history = seen.history.machines.get(name).unwrap_or(&NO_HISTORY);
-    let node = seen.api.known().and_then(|api| api.nodes.get(name));
+    let node = seen.api.as_option().and_then(|api| api.nodes.get(name));
     let errors =
         history.failures.iter().map(|(kind, failures)| format!("{}: {}", kind.as_str(), failures.message));
     State {
         schema: SCHEMA,
-        reach: machine.map_or(Reach::Unknown, |m| m.reach.clone()),
+        reach: machine.map_or(SshReachability::Unknown, |m| m.reach.clone()),
         os: probe.map(|p| p.os.clone()),
         system: probe.and_then(|p| p.running.as_ref()).map(|s| s.path.clone()),
         node: node.map(|n| NodeState { ready: n.ready, cordon: n.cordon, version: n.version.clone() }),

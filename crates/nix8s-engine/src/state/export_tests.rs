@@ -11,11 +11,11 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
-use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::observed::System;
 use tempfile::TempDir;
 
@@ -26,7 +26,7 @@ use super::export;
 use super::export::Exporter;
 use super::lock::Holder;
 use super::marker;
-use super::marker::Leaving;
+use super::marker::RemovalMode;
 use super::memory::Memory;
 use crate::port::Store;
 use crate::state::journal::Journal;
@@ -51,17 +51,17 @@ fn seen(cluster: &Cluster) -> Observed {
     };
     let machine = |n: &MachineName| {
         let probe = nix8s_core::observed::Probe { running: Some(wanted(n)), ..probe(n.as_str()) };
-        (n.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) })
+        (n.clone(), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) })
     };
     let mut history = History::default();
-    history.machine(&name("w1")).joined =
+    history.machine_mut(&name("w1")).joined =
         Some(nix8s_core::history::Joined { role: Role::Worker, uid: None, at: Timestamp::UNIX_EPOCH });
     Observed {
         at: Timestamp::UNIX_EPOCH,
         machines: cluster.machines.keys().map(machine).collect(),
-        api: Known::Known(ApiSeen {
+        api: Known::Known(ObservedApi {
             nodes: BTreeMap::from([(name("w1"), node("u1"))]),
-            ..ApiSeen::default()
+            ..ObservedApi::default()
         }),
         wanted: Known::Known(cluster.machines.keys().map(|n| (n.clone(), wanted(n))).collect()),
         wanted_version: cluster.version.clone(),
@@ -71,7 +71,7 @@ fn seen(cluster: &Cluster) -> Observed {
         secrets: Known::Known(BTreeSet::new()),
         created: Default::default(),
         kubeconfig: Known::Unknown,
-        backup: nix8s_core::backup::Times::default(),
+        backup: nix8s_core::backup::BackupTimes::default(),
         history,
     }
 }
@@ -102,9 +102,9 @@ fn only_changed_files_are_written() {
     export_once(&memory, &cluster, &seen);
     memory.set_faults(Some(Box::new(|path| {
         assert_eq!(path, "nodes/w2/state.json");
-        super::memory::Fate::Whole
+        super::memory::WriteOutcome::Whole
     })));
-    seen.machines.insert(name("w2"), MachineSeen { reach: Reach::TimedOut, probe: None });
+    seen.machines.insert(name("w2"), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
     exporter.export(&memory, &cluster, &former, &seen).unwrap();
 }
 
@@ -133,7 +133,7 @@ fn a_machine_that_left_the_configuration_is_reached_as_it_was_until_it_is_forgot
 fn nothing_is_removed_but_our_files_by_name() {
     let base = TempDir::new().unwrap();
     let c = "c".parse().unwrap();
-    let holder = Holder::this("apply", Timestamp::UNIX_EPOCH);
+    let holder = Holder::for_this_process("apply", Timestamp::UNIX_EPOCH);
     let dir = StateDir::open(base.path(), &c, StateKind::Real, Access::Plan(holder)).unwrap();
     let before = cluster(Distribution::K3s, &["w1"]);
     let mut seen = seen(&before);
@@ -160,7 +160,7 @@ fn journal(fakes: &Fakes) -> Journal {
 }
 
 fn recorded(fakes: &Fakes) -> Vec<What> {
-    fakes.store.events().unwrap().into_iter().map(|event| event.what).collect()
+    fakes.store.read_events().unwrap().into_iter().map(|event| event.what).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -168,17 +168,17 @@ async fn delete_is_recorded_once_and_undelete_withdraws_it() {
     let fakes = Fakes::new();
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), Leaving::InOrder).unwrap();
+    marker::mark_for_removal(store, &name("w1"), RemovalMode::InOrder).unwrap();
     for _ in 0..3 {
-        marker::take_in(store, &cluster, &mut journal).unwrap();
+        marker::record_markers(store, &cluster, &mut journal).unwrap();
     }
     assert_eq!(recorded(&fakes), [What::MarkedDelete { machine: name("w1"), lost: false, replace: false }]);
-    marker::mark_for_removal(store, &name("w1"), Leaving::Lost).unwrap();
-    marker::take_in(store, &cluster, &mut journal).unwrap();
+    marker::mark_for_removal(store, &name("w1"), RemovalMode::Lost).unwrap();
+    marker::record_markers(store, &cluster, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].lost);
     marker::withdraw_removal(store, &name("w1")).unwrap();
     for _ in 0..3 {
-        marker::take_in(store, &cluster, &mut journal).unwrap();
+        marker::record_markers(store, &cluster, &mut journal).unwrap();
     }
     assert!(!journal.history().machines[&name("w1")].delete);
     assert_eq!(recorded(&fakes).len(), 3);
@@ -190,7 +190,7 @@ async fn an_empty_delete_file_is_a_delete_that_asserts_no_loss() {
     let fakes = Fakes::new();
     let mut journal = journal(&fakes);
     fakes.store.write("nodes/w1/DELETE", b"").unwrap();
-    marker::take_in(&*fakes.store, &cluster(Distribution::K3s, &["w1"]), &mut journal).unwrap();
+    marker::record_markers(&*fakes.store, &cluster(Distribution::K3s, &["w1"]), &mut journal).unwrap();
     assert_eq!(recorded(&fakes), [What::MarkedDelete { machine: name("w1"), lost: false, replace: false }]);
 }
 
@@ -199,15 +199,15 @@ async fn a_tombstone_keeps_its_marker_until_the_member_leaves_the_configuration(
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), Leaving::InOrder).unwrap();
-    marker::take_in(store, &with, &mut journal).unwrap();
+    marker::mark_for_removal(store, &name("w1"), RemovalMode::InOrder).unwrap();
+    marker::record_markers(store, &with, &mut journal).unwrap();
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
-    marker::take_in(store, &with, &mut journal).unwrap();
+    marker::record_markers(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].removed);
     assert!(text(store, "nodes/w1/DELETE").is_some());
     journal.record([What::Undeleted { machine: name("w1") }]).unwrap();
-    marker::take_in(store, &cluster(Distribution::K3s, &[]), &mut journal).unwrap();
+    marker::record_markers(store, &cluster(Distribution::K3s, &[]), &mut journal).unwrap();
     assert_eq!(text(store, "nodes/w1/DELETE"), None, "else it would be removed again when it comes back");
 }
 
@@ -216,12 +216,12 @@ async fn a_replaced_machine_leaves_no_tombstone() {
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::mark_for_removal(store, &name("w1"), Leaving::Replaced).unwrap();
-    marker::take_in(store, &with, &mut journal).unwrap();
+    marker::mark_for_removal(store, &name("w1"), RemovalMode::Replaced).unwrap();
+    marker::record_markers(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].lost);
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
-    marker::take_in(store, &with, &mut journal).unwrap();
+    marker::record_markers(store, &with, &mut journal).unwrap();
     let history = &journal.history().machines[&name("w1")];
     assert!(!history.removed && !history.delete && !history.lost, "another machine may join at once");
     assert_eq!(text(store, "nodes/w1/DELETE"), None);
@@ -237,11 +237,11 @@ async fn removing_the_config_hash_asks_for_a_rebuild_once() {
     journal.record([managed.clone()]).unwrap();
     export_once(store, &cluster, &seen(&cluster));
     let hash = text(store, "nodes/w1/config-hash").expect("it runs what it should");
-    marker::take_in(store, &cluster, &mut journal).unwrap();
+    marker::record_markers(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes), std::slice::from_ref(&managed));
     store.remove("nodes/w1/config-hash").unwrap();
     for _ in 0..3 {
-        marker::take_in(store, &cluster, &mut journal).unwrap();
+        marker::record_markers(store, &cluster, &mut journal).unwrap();
     }
     assert_eq!(recorded(&fakes), [managed, What::Rebuild { machine: name("w1"), action: None }]);
     assert_eq!(text(store, "nodes/w1/config-hash"), Some(hash));
@@ -261,10 +261,10 @@ async fn requests_are_recorded_once_and_in_order_even_after_a_kill() {
     assert_eq!(pending, [erase(Some(EraseScope::All)), What::Retry { machine: machine() }, erase(None)]);
     // Killed after the events were recorded, before the files were removed: they are recorded again.
     journal.record(pending).unwrap();
-    marker::take_in(store, &cluster, &mut journal).unwrap();
+    marker::record_markers(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes).len(), 6);
     assert_eq!(journal.history().machines[&machine()].reinstall, None);
-    marker::take_in(store, &cluster, &mut journal).unwrap();
+    marker::record_markers(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes).len(), 6);
     assert_eq!(store.list("asked").unwrap(), Vec::<String>::new());
 }
@@ -277,7 +277,7 @@ async fn only_requests_that_users_may_make_are_recorded() {
     assert!(marker::record_request(store, "1", std::slice::from_ref(&forged)).is_err());
     for text in [serde_json::to_string(&[forged]).unwrap(), "x".to_owned()] {
         store.write("asked/1.json", text.as_bytes()).unwrap();
-        let error = marker::take_in(store, &cluster, &mut journal(&fakes)).unwrap_err().to_string();
+        let error = marker::record_markers(store, &cluster, &mut journal(&fakes)).unwrap_err().to_string();
         assert!(error.starts_with("asked/1.json is not a valid request"), "{error}");
     }
     assert_eq!(recorded(&fakes), []);

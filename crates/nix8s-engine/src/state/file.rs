@@ -68,22 +68,26 @@ pub fn lock_directory(directory: &Path) -> io::Result<File> {
 }
 
 /// The mode of a file that only its owner can read and write.
-pub const PRIVATE: u32 = 0o600;
+pub const PRIVATE_MODE: u32 = 0o600;
 
 /// Replaces files that only their owner can read: writes all temporary files, makes them durable, renames them, and
 /// makes the directories durable. Only one file is open at a time.
 pub fn replace_private_files(files: &[(PathBuf, &[u8])], durability: Durability) -> io::Result<()> {
-    replace_as(PRIVATE, files, durability)
+    replace_files_with_mode(PRIVATE_MODE, files, durability)
 }
 
 /// [`replace_private_files`] with other permissions, which the files have from the moment that they appear under their names.
-pub fn replace_as(mode: u32, files: &[(PathBuf, &[u8])], durability: Durability) -> io::Result<()> {
+pub fn replace_files_with_mode(
+    mode: u32,
+    files: &[(PathBuf, &[u8])],
+    durability: Durability,
+) -> io::Result<()> {
     let replaced = replace_all(mode, files, durability);
     if let Err(error) = &replaced
         && matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     {
         // Unfinished temporary files are removed; renamed ones no longer exist under these names.
-        files.iter().for_each(|(path, _)| drop(fs::remove_file(temporary(path))));
+        files.iter().for_each(|(path, _)| drop(fs::remove_file(temporary_path(path))));
     }
     replaced
 }
@@ -102,9 +106,9 @@ fn replace_all(mode: u32, files: &[(PathBuf, &[u8])], durability: Durability) ->
             make_directory(directory)?;
             directories.push(directory);
         }
-        let temporary = temporary(path);
+        let temporary = temporary_path(path);
         let mut file = private_open_options().truncate(true).open(&temporary)?;
-        if mode != PRIVATE {
+        if mode != PRIVATE_MODE {
             file.set_permissions(fs::Permissions::from_mode(mode))?;
         }
         file.write_all(bytes)?;
@@ -141,24 +145,24 @@ enum Sync {
 /// Options to open a file for writing, creating it if needed, readable by its owner only.
 pub fn private_open_options() -> OpenOptions {
     let mut options = OpenOptions::new();
-    options.create(true).write(true).mode(PRIVATE);
+    options.create(true).write(true).mode(PRIVATE_MODE);
     options
 }
 
 /// The path of the temporary file for `path`, in the same directory. Its name contains the process id, so that two processes that
 /// write the same marker do not mix their bytes.
-fn temporary(path: &Path) -> PathBuf {
+fn temporary_path(path: &Path) -> PathBuf {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or("file");
     path.with_file_name(format!(".{name}.{}.tmp", std::process::id()))
 }
 
 /// Removes the temporary files that a killed process left below a directory.
-pub fn remove_torn(directory: &Path, process: u32) -> io::Result<()> {
+pub fn remove_temporary_files(directory: &Path, process: u32) -> io::Result<()> {
     let end = format!(".{process}.tmp");
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
-            remove_torn(&entry.path(), process)?;
+            remove_temporary_files(&entry.path(), process)?;
         } else if entry.file_name().to_str().is_some_and(|name| name.starts_with('.') && name.ends_with(&end))
         {
             fs::remove_file(entry.path())?;

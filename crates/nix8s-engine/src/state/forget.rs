@@ -12,7 +12,7 @@ use super::layout;
 /// Files that are not about the cluster's history, and stay: the kind of state, the lock, accepted host keys (without
 /// them, the machines could not be identified), programs that still run on this computer, simulated machines, and the only
 /// record of virtual machines that cost money.
-const STAYS: [&str; 10] = [
+const KEPT_ENTRIES: [&str; 10] = [
     layout::HANDOVER,
     layout::KIND,
     layout::LOCK,
@@ -20,8 +20,8 @@ const STAYS: [&str; 10] = [
     layout::HOST_KEYS,
     layout::RUNNING,
     layout::WORLD,
-    layout::CREATED,
-    layout::REPORTED,
+    layout::CREATED_MACHINES,
+    layout::REPORTED_ADDRESSES,
     layout::TERRAFORM,
 ];
 
@@ -39,7 +39,7 @@ pub fn list_entries_to_move(state: &StateDir) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in entries {
         let Ok(name) = entry?.file_name().into_string() else { continue };
-        if !STAYS.contains(&name.as_str()) {
+        if !KEPT_ENTRIES.contains(&name.as_str()) {
             names.push(name);
         }
     }
@@ -52,7 +52,7 @@ pub fn list_entries_to_move(state: &StateDir) -> io::Result<Vec<String>> {
 ///
 /// # Errors
 /// When a file could not be moved. The files that were moved before the error stay in `directory`.
-pub fn put_aside(state: &StateDir, directory: &Path) -> io::Result<Vec<String>> {
+pub fn move_state_to(state: &StateDir, directory: &Path) -> io::Result<Vec<String>> {
     if !state.is_locked() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the lock is not held"));
     }
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn the_log_is_moved_last_and_nothing_without_the_lock() {
         let base = tempfile::tempdir().unwrap();
-        let state = open(base.path(), Access::Plan(Holder::this("reset", Timestamp::UNIX_EPOCH)));
+        let state = open(base.path(), Access::Plan(Holder::for_this_process("reset", Timestamp::UNIX_EPOCH)));
         for (name, text) in
             [("events.jsonl", "e"), ("overview.json", "o"), ("zebra", "z"), ("known_hosts", "k")]
         {
@@ -104,12 +104,12 @@ mod tests {
         let goes = ["nodes", "overview.json", "zebra", "events.jsonl"];
         assert_eq!(list_entries_to_move(&state).unwrap(), goes);
         let aside = base.path().join("aside");
-        let unlocked = put_aside(&open(base.path(), Access::Read), &aside).unwrap_err();
+        let unlocked = move_state_to(&open(base.path(), Access::Read), &aside).unwrap_err();
         assert_eq!(unlocked.kind(), io::ErrorKind::PermissionDenied);
-        assert_eq!(put_aside(&state, base.path()).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(move_state_to(&state, base.path()).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(list_entries_to_move(&state).unwrap(), goes, "nothing was moved");
 
-        assert_eq!(put_aside(&state, &aside).unwrap(), goes);
+        assert_eq!(move_state_to(&state, &aside).unwrap(), goes);
         assert_eq!(fs::read_to_string(aside.join("events.jsonl")).unwrap(), "e");
         assert!(aside.join("nodes/w1").is_dir());
         assert!(list_entries_to_move(&state).unwrap().is_empty());

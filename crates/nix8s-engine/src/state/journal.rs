@@ -29,13 +29,13 @@ impl Journal {
     /// # Errors
     /// When the log cannot be read, or is damaged.
     pub fn open(store: Arc<dyn Store>, clock: Arc<dyn Clock>, run: String) -> io::Result<Self> {
-        let snapshot::Read { history, end, snapshot, cut } = snapshot::read_history(&*store)?;
+        let snapshot::LoadedHistory { history, end, snapshot, cut } = snapshot::read_history(&*store)?;
         let mut journal = Self { store, clock, run, seq: end.seq, history, snapshot };
         if let Some(orders) = cut {
             // Otherwise the shortened history would look like a change, and would be shared.
-            journal.store.remove(super::layout::SHARED)?;
+            journal.store.remove(super::layout::SHARED_RECORD)?;
             journal.record(orders)?;
-            truncation::record_log_end(&*journal.store, journal.store.end().unwrap_or(end))?;
+            truncation::record_log_end(&*journal.store, journal.store.log_end().unwrap_or(end))?;
         }
         Ok(journal)
     }
@@ -82,7 +82,7 @@ impl Journal {
     ///
     /// # Errors
     /// When the snapshot could not be written. The journal is complete without a snapshot.
-    pub fn keep_snapshot(&mut self) -> io::Result<()> {
+    pub fn save_snapshot_if_due(&mut self) -> io::Result<()> {
         self.snapshot = snapshot::save_if_due(&*self.store, &self.history, self.snapshot)?;
         Ok(())
     }

@@ -7,11 +7,11 @@ use std::io;
 use jiff::Timestamp;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::KubeconfigSeen;
-use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedMachine;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -25,7 +25,7 @@ const SCHEMA: u32 = 1;
 
 /// The content of `last-look.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<ApiSeen>> {
+pub struct LastObservation<M = BTreeMap<MachineName, ObservedMachine>, A = Known<ObservedApi>> {
     schema: u32,
     /// The end of the event log when the observation was saved.
     place: StoreLocation,
@@ -45,7 +45,7 @@ pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<Api
 /// When the file could not be written.
 pub fn save(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     // Without a position in the log, later events could not be identified.
-    let Some(place) = store.end() else { return Ok(()) };
+    let Some(place) = store.log_end() else { return Ok(()) };
     let Observed { at, machines, api, kubeconfig, .. } = seen;
     let observation =
         LastObservation { schema: SCHEMA, place, at: *at, machines, api, kubeconfig: kubeconfig.clone() };

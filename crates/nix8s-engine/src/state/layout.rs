@@ -19,15 +19,15 @@ pub const LOCK: &str = "lock";
 /// The name of this state directory in the Lease that says who changes the cluster.
 pub const ID: &str = "id";
 /// This computer's copy of the shared record, as of the last exchange with the control planes.
-pub const SHARED: &str = "shared.json";
+pub const SHARED_RECORD: &str = "shared.json";
 /// The lock file of commands that ask `nix8s run` to hand over the state directory's lock.
 pub const HANDOVER: &str = "handover";
 /// The record of the newest backup that was made from this computer.
 pub const BACKUP: &str = "backup.json";
 /// Machines that Terraform or Lima created.
-pub const CREATED: &str = "created.json";
+pub const CREATED_MACHINES: &str = "created.json";
 /// The addresses that machines reported when they booted over the network.
-pub const REPORTED: &str = "reported-addresses.json";
+pub const REPORTED_ADDRESSES: &str = "reported-addresses.json";
 /// Terraform's working directory: the generated files, and the Terraform state, unless the state is stored elsewhere.
 pub const TERRAFORM: &str = "terraform";
 /// The README that explains Terraform's working directory.
@@ -43,9 +43,9 @@ pub const HEARTBEAT: &str = "heartbeat.json";
 /// Written when a user creates a marker: a paused loop then observes the cluster at once.
 pub const WAKE: &str = "wake";
 /// Written when a user requests something while a loop has the lock: the loop starts again.
-pub const WAKE_ASKED: &str = "wake-asked";
+pub const WAKE_FOR_REQUEST: &str = "wake-asked";
 /// Requests of users while another process has the lock, one file each.
-pub const ASKED: &str = "asked";
+pub const REQUESTS: &str = "asked";
 /// An admin kubeconfig that works from this computer.
 pub const KUBECONFIG: &str = "k8s/kubeconfig";
 /// The host keys of machines: those that nix8s generated, and those that the user accepted.
@@ -100,7 +100,7 @@ pub fn desired_state_path(machine: &MachineName) -> String {
 
 /// The file of one user request. The names sort by time.
 pub fn request_path(name: &str) -> String {
-    format!("{ASKED}/{name}.json")
+    format!("{REQUESTS}/{name}.json")
 }
 
 /// A machine's directory.
@@ -114,7 +114,7 @@ pub fn config_path(machine: &MachineName) -> String {
 }
 
 /// The log of a machine's last installation.
-pub fn install_log(machine: &MachineName) -> String {
+pub fn install_log_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/install.log")
 }
 
@@ -125,7 +125,7 @@ pub fn observation_path(machine: &MachineName) -> String {
 
 /// The digest of a machine's desired state, written when the machine has reached it. Removing the file requests a
 /// rebuild.
-pub fn config_hash(machine: &MachineName) -> String {
+pub fn config_hash_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/config-hash")
 }
 
@@ -150,6 +150,6 @@ pub fn platform_path(name: &str, file: &str) -> String {
 }
 
 /// The summary of a run.
-pub fn run(id: &str) -> String {
+pub fn run_summary_path(id: &str) -> String {
     format!("runs/{id}.json")
 }

@@ -34,7 +34,7 @@ pub struct Holder {
 
 impl Holder {
     /// Describes the current process as the owner.
-    pub fn this(command: &str, since: Timestamp) -> Self {
+    pub fn for_this_process(command: &str, since: Timestamp) -> Self {
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         Self { pid: std::process::id(), host, command: command.to_owned(), since }
     }
@@ -72,8 +72,8 @@ pub struct Lock {
 
 impl Lock {
     /// Fails if the lock file was removed or replaced, because another process may have locked the new file.
-    pub fn check(&self, path: &Path) -> io::Result<()> {
-        if is_at(&self.file.0, path)? {
+    pub fn ensure_still_held(&self, path: &Path) -> io::Result<()> {
+        if is_file_at_path(&self.file.0, path)? {
             return Ok(());
         }
         let message = format!(
@@ -85,7 +85,7 @@ impl Lock {
 }
 
 /// Whether `path` still refers to the open file.
-pub fn is_at(file: &File, path: &Path) -> io::Result<bool> {
+pub fn is_file_at_path(file: &File, path: &Path) -> io::Result<bool> {
     let there = match std::fs::metadata(path) {
         Ok(there) => there,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -107,7 +107,7 @@ impl Drop for Lock {
 ///
 /// # Errors
 /// When the file cannot be opened.
-pub fn held_by(path: &Path) -> io::Result<Option<String>> {
+pub fn describe_current_holder(path: &Path) -> io::Result<Option<String>> {
     let mut file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -156,7 +156,7 @@ pub fn take(path: &Path, holder: &Holder) -> Result<Lock, LockError> {
     Ok(Lock { file: LockedFile(file), killed })
 }
 
-/// [`held_by`] shares the lock for two system calls. The limit of one second is for a reader that was suspended between them.
+/// [`describe_current_holder`] shares the lock for two system calls. The limit of one second is for a reader that was suspended between them.
 const READER_CHECKS_MAX: u32 = 100;
 const READER_PAUSE: Duration = Duration::from_millis(10);
 
@@ -181,7 +181,8 @@ mod tests {
     #[test]
     fn a_descriptor_that_a_child_has_inherited_does_not_keep_the_lock() {
         let directory = tempfile::tempdir().unwrap();
-        let (path, holder) = (directory.path().join("lock"), Holder::this("apply", Timestamp::UNIX_EPOCH));
+        let (path, holder) =
+            (directory.path().join("lock"), Holder::for_this_process("apply", Timestamp::UNIX_EPOCH));
         let lock = take(&path, &holder).unwrap();
         let _inherited = lock.file.0.try_clone().unwrap();
         assert!(matches!(take(&path, &holder), Err(LockError::Held(Some(_)))));

@@ -32,7 +32,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    fn at(line: u64, why: String) -> Self {
+    fn at_line(line: u64, why: String) -> Self {
         Self { line, why, is_newer: false }
     }
 }
@@ -104,7 +104,7 @@ fn parse_event(text: &[u8], line: u64) -> Result<Event, Damage> {
         Damage { line, why, is_newer }
     })?;
     if event.seq != line {
-        return Err(Damage::at(line, format!("found event {}, but expected event {line}", event.seq)));
+        return Err(Damage::at_line(line, format!("found event {}, but expected event {line}", event.seq)));
     }
     Ok(event)
 }

@@ -19,7 +19,7 @@ use super::layout;
 use crate::port::Store;
 
 #[derive(Serialize, Deserialize)]
-struct Delete {
+struct DeleteMarker {
     /// The user has confirmed that the machine is permanently gone.
     #[serde(default)]
     lost: bool,
@@ -30,7 +30,7 @@ struct Delete {
 
 /// How a member is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Leaving {
+pub enum RemovalMode {
     /// The machine is drained and cleaned.
     InOrder,
     /// The user has confirmed that the machine is permanently gone, so nothing on the machine is touched (rule 1).
@@ -43,10 +43,10 @@ pub enum Leaving {
 ///
 /// # Errors
 /// When the marker could not be written.
-pub fn mark_for_removal(store: &dyn Store, machine: &MachineName, leaving: Leaving) -> io::Result<()> {
+pub fn mark_for_removal(store: &dyn Store, machine: &MachineName, leaving: RemovalMode) -> io::Result<()> {
     store.remove(&layout::undelete_marker_path(machine))?;
-    let replace = leaving == Leaving::Replaced;
-    let marker = Delete { lost: replace || leaving == Leaving::Lost, replace };
+    let replace = leaving == RemovalMode::Replaced;
+    let marker = DeleteMarker { lost: replace || leaving == RemovalMode::Lost, replace };
     let bytes = serde_json::to_vec(&marker).map_err(io::Error::other)?;
     store.write(&layout::delete_marker_path(machine), &bytes)?;
     store.write(layout::WAKE, b"")
@@ -73,7 +73,7 @@ pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Resu
         ));
     }
     store.write(&layout::request_path(name), &serde_json::to_vec(whats).map_err(io::Error::other)?)?;
-    store.write(layout::WAKE_ASKED, b"")
+    store.write(layout::WAKE_FOR_REQUEST, b"")
 }
 
 fn is_user_request(what: &What) -> bool {
@@ -90,7 +90,7 @@ fn is_user_request(what: &What) -> bool {
 /// The requests in order, and the files to remove once they are recorded.
 fn read_requests(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
     let (mut whats, mut paths) = (Vec::new(), Vec::new());
-    for file in store.list(layout::ASKED)? {
+    for file in store.list(layout::REQUESTS)? {
         let Some(name) = file.strip_suffix(".json") else { continue };
         let path = layout::request_path(name);
         let Some(bytes) = store.read(&path)? else { continue };
@@ -116,7 +116,7 @@ fn read_requests(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
 pub fn read_pending_events(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<Vec<What>> {
     let mut events = Vec::new();
     for name in list_candidates(store, cluster, history)? {
-        events.extend(read(store, cluster, history, name)?.map(|(what, _)| what));
+        events.extend(read_machine_markers(store, cluster, history, name)?.map(|(what, _)| what));
     }
     events.extend(read_requests(store)?.0);
     Ok(events)
@@ -127,12 +127,12 @@ pub fn read_pending_events(store: &dyn Store, cluster: &Cluster, history: &Histo
 ///
 /// # Errors
 /// When the state directory could not be read or written.
-pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> io::Result<()> {
+pub fn record_markers(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> io::Result<()> {
     let mut whats = Vec::new();
     let mut settled = Vec::new();
     let mut rebuilds = Vec::new();
     for name in list_candidates(store, cluster, journal.history())? {
-        if let Some((what, paths)) = read(store, cluster, journal.history(), name)? {
+        if let Some((what, paths)) = read_machine_markers(store, cluster, journal.history(), name)? {
             whats.push(what);
             settled.extend(paths);
         }
@@ -142,7 +142,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
         // A machine that nix8s never installed, recognised or joined has no hash yet.
         let history = journal.history().machines.get(name);
         if history.is_some_and(|history| history.provisioned.is_some() || history.joined.is_some()) {
-            rebuilds.extend(export::removed_hash(store, name)?);
+            rebuilds.extend(export::find_removed_hash(store, name)?);
         }
     }
     whats
@@ -152,7 +152,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
     settled.extend(taken);
     journal.record(whats)?;
     for (machine, hash) in rebuilds {
-        store.write(&layout::config_hash(&machine), hash.as_bytes())?;
+        store.write(&layout::config_hash_path(&machine), hash.as_bytes())?;
     }
     settled.iter().try_for_each(|path| store.remove(path))
 }
@@ -179,7 +179,7 @@ fn is_gone(cluster: &Cluster, history: &History, name: &MachineName) -> bool {
 }
 
 /// Reads a machine's markers. Returns the event that the history still lacks, and the files to remove once the event is recorded.
-fn read(
+fn read_machine_markers(
     store: &dyn Store,
     cluster: &Cluster,
     history: &History,
@@ -196,8 +196,8 @@ fn read(
     }
     let Some(bytes) = store.read(&layout::delete_marker_path(name))? else { return Ok(None) };
     // cozystack-bootstrap and users create an empty file; an unreadable one does not confirm that the machine is lost.
-    let Delete { lost, replace } =
-        serde_json::from_slice(&bytes).unwrap_or(Delete { lost: false, replace: false });
+    let DeleteMarker { lost, replace } =
+        serde_json::from_slice(&bytes).unwrap_or(DeleteMarker { lost: false, replace: false });
     if replace {
         // This is not a tombstone: the next machine with this name should stay.
         let settled = vec![layout::delete_marker_path(name)];

@@ -14,7 +14,7 @@ use crate::port::StoreLocation;
 
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum WriteOutcome {
     /// The write succeeds.
     Whole,
     /// Nothing is written, and an error is returned.
@@ -25,7 +25,7 @@ pub enum Fate {
 }
 
 /// Decides the result of each write; called with the path.
-pub type Faults = Box<dyn FnMut(&str) -> Fate + Send>;
+pub type Faults = Box<dyn FnMut(&str) -> WriteOutcome + Send>;
 
 /// A state directory in memory.
 #[derive(Default)]
@@ -51,7 +51,7 @@ impl Memory {
     ///
     /// # Errors
     /// When the log is damaged.
-    pub fn holding(log: Vec<u8>, files: BTreeMap<String, Vec<u8>>) -> io::Result<Self> {
+    pub fn from_log_and_files(log: Vec<u8>, files: BTreeMap<String, Vec<u8>>) -> io::Result<Self> {
         let end = log::decode(&log, StoreLocation::default())?.end;
         Ok(Self { inner: Mutex::new(Inner { log, end, files, faults: None }) })
     }
@@ -79,12 +79,12 @@ impl Memory {
 }
 
 impl Inner {
-    fn fate(&mut self, path: &str) -> Fate {
-        self.faults.as_mut().map_or(Fate::Whole, |faults| faults(path))
+    fn decide_write_outcome(&mut self, path: &str) -> WriteOutcome {
+        self.faults.as_mut().map_or(WriteOutcome::Whole, |faults| faults(path))
     }
 }
 
-fn failed(path: &str) -> io::Error {
+fn write_error(path: &str) -> io::Error {
     io::Error::other(format!("writing {path} failed"))
 }
 
@@ -94,15 +94,15 @@ impl Store for Memory {
         let bytes = log::encode(events);
         let whole = inner.end.offset as usize;
         inner.log.truncate(whole);
-        match inner.fate(LOG) {
-            Fate::Whole => {
+        match inner.decide_write_outcome(LOG) {
+            WriteOutcome::Whole => {
                 inner.log.extend_from_slice(&bytes);
                 inner.end.offset += bytes.len() as u64;
                 inner.end.seq += events.len() as u64;
                 Ok(())
             }
-            Fate::Fails => Err(failed(LOG)),
-            Fate::Torn(length) => {
+            WriteOutcome::Fails => Err(write_error(LOG)),
+            WriteOutcome::Torn(length) => {
                 let length = length.min(bytes.len().saturating_sub(1));
                 inner.log.extend_from_slice(&bytes[..length]);
                 // Complete lines before the incomplete one count: the next reader of the log finds them.
@@ -110,12 +110,12 @@ impl Store for Memory {
                 let end = bytes[..length].iter().rposition(|b| *b == b'\n').map_or(0, |at| at as u64 + 1);
                 inner.end.offset += end;
                 inner.end.seq += lines;
-                Err(failed(LOG))
+                Err(write_error(LOG))
             }
         }
     }
 
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let inner = self.lock();
         let Some(bytes) = inner.log.get(place.offset as usize..) else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the event log is shorter than expected"));
@@ -124,7 +124,7 @@ impl Store for Memory {
         Ok((decoded.events, decoded.end))
     }
 
-    fn end(&self) -> Option<StoreLocation> {
+    fn log_end(&self) -> Option<StoreLocation> {
         Some(self.lock().end)
     }
 
@@ -138,12 +138,12 @@ impl Store for Memory {
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         let mut inner = self.lock();
-        match inner.fate(path) {
-            Fate::Whole => {
+        match inner.decide_write_outcome(path) {
+            WriteOutcome::Whole => {
                 inner.files.insert(path.to_owned(), bytes.to_vec());
                 Ok(())
             }
-            Fate::Fails | Fate::Torn(_) => Err(failed(path)),
+            WriteOutcome::Fails | WriteOutcome::Torn(_) => Err(write_error(path)),
         }
     }
 

@@ -35,12 +35,12 @@ impl<'s> NewestEvents<'s> {
         let read_last_block = || {
             let file = File::open(state.root().join(layout::LOG)).ok()?;
             let (start, _) = read_block(&file, file.metadata().ok()?.len())?;
-            Some((start, state.events_after(start).ok()?))
+            Some((start, state.read_events_after(start).ok()?))
         };
         // Only reading from the beginning can name the damaged line.
         let (start, (block, end)) = match read_last_block() {
             Some(last) => last,
-            None => (StoreLocation::default(), state.events_after(StoreLocation::default())?),
+            None => (StoreLocation::default(), state.read_events_after(StoreLocation::default())?),
         };
         Ok(Self { state, end, start, block })
     }
@@ -56,8 +56,12 @@ impl<'s> NewestEvents<'s> {
         match read() {
             Some(block) => (self.start, self.block) = block,
             None => {
-                self.block =
-                    self.state.events()?.into_iter().take_while(|event| event.seq <= until.seq).collect();
+                self.block = self
+                    .state
+                    .read_events()?
+                    .into_iter()
+                    .take_while(|event| event.seq <= until.seq)
+                    .collect();
             }
         }
         Ok(())

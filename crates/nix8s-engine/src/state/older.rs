@@ -7,7 +7,7 @@ use std::path::Path;
 use nix8s_core::import::state::Files;
 
 /// The size in bytes above which a file's content is not read. The files that matter have a line or two.
-const FILE_MAX: u64 = 64 << 10;
+const FILE_MAX_BYTES: u64 = 64 << 10;
 /// How many levels of nested directories are read.
 const DEPTH_MAX: usize = 4;
 /// A directory with more files than this cannot be a state directory.
@@ -32,7 +32,7 @@ fn collect_files(dir: &Path, above: &str, depth: usize, files: &mut Files) -> io
         if kind.is_dir() && depth > 0 {
             collect_files(&entry.path(), &format!("{path}/"), depth - 1, files)?;
         } else if kind.is_file() {
-            let is_small = entry.metadata()?.len() <= FILE_MAX;
+            let is_small = entry.metadata()?.len() <= FILE_MAX_BYTES;
             let bytes = if is_small { fs::read(entry.path())? } else { Vec::new() };
             files.insert(path, String::from_utf8_lossy(&bytes).into_owned());
         } else {

@@ -216,7 +216,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
         return Ok(None);
     };
     for event in &read_events_since(store, overview.place)? {
-        overview.take_in(event);
+        overview.apply_event(event);
     }
     overview.reconcilers = read_statuses(store)?;
     overview.git = store.read(layout::GIT)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -245,11 +245,11 @@ pub fn set_paused(store: &dyn Store, name: &MachineName, is_paused: bool) -> io:
 /// # Errors
 /// When the log cannot be read.
 pub fn read_events_since(store: &dyn Store, place: StoreLocation) -> io::Result<Vec<Event>> {
-    match store.events_after(place) {
+    match store.read_events_after(place) {
         Ok((events, _)) => Ok(events),
         // Reading the whole log shows whether it is damaged.
         Err(_) => {
-            let (_, end) = store.events_after(StoreLocation::default())?;
+            let (_, end) = store.read_events_after(StoreLocation::default())?;
             if place.seq > end.seq {
                 truncation::warn_about_truncation(store, place.seq, end, &[]);
             }
@@ -260,11 +260,11 @@ pub fn read_events_since(store: &dyn Store, place: StoreLocation) -> io::Result<
 
 /// Writes overviews, and remembers the last one: only the owner of the lock writes them.
 #[derive(Debug, Default)]
-pub struct Keeper {
+pub struct OverviewWriter {
     last: Option<Overview>,
 }
 
-impl Keeper {
+impl OverviewWriter {
     /// Writes the overview of an observation and the plan that was made from it.
     ///
     /// # Errors
@@ -278,16 +278,16 @@ impl Keeper {
         approval: &Approval,
     ) -> io::Result<()> {
         // Without a position in the log, the overview could not be brought up to date.
-        let Some(place) = store.end() else { return Ok(()) };
+        let Some(place) = store.log_end() else { return Ok(()) };
         if self.last.is_none() {
             let kept = store.read(layout::OVERVIEW)?;
             self.last = kept.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         }
         // A machine may have been updated, and may have recovered, between two observations.
         if let Some(last) = &mut self.last {
-            read_events_since(store, last.place)?.iter().for_each(|event| last.take_in(event));
+            read_events_since(store, last.place)?.iter().for_each(|event| last.apply_event(event));
         }
-        let overview = overview(cluster, seen, plan, approval, place, self.last.as_ref());
+        let overview = build_overview(cluster, seen, plan, approval, place, self.last.as_ref());
         let written =
             store.write(layout::OVERVIEW, &serde_json::to_vec(&overview).map_err(io::Error::other)?);
         // If the file may not have been written, it is read again.
@@ -296,7 +296,7 @@ impl Keeper {
     }
 }
 
-fn overview(
+fn build_overview(
     cluster: &Cluster,
     seen: &Observed,
     plan: &Plan,
@@ -304,7 +304,7 @@ fn overview(
     place: StoreLocation,
     before: Option<&Overview>,
 ) -> Overview {
-    let nodes = seen.api.known().map(|api| &api.nodes);
+    let nodes = seen.api.as_option().map(|api| &api.nodes);
     let machines = lifecycle::list_machine_stages(cluster, seen, plan, approval).into_iter().map(|life| {
         let (name, stage) = (life.machine, life.stage);
         let was = before.and_then(|overview| overview.machines.get(name)).filter(|was| was.stage == stage);
@@ -334,7 +334,7 @@ fn overview(
                 .map(|(running, wanted)| list_differences(running, wanted).to_string())
                 .unwrap_or_default(),
             address: cluster.machines.get(name).and_then(|machine| machine.ssh.host.clone()),
-            errors: history.map_or_else(Vec::new, errors),
+            errors: history.map_or_else(Vec::new, summarize_errors),
             held: None,
         };
         (name.clone(), machine)
@@ -351,7 +351,7 @@ fn overview(
         steps: plan.steps.len(),
         waits: plan.waits.clone(),
         machines: machines.collect(),
-        scripts: scripts(cluster, &seen.history),
+        scripts: summarize_scripts(cluster, &seen.history),
         reconcilers: Vec::new(),
         backup: None,
         backup_schedule_s: cluster.backup.schedule.map(|schedule| schedule.as_secs()),
@@ -359,18 +359,18 @@ fn overview(
         nixos_releases: probes().filter_map(|probe| probe.os.nixos_release()).map(str::to_owned).collect(),
     };
     if seen.history.is_shut_down {
-        overview.note_shutdown();
+        overview.add_shutdown_wait();
     }
     overview
 }
 
 /// The configured scripts that have run, in their order.
-fn scripts(cluster: &Cluster, history: &History) -> Vec<ScriptOverview> {
+fn summarize_scripts(cluster: &Cluster, history: &History) -> Vec<ScriptOverview> {
     let mut all: Vec<ScriptOverview> = Vec::new();
     for script in &cluster.bootstrap.scripts {
         let of_cluster = history.scripts.get(&script.name).filter(|_| script.scope == Scope::Cluster);
         let mine = |(name, history): (&MachineName, &'_ MachineHistory)| {
-            (script.scope == Scope::Node && script.concerns(name))
+            (script.scope == Scope::Node && script.applies_to(name))
                 .then(|| history.scripts.get(&script.name).cloned())?
         };
         let ran: Vec<ScriptHistory> =
@@ -395,7 +395,7 @@ fn scripts(cluster: &Cluster, history: &History) -> Vec<ScriptOverview> {
     all
 }
 
-fn errors(history: &MachineHistory) -> Vec<ErrorOverview> {
+fn summarize_errors(history: &MachineHistory) -> Vec<ErrorOverview> {
     let error = |(step, failures): (&EffectKind, &nix8s_core::history::Failures)| ErrorOverview {
         step: *step,
         count: failures.count,

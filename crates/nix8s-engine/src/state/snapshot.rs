@@ -33,7 +33,7 @@ struct Snapshot<P> {
 }
 
 /// The history, the end of the log, and the position of the snapshot.
-pub struct Read {
+pub struct LoadedHistory {
     /// The history.
     pub history: History,
     /// The end of the log.
@@ -49,7 +49,7 @@ pub struct Read {
 ///
 /// # Errors
 /// When the event log cannot be read or is damaged.
-pub fn read_history(store: &dyn Store) -> io::Result<Read> {
+pub fn read_history(store: &dyn Store) -> io::Result<LoadedHistory> {
     let known = truncation::read_known_event_count(store);
     let mut read = read_log(store)?;
     if known > read.end.seq {
@@ -64,17 +64,17 @@ pub fn read_history(store: &dyn Store) -> io::Result<Read> {
     Ok(read)
 }
 
-fn read_log(store: &dyn Store) -> io::Result<Read> {
+fn read_log(store: &dyn Store) -> io::Result<LoadedHistory> {
     if let Some((mut history, place)) = load(store)
-        && let Ok((events, end)) = store.events_after(place)
+        && let Ok((events, end)) = store.read_events_after(place)
     {
         for event in &events {
             history.apply(event);
         }
-        return Ok(Read { history, end, snapshot: place.seq, cut: None });
+        return Ok(LoadedHistory { history, end, snapshot: place.seq, cut: None });
     }
-    let (events, end) = store.events_after(StoreLocation::default())?;
-    Ok(Read { history: History::from_events(&events), end, snapshot: 0, cut: None })
+    let (events, end) = store.read_events_after(StoreLocation::default())?;
+    Ok(LoadedHistory { history: History::from_events(&events), end, snapshot: 0, cut: None })
 }
 
 fn load(store: &dyn Store) -> Option<(History, StoreLocation)> {
@@ -89,7 +89,7 @@ fn load(store: &dyn Store) -> Option<(History, StoreLocation)> {
 /// # Errors
 /// When it could not be written.
 pub fn save_if_due(store: &dyn Store, history: &History, snapshot: u64) -> io::Result<u64> {
-    let Some(end) = store.end() else { return Ok(snapshot) };
+    let Some(end) = store.log_end() else { return Ok(snapshot) };
     if end.seq - snapshot < EVENTS_AFTER_MAX {
         return Ok(snapshot);
     }
@@ -102,7 +102,7 @@ pub fn save_if_due(store: &dyn Store, history: &History, snapshot: u64) -> io::R
 /// # Errors
 /// When it could not be written.
 pub fn save(store: &dyn Store, history: &History) -> io::Result<()> {
-    let place = store.end().unwrap_or_default();
+    let place = store.log_end().unwrap_or_default();
     let nix8s = env!("CARGO_PKG_VERSION").to_owned();
     let content = Snapshot { schema: VERSION, nix8s, place, history };
     let bytes = serde_json::to_vec(&content).map_err(io::Error::other)?;
@@ -123,6 +123,10 @@ mod tests {
         let events: Vec<Event> = SAMPLE.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         let history = serde_json::to_vec(&History::from_events(&events)).unwrap();
         let known = (6, "b88ccce22b9f5cb2");
-        assert_eq!((VERSION, digest::of(&history).as_str()), known, "raise VERSION, and write both here");
+        assert_eq!(
+            (VERSION, digest::short_sha256(&history).as_str()),
+            known,
+            "raise VERSION, and write both here"
+        );
     }
 }

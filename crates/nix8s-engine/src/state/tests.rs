@@ -23,8 +23,8 @@ use super::layout;
 use super::lock::Holder;
 use super::lock::LockError;
 use super::log;
-use super::memory::Fate;
 use super::memory::Memory;
+use super::memory::WriteOutcome;
 use super::snapshot;
 use crate::port::Store;
 use crate::port::StoreLocation;
@@ -37,7 +37,7 @@ fn c() -> ClusterName {
 }
 
 fn holder(command: &str) -> Holder {
-    Holder::this(command, Timestamp::UNIX_EPOCH)
+    Holder::for_this_process(command, Timestamp::UNIX_EPOCH)
 }
 
 fn planner(base: &TempDir, kind: StateKind) -> StateDir {
@@ -79,10 +79,10 @@ fn a_torn_last_line_is_dropped_with_a_warning_and_cut_off_by_the_next_append() {
         bytes.extend_from_slice(torn.as_bytes());
         fs::write(log_of(&base), bytes).unwrap();
         let dir = planner(&base, StateKind::Real);
-        assert_eq!(dir.events().unwrap(), events(1, 2), "{torn:?}");
+        assert_eq!(dir.read_events().unwrap(), events(1, 2), "{torn:?}");
         assert!(dir.take_warnings()[0].contains("incomplete"), "{torn:?}");
         dir.append(&events(3, 1)).unwrap();
-        assert_eq!(planner_after(dir, &base).events().unwrap(), events(1, 3), "{torn:?}");
+        assert_eq!(planner_after(dir, &base).read_events().unwrap(), events(1, 3), "{torn:?}");
     }
 }
 
@@ -173,7 +173,7 @@ fn damage_in_the_middle_says_file_line_and_what_to_do() {
         let base = TempDir::new().unwrap();
         drop(planner(&base, StateKind::Real));
         fs::write(log_of(&base), text).unwrap();
-        let error = planner(&base, StateKind::Real).events().unwrap_err().to_string();
+        let error = planner(&base, StateKind::Real).read_events().unwrap_err().to_string();
         assert!(error.contains(expected) && error.contains("events.jsonl"), "{case}: {error}");
         assert!(error.contains("sed -i '2,$d'"), "{case}: {error}");
     }
@@ -303,12 +303,12 @@ async fn the_snapshot_has_the_same_history_as_the_events() {
     let store: Arc<dyn Store> = Arc::new(planner(&base, StateKind::Simulated));
     let mut first = journal(&store);
     first.record(events(1, 1500).into_iter().map(|event| event.what)).unwrap();
-    first.keep_snapshot().unwrap();
+    first.save_snapshot_if_due().unwrap();
     first.record(events(1501, 7).into_iter().map(|event| event.what)).unwrap();
     assert!(store.read(layout::SNAPSHOT).unwrap().is_some());
     let read = snapshot::read_history(&*store).unwrap();
     assert_eq!((read.snapshot, read.end.seq), (1500, 1507));
-    assert_eq!(read.history, History::from_events(&store.events().unwrap()));
+    assert_eq!(read.history, History::from_events(&store.read_events().unwrap()));
     assert_eq!(&read.history, journal(&store).history());
 }
 
@@ -318,8 +318,8 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     let store: Arc<dyn Store> = Arc::new(planner(&base, StateKind::Simulated));
     let mut first = journal(&store);
     first.record(events(1, 1500).into_iter().map(|event| event.what)).unwrap();
-    first.keep_snapshot().unwrap();
-    let whole = History::from_events(&store.events().unwrap());
+    first.save_snapshot_if_due().unwrap();
+    let whole = History::from_events(&store.read_events().unwrap());
     let good = store.read(layout::SNAPSHOT).unwrap().unwrap();
     let text = String::from_utf8(good.clone()).unwrap();
     let shifted = text.replacen("\"offset\":", "\"offset\":1", 1).into_bytes();
@@ -344,14 +344,14 @@ fn memory_tears_an_append_as_a_kill_would() {
     for length in 0..bytes {
         let memory = Memory::new();
         memory.append(&events(1, 2)).unwrap();
-        memory.set_faults(Some(Box::new(move |_| Fate::Torn(length))));
+        memory.set_faults(Some(Box::new(move |_| WriteOutcome::Torn(length))));
         assert!(memory.append(&events(3, 2)).is_err());
         memory.set_faults(None);
-        let (left, end) = memory.events_after(StoreLocation::default()).unwrap();
+        let (left, end) = memory.read_events_after(StoreLocation::default()).unwrap();
         assert!(left.len() == 2 || left.len() == 3, "{length}");
-        assert_eq!(memory.end(), Some(end));
+        assert_eq!(memory.log_end(), Some(end));
         memory.append(&events(left.len() as u64 + 1, 1)).unwrap();
-        assert_eq!(memory.events().unwrap().len(), left.len() + 1, "{length}");
+        assert_eq!(memory.read_events().unwrap().len(), left.len() + 1, "{length}");
     }
 }
 
@@ -362,9 +362,9 @@ fn marks_and_blank_lines_of_editors_are_ignored_in_the_log() {
     let text = fs::read_to_string(log_of(&base)).unwrap().replace('\n', "\r\n\r\n");
     fs::write(log_of(&base), format!("\u{feff}{text}")).unwrap();
     let dir = planner(&base, StateKind::Real);
-    assert_eq!(dir.events().unwrap(), events(1, 2));
+    assert_eq!(dir.read_events().unwrap(), events(1, 2));
     dir.append(&events(3, 1)).unwrap();
-    assert_eq!(planner_after(dir, &base).events().unwrap(), events(1, 3));
+    assert_eq!(planner_after(dir, &base).read_events().unwrap(), events(1, 3));
 }
 
 #[test]
@@ -379,7 +379,7 @@ fn events_are_not_written_to_a_log_that_was_replaced() {
     // An editor that has changed nothing.
     replace(&fs::read(log_of(&base)).unwrap());
     dir.append(&events(3, 1)).unwrap();
-    assert_eq!(dir.events().unwrap(), events(1, 3));
+    assert_eq!(dir.read_events().unwrap(), events(1, 3));
     replace(&log::encode(&events(1, 1)));
     let message = dir.append(&events(4, 1)).unwrap_err().to_string();
     assert!(message.contains("changed by another program"), "{message}");

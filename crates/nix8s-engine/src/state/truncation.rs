@@ -14,18 +14,18 @@ use crate::port::Store;
 use crate::port::StoreLocation;
 
 /// Files that contain the length of the log; the smallest first.
-const KNOW: [&str; 2] = [layout::OVERVIEW, layout::LAST_OBSERVATION];
+const FILES_WITH_LOG_POSITION: [&str; 2] = [layout::OVERVIEW, layout::LAST_OBSERVATION];
 
 #[derive(Deserialize)]
-struct Placed {
+struct SavedLogPosition {
     place: StoreLocation,
 }
 
 /// The number of events according to the files next to the log. To be called before the log is read, because another
 /// process may be writing.
 pub fn read_known_event_count(store: &dyn Store) -> u64 {
-    let place = |path: &&str| serde_json::from_slice::<Placed>(&store.read(path).ok()??).ok();
-    KNOW.iter().find_map(place).map_or(0, |placed| placed.place.seq)
+    let place = |path: &&str| serde_json::from_slice::<SavedLogPosition>(&store.read(path).ok()??).ok();
+    FILES_WITH_LOG_POSITION.iter().find_map(place).map_or(0, |placed| placed.place.seq)
 }
 
 /// Events that withdraw all requests. A removal is still wanted as long as its marker exists.
@@ -73,7 +73,7 @@ pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, 
 /// # Errors
 /// When these files cannot be written.
 pub fn record_log_end(store: &dyn Store, end: StoreLocation) -> io::Result<()> {
-    for path in KNOW {
+    for path in FILES_WITH_LOG_POSITION {
         let Some(bytes) = store.read(path)? else { continue };
         let Ok(mut content) = serde_json::from_slice::<serde_json::Value>(&bytes) else { continue };
         content["place"] = serde_json::to_value(end)?;

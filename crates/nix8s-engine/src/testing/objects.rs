@@ -13,8 +13,8 @@ use crate::port::Objects;
 
 #[async_trait]
 impl Objects for Api {
-    async fn scope(&self, _kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
-        self.here().map(|()| None)
+    async fn find_scope(&self, _kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
+        self.ensure_reachable().map(|()| None)
     }
 
     async fn list(
@@ -23,22 +23,22 @@ impl Objects for Api {
         _namespace: Option<&str>,
         _labels: &str,
     ) -> Result<Vec<Value>, KubeError> {
-        self.here().map(|()| Vec::new())
+        self.ensure_reachable().map(|()| Vec::new())
     }
 
     async fn get(&self, _id: &ObjectId) -> Result<Option<Value>, KubeError> {
-        self.here().map(|()| None)
+        self.ensure_reachable().map(|()| None)
     }
 
     async fn apply(&self, object: &Value, _how: ApplyOptions) -> Result<Value, KubeError> {
-        self.here().map(|()| object.clone())
+        self.ensure_reachable().map(|()| object.clone())
     }
 
     async fn set_owners(&self, _id: &ObjectId, _live: &Value, _owners: &[Value]) -> Result<(), KubeError> {
-        self.here()
+        self.ensure_reachable()
     }
 
     async fn delete(&self, _id: &ObjectId, _uid: &str) -> Result<(), KubeError> {
-        self.here()
+        self.ensure_reachable()
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::testing::*;
-use crate::wake::Caller;
+use crate::wake::WakeSender;
 
 fn one_shot(program: &str, every: u64) -> UserReconciler {
     UserReconciler {
@@ -35,9 +35,15 @@ fn with(reconcilers: &[(&str, UserReconciler)]) -> Cluster {
 }
 
 /// Supervises for some time; nix8s's own reconcilers are done after `settles`.
-async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, settles: u64) -> Vec<String> {
+async fn during(
+    fakes: &Fakes,
+    cluster: Cluster,
+    caller: &WakeSender,
+    secs: u64,
+    settles: u64,
+) -> Vec<String> {
     let world = fakes.world(cluster);
-    let (tell, mut messages) = mpsc::channel(MESSAGES);
+    let (tell, mut messages) = mpsc::channel(QUEUED_MESSAGES_MAX);
     let (sender, settled) = watch::channel(BTreeSet::new());
     let loop_ = async {
         tokio::time::sleep(Duration::from_secs(settles)).await;
@@ -45,7 +51,7 @@ async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, set
         tokio::time::sleep(Duration::from_secs(secs - settles)).await;
         drop(sender);
     };
-    tokio::join!(supervise_reconcilers(&world, settled, caller.listen().touches(), tell), loop_);
+    tokio::join!(supervise_reconcilers(&world, settled, caller.subscribe().touches(), tell), loop_);
     let mut all_messages = Vec::new();
     while let Ok(text) = messages.try_recv() {
         all_messages.push(text);
@@ -60,8 +66,9 @@ fn status_of(fakes: &Fakes, name: &str) -> ReconcilerStatus {
 #[tokio::test(start_paused = true)]
 async fn a_one_shot_is_started_on_its_interval_and_ends_with_the_loop() {
     let fakes = Fakes::new();
-    let messages = during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 150, 0).await;
-    let ran = fakes.exec.ran("NIX8S_RECONCILER=sync");
+    let messages =
+        during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &WakeSender::new(), 150, 0).await;
+    let ran = fakes.exec.list_commands_with("NIX8S_RECONCILER=sync");
     assert_eq!(ran.len(), 3, "{ran:?}");
     assert!(ran[0].contains(" RECONCILE_INTERVAL=60 ") && ran[0].contains(" CLUSTER=c "), "{}", ran[0]);
     assert!(ran[0].ends_with(" DRY_RUN=0 ./sync"), "{}", ran[0]);
@@ -78,11 +85,11 @@ async fn a_change_of_what_it_watches_starts_it_at_once() {
     let fakes = Fakes::new();
     let watching =
         UserReconciler { interval: None, watch_paths: vec!["./desired".to_owned()], ..one_shot("./sync", 1) };
-    let caller = Caller::new();
+    let caller = WakeSender::new();
     let touch = async {
         tokio::time::sleep(Duration::from_secs(10)).await;
-        caller.touch("other");
-        caller.touch("sync");
+        caller.report_watched_change("other");
+        caller.report_watched_change("sync");
     };
     tokio::join!(during(&fakes, with(&[("sync", watching)]), &caller, 1000, 0), touch);
     assert_eq!(status_of(&fakes, "sync").starts, 2);
@@ -91,8 +98,11 @@ async fn a_change_of_what_it_watches_starts_it_at_once() {
 #[tokio::test(start_paused = true)]
 async fn a_reconciler_that_ends_is_restarted_after_growing_pauses() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_RECONCILER=watch", [fails(1, "no"), fails(2, "no"), fails(3, "no"), Reply::Hangs]);
-    let messages = during(&fakes, with(&[("watch", long("./watch"))]), &Caller::new(), 100, 0).await;
+    fakes.exec.on(
+        "NIX8S_RECONCILER=watch",
+        [fail_with(1, "no"), fail_with(2, "no"), fail_with(3, "no"), Reply::Hangs],
+    );
+    let messages = during(&fakes, with(&[("watch", long("./watch"))]), &WakeSender::new(), 100, 0).await;
     // It restarts after 1, 2 and 4 seconds; then it runs until it is stopped.
     let outcome = status_of(&fakes, "watch");
     assert_eq!((outcome.state, outcome.starts, outcome.failures), (State::Stopped, 4, 3));
@@ -104,41 +114,50 @@ async fn a_reconciler_that_ends_is_restarted_after_growing_pauses() {
 #[tokio::test(start_paused = true)]
 async fn a_reconciler_starts_after_those_that_it_depends_on() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_RECONCILER=first", [fails(1, "not yet"), says("")]);
+    fakes.exec.on("NIX8S_RECONCILER=first", [fail_with(1, "not yet"), succeed_with("")]);
     let second = UserReconciler { after: vec!["first".to_owned()], ..one_shot("./second", 1000) };
     let third = UserReconciler { after: vec!["worker".to_owned()], ..one_shot("./third", 1000) };
     let off = UserReconciler { enable: false, ..one_shot("./off", 1) };
     let all = [("second", second), ("first", one_shot("./first", 60)), ("third", third), ("off", off)];
-    during(&fakes, with(&all), &Caller::new(), 500, 200).await;
+    during(&fakes, with(&all), &WakeSender::new(), 500, 200).await;
     let began = |name: &str| status_of(&fakes, name).began.unwrap().as_second();
     assert_eq!(began("second"), 60, "the first success of the first");
     assert_eq!(began("third"), 200, "when workers are as they should be");
-    assert!(fakes.exec.ran("./off").is_empty());
+    assert!(fakes.exec.list_commands_with("./off").is_empty());
     assert_eq!(read_statuses(&*fakes.store).unwrap().len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn apply_starts_one_shots_once_in_their_order() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_RECONCILER=a", [fails(4, "broken")]);
+    fakes.exec.on("NIX8S_RECONCILER=a", [fail_with(4, "broken")]);
     let a = UserReconciler { after: vec!["b".to_owned()], ..one_shot("./a", 60) };
     let world = fakes.world(with(&[("a", a), ("b", one_shot("./b", 60)), ("c", long("./c"))]));
-    let (tell, mut messages) = mpsc::channel(MESSAGES);
+    let (tell, mut messages) = mpsc::channel(QUEUED_MESSAGES_MAX);
     let outcome = run_one_shots(&world, &tell).await;
     let states: Vec<_> =
         outcome.iter().map(|outcome| (outcome.name.as_str(), outcome.state, outcome.status)).collect();
     assert_eq!(states, [("b", State::Done, Some(0)), ("a", State::Failed, Some(4))]);
     assert_eq!(messages.try_recv().unwrap(), "the reconciler a ended: exit code 4: broken");
-    assert!(fakes.exec.ran("./c").is_empty(), "it runs until it is stopped, which is for `run`");
+    assert!(
+        fakes.exec.list_commands_with("./c").is_empty(),
+        "it runs until it is stopped, which is for `run`"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reconciler_that_is_no_longer_configured_is_forgotten() {
     let fakes = Fakes::new();
-    during(&fakes, with(&[("old", long("./old")), ("sync", one_shot("./sync", 60))]), &Caller::new(), 10, 0)
-        .await;
+    during(
+        &fakes,
+        with(&[("old", long("./old")), ("sync", one_shot("./sync", 60))]),
+        &WakeSender::new(),
+        10,
+        0,
+    )
+    .await;
     assert_eq!(status_of(&fakes, "old").state, State::Stopped);
-    during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 10, 0).await;
+    during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &WakeSender::new(), 10, 0).await;
     let names: Vec<String> =
         read_statuses(&*fakes.store).unwrap().into_iter().map(|outcome| outcome.name).collect();
     assert_eq!(names, ["sync"]);
@@ -149,7 +168,7 @@ async fn a_one_shot_that_hangs_is_ended() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=sync", [Reply::Hangs]);
     let world = fakes.world(with(&[("sync", one_shot("./sync", 60))]));
-    let outcome = run_one_shots(&world, &mpsc::channel(MESSAGES).0).await;
+    let outcome = run_one_shots(&world, &mpsc::channel(QUEUED_MESSAGES_MAX).0).await;
     assert_eq!(outcome[0].state, State::Failed);
     assert_eq!(outcome[0].message.as_deref(), Some("timed out after 3600 s"));
 }

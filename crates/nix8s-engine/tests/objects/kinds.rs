@@ -45,7 +45,9 @@ fn kinds_come_before_their_objects_and_others_objects_are_not_taken_over() {
     assert_eq!(at.round("", &[shop.clone(), kind.clone()]), [""; 0]);
 
     let theirs = map("theirs", "green").to_string();
-    at.server.ask("POST", "/api/v1/namespaces/default/configmaps?fieldManager=helm", &theirs).unwrap();
+    at.server
+        .send_request("POST", "/api/v1/namespaces/default/configmaps?fieldManager=helm", &theirs)
+        .unwrap();
     let all = [shop, kind, map("theirs", "blue")];
     let lines = at.round("", &all);
     assert!(lines[0].starts_with("Refused:") && lines[0].contains("\"helm\""), "{lines:?}");
@@ -84,8 +86,8 @@ fn objects_wait_until_their_kind_is_served() {
         "service": { "namespace": "default", "name": "missing" }, "insecureSkipTLSVerify": true });
     let in_the_way =
         object("apiregistration.k8s.io/v1", "APIService", "v1.example.com", json!({ "spec": spec }));
-    at.server.ask("POST", services, &in_the_way.to_string()).unwrap();
-    while !at.server.ask("GET", "/apis/example.com/v1", "").is_err_and(|why| why.contains("503")) {
+    at.server.send_request("POST", services, &in_the_way.to_string()).unwrap();
+    while !at.server.send_request("GET", "/apis/example.com/v1", "").is_err_and(|why| why.contains("503")) {
         std::thread::sleep(POLL);
     }
     drop(round.stdin.take());
@@ -98,7 +100,7 @@ fn objects_wait_until_their_kind_is_served() {
     while reads() < established + 2 && round.try_wait().unwrap().is_none() {
         std::thread::sleep(POLL);
     }
-    at.server.ask("DELETE", &format!("{services}/v1.example.com"), "").unwrap();
+    at.server.send_request("DELETE", &format!("{services}/v1.example.com"), "").unwrap();
     assert_eq!(lines.find(|line| line.contains("=> failed")), None);
     assert!(round.wait().unwrap().success());
     assert_eq!(at.get("/apis/example.com/v1/shops/one")["kind"], "Shop");
@@ -114,7 +116,8 @@ fn a_definition_that_was_deleted_is_applied_again() {
         object("example.com/v1", "Shop", "one", json!({})),
     ];
     at.round("", &all);
-    let ids = serde_json::to_string(&all.each_ref().map(|object| ObjectId::of(object).unwrap())).unwrap();
+    let ids =
+        serde_json::to_string(&all.each_ref().map(|object| ObjectId::from_object(object).unwrap())).unwrap();
     let mut round = at.command("manifests.a", MANIFEST, &all);
     let lines = extract_round_lines(&lab.operator(round.env("DELETED_AFTER_A_LOOK", ids)).output().unwrap());
     assert!(lines.len() == 1 && lines[0].matches("create").count() == 2, "{lines:?}");

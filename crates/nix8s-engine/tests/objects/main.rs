@@ -61,7 +61,7 @@ impl Exec for Printer {
 struct Ignore;
 
 impl Observer for Ignore {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         if let Progress::StepFailed { failure, .. } = progress {
             println!("=> failed: {}", failure.message);
         }
@@ -75,7 +75,7 @@ fn in_the_lab() {
     let store = Arc::new(Memory::new());
     store.write(KUBECONFIG, std::env::var("KUBECONFIG_TEXT").unwrap().as_bytes()).unwrap();
     let bytes = std::env::var("CONFIGURATION").unwrap().into_bytes();
-    let sources = [input::Source { name: "nix8s.yaml".to_owned(), at: input::At::Document, bytes }];
+    let sources = [input::Source { name: "nix8s.yaml".to_owned(), at: input::DocumentPart::Document, bytes }];
     let cluster = input::load(&sources).fleet.unwrap().clusters.into_values().next().unwrap();
     let ports = Ports {
         exec: Arc::new(Printer),
@@ -161,16 +161,16 @@ impl<'lab> Cluster<'lab> {
     }
 
     fn get(&self, path: &str) -> Value {
-        serde_json::from_str(&self.server.ask("GET", path, "").unwrap()).unwrap()
+        serde_json::from_str(&self.server.send_request("GET", path, "").unwrap()).unwrap()
     }
 
     /// A Ready node without a kubelet.
     fn node(&self) {
         let node = r#"{ "apiVersion": "v1", "kind": "Node", "metadata": { "name": "c-cp1" } }"#;
-        self.server.ask("POST", "/api/v1/nodes", node).unwrap();
+        self.server.send_request("POST", "/api/v1/nodes", node).unwrap();
         let status = r#"{ "status": { "nodeInfo": { "kubeletVersion": "v1.35.1+k3s1" },
             "conditions": [{ "type": "Ready", "status": "True" }] } }"#;
-        self.server.ask("PATCH", "/api/v1/nodes/c-cp1/status", status).unwrap();
+        self.server.send_request("PATCH", "/api/v1/nodes/c-cp1/status", status).unwrap();
     }
 }
 
@@ -227,10 +227,16 @@ fn objects_are_applied_corrected_and_deleted() {
     // Another client changes one object, and an autoscaler scales another: only the first change is reverted.
     let version = at.get(&format!("{MAPS}/b"))["metadata"]["resourceVersion"].clone();
     at.server
-        .ask("PATCH", &format!("{MAPS}/a?fieldManager=kubectl-edit"), r#"{ "data": { "colour": "red" } }"#)
+        .send_request(
+            "PATCH",
+            &format!("{MAPS}/a?fieldManager=kubectl-edit"),
+            r#"{ "data": { "colour": "red" } }"#,
+        )
         .unwrap();
     let scale = r#"{ "spec": { "replicas": 5 } }"#;
-    at.server.ask("PATCH", &format!("{DEPLOYMENTS}/web/scale?fieldManager=autoscaler"), scale).unwrap();
+    at.server
+        .send_request("PATCH", &format!("{DEPLOYMENTS}/web/scale?fieldManager=autoscaler"), scale)
+        .unwrap();
     let lines = at.round(settings, &wanted);
     assert_eq!(lines.len(), 1, "{lines:?}");
     let field = r#"{"path":"data.colour","from":"\"red\"","to":"\"blue\"","by":"kubectl-edit"}"#;
@@ -253,13 +259,13 @@ fn objects_are_applied_corrected_and_deleted() {
         lines.len() == 1 && lines[0].contains("delete-objects") && lines[0].contains(r#""name":"b""#),
         "{lines:?}"
     );
-    assert!(at.server.ask("GET", &format!("{MAPS}/b"), "").is_err());
+    assert!(at.server.send_request("GET", &format!("{MAPS}/b"), "").is_err());
     let lines = at.round(settings, &[]);
     assert!(
         lines[0].contains(r#""stay":[{"apiVersion":"v1","kind":"Namespace","name":"shop"}]"#),
         "{lines:?}"
     );
-    assert!(at.server.ask("GET", &format!("{MAPS}/a"), "").is_err());
+    assert!(at.server.send_request("GET", &format!("{MAPS}/a"), "").is_err());
     at.get("/api/v1/namespaces/shop");
     assert_eq!(at.round(settings, &[]), [""; 0]);
 }
@@ -283,7 +289,7 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
         "{lines:?}"
     );
     assert_eq!(at.get(&format!("{MAPS}/a"))["data"]["colour"], "blue");
-    assert!(at.server.ask("GET", &format!("{MAPS}/new"), "").is_err(), "it was not there before");
+    assert!(at.server.send_request("GET", &format!("{MAPS}/new"), "").is_err(), "it was not there before");
     let image = "/spec/template/spec/containers/0/image";
     assert_eq!(at.get(&format!("{DEPLOYMENTS}/web")).pointer(image).unwrap(), "web:1");
     assert_eq!(version("/api/v1/namespaces/shop"), unchanged);
@@ -305,7 +311,7 @@ fn objects_that_have_only_a_name_are_deleted_too() {
     let path = "/api/v1/namespaces/default/serviceaccounts/bare";
     at.get(path);
     at.round("", &[]);
-    assert!(at.server.ask("GET", path, "").is_err());
+    assert!(at.server.send_request("GET", path, "").is_err());
 }
 
 /// The record of a run that was killed says the old content, and its objects may have the new one.
@@ -331,7 +337,7 @@ fn a_change_that_was_killed_can_be_taken_back() {
 
 /// How many requests for a resource the API server has received: those that read, and those that applied one.
 fn requests(at: &Cluster<'_>, resource: &str) -> (u64, u64) {
-    let metrics = at.server.ask("GET", "/metrics", "").unwrap();
+    let metrics = at.server.send_request("GET", "/metrics", "").unwrap();
     let of = |verbs: &[&str]| {
         let is_one = |line: &&str| {
             line.starts_with("apiserver_request_total{")

@@ -49,7 +49,7 @@ impl Bucket {
         };
         let Ok(server) = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
         else {
-            crate::skipped(&format!("{kind:?} is not on the PATH"));
+            crate::report_skipped(&format!("{kind:?} is not on the PATH"));
             return None;
         };
         let mut bucket = Self { endpoint: format!("http://{api}"), server, directory };

@@ -11,7 +11,7 @@ use nix8s_core::tool::k0s::NEXT_AUTHORITIES;
 use crate::certificate;
 use crate::error::NodeError;
 use crate::failed;
-use crate::k0s::forget_kubelet;
+use crate::k0s::remove_kubelet_credentials;
 use crate::machine::Machine;
 
 /// k0s's directory of certificates and keys.
@@ -40,15 +40,16 @@ pub fn print_new_authorities() -> Result<(), NodeError> {
 /// starts.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     let missing = || failed(format!("{NEXT_AUTHORITIES} contains no CAs: run `nix8s certs rotate` again"));
-    let sent = fs::read_to_string(machine.at(NEXT_AUTHORITIES)).map_err(|error| missing().because(error))?;
+    let sent = fs::read_to_string(machine.resolve_path(NEXT_AUTHORITIES))
+        .map_err(|error| missing().because(error))?;
     let files: BTreeMap<String, String> = serde_json::from_str(&sent).map_err(|_| missing())?;
     machine.run(&["systemctl", "stop", "k0s.service"])?;
-    forget_kubelet(machine)?;
+    remove_kubelet_credentials(machine)?;
     for (file, _) in AUTHORITIES {
         // The certificates are world-readable, because the API server and etcd run as their own users.
         for (ending, mode) in [("key", PRIVATE), ("crt", 0o644)] {
             let name = format!("{file}.{ending}");
-            let written = machine.write_as(
+            let written = machine.write_with_mode(
                 &format!("{PKI}/{name}"),
                 mode,
                 files.get(&name).ok_or_else(missing)?.as_bytes(),

@@ -7,7 +7,7 @@ use std::io;
 use nix8s_core::authority::Goal;
 use nix8s_core::redacted::Redacted;
 
-use crate::backup::Directory;
+use crate::backup::ScratchDirectory;
 use crate::certificate;
 use crate::error::NodeError;
 use crate::failed;
@@ -34,22 +34,22 @@ const TOKENS: [&str; 2] = ["/var/lib/nix8s/secrets/token", "/var/lib/nix8s/secre
 /// Replaces the CAs of this server's cluster. Servers use the new CAs after their next start.
 pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     ensure_tokens_pin_no_ca(machine)?;
-    let directory = Directory::new(machine, DIRECTORY)?;
+    let directory = ScratchDirectory::new(machine, DIRECTORY)?;
     let cannot = |what: String| move |error: io::Error| failed(format!("could not {what}")).because(error);
-    fs::create_dir_all(directory.at("tls/etcd")).map_err(cannot(format!("create {DIRECTORY}")))?;
+    fs::create_dir_all(directory.join("tls/etcd")).map_err(cannot(format!("create {DIRECTORY}")))?;
     for (name, called) in AUTHORITIES {
         let read = |ending: &str| {
             let path = format!("{TLS}/{name}.{ending}");
-            fs::read_to_string(machine.at(&path)).map_err(cannot(format!("read {path}")))
+            fs::read_to_string(machine.resolve_path(&path)).map_err(cannot(format!("read {path}")))
         };
         let (certificates, key) = build_next_ca(goal, &read("crt")?, Redacted::new(read("key")?), called)
             .map_err(|error| failed(format!("could not change the CA {name}")).because(error))?;
         for (ending, text) in [("crt", certificates.as_str()), ("key", key.expose())] {
-            let at = directory.at(&format!("tls/{name}.{ending}"));
+            let at = directory.join(&format!("tls/{name}.{ending}"));
             fs::write(&at, text).map_err(cannot(format!("write {}", at.display())))?;
         }
     }
-    let path = format!("--path={}", directory.at("").display());
+    let path = format!("--path={}", directory.join("").display());
     let rotate = ["k3s", "certificate", "rotate-ca", &path];
     match goal {
         Goal::New => machine.run(&rotate)?,
@@ -62,7 +62,8 @@ pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeErro
 /// Checks that the tokens do not contain the digest of a CA: machines with such a token would accept no other CA.
 fn ensure_tokens_pin_no_ca(machine: &Machine) -> Result<(), NodeError> {
     let names_one = |path: &&&str| {
-        fs::read_to_string(machine.at(path)).is_ok_and(|token| token.trim_start().starts_with("K10"))
+        fs::read_to_string(machine.resolve_path(path))
+            .is_ok_and(|token| token.trim_start().starts_with("K10"))
     };
     let Some(path) = TOKENS.iter().find(names_one) else { return Ok(()) };
     let message = format!("the token in {path} pins the current CA, so machines would not accept a new CA");
@@ -77,7 +78,7 @@ fn build_next_ca(
     now: &str,
     key: Redacted,
     called: &str,
-) -> Result<(String, Redacted), certificate::NotMade> {
+) -> Result<(String, Redacted), certificate::CertificateError> {
     match goal {
         Goal::New => {
             let made = certificate::create_successor(now, &key, called)?;

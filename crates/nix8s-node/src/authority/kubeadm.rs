@@ -57,8 +57,8 @@ const KUBECONFIGS: [&str; 4] = ["admin", "super-admin", "controller-manager", "s
 const MANIFEST: &str = "/etc/kubernetes/manifests/kube-controller-manager.yaml";
 
 /// The controller manager's flag for the signing CA: first with kubeadm's `ca.crt`, then with nix8s's `signer.crt`.
-const SIGNS_WITH: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/ca.crt";
-const SIGNS_WITH_ONE: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/signer.crt";
+const SIGN_WITH_CA_FLAG: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/ca.crt";
+const SIGN_WITH_SIGNER_FLAG: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/signer.crt";
 
 /// The file with only the signing certificate, which is used while `ca.crt` has several certificates.
 const SIGNER: &str = "/etc/kubernetes/pki/signer.crt";
@@ -76,15 +76,15 @@ type Files = BTreeMap<String, Redacted>;
 pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     let mut files = Files::new();
     for Authority { file, name, .. } in AUTHORITIES {
-        let Some(certificates) = read(machine, &format!("{PKI}/{file}.crt"))? else { continue };
-        let Some(key) = read(machine, &format!("{PKI}/{file}.key"))? else {
+        let Some(certificates) = read_optional_file(machine, &format!("{PKI}/{file}.crt"))? else { continue };
+        let Some(key) = read_optional_file(machine, &format!("{PKI}/{file}.key"))? else {
             let message = format!("the key of the CA {PKI}/{file}.crt is not on this machine");
             return Err(failed(message).hint(
                 "Replace this CA by hand, where its key is kept: nix8s cannot \
                                       sign without the key.",
             ));
         };
-        let is_rotated = Trust::of(&certificates).is_some_and(|trust| trust.former);
+        let is_rotated = Trust::from_pem(&certificates).is_some_and(|trust| trust.former);
         let (certificates, key) = match (goal, is_rotated) {
             (Goal::New, false) => certificate::create_successor(&certificates, &Redacted::new(key), name)
                 .map(|made| (format!("{}{}{certificates}", made.own, made.vouched), made.key)),
@@ -105,19 +105,19 @@ pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeEr
 /// Installs the CAs that nix8s has sent to this machine, if there are any. Until the renewal ends, a copy of the old CA shows that
 /// this machine does not use the new CAs yet.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
-    let Some(sent) = read(machine, NEXT_AUTHORITIES)? else { return Ok(()) };
+    let Some(sent) = read_optional_file(machine, NEXT_AUTHORITIES)? else { return Ok(()) };
     let files: BTreeMap<String, String> = serde_json::from_str(&sent)
         .map_err(|_| failed(format!("{NEXT_AUTHORITIES} contains no CAs: run `nix8s certs rotate` again")))?;
-    if read(machine, FORMER_AUTHORITY)?.is_none()
-        && let Some(former) = read(machine, &format!("{PKI}/ca.crt"))?
+    if read_optional_file(machine, FORMER_AUTHORITY)?.is_none()
+        && let Some(former) = read_optional_file(machine, &format!("{PKI}/ca.crt"))?
     {
-        write(machine, FORMER_AUTHORITY, PUBLIC, &former)?;
+        write_file(machine, FORMER_AUTHORITY, PUBLIC, &former)?;
     }
     for Authority { file, .. } in AUTHORITIES {
         for (ending, mode) in [("key", PRIVATE), ("crt", PUBLIC)] {
             let name = format!("{file}.{ending}");
             if let Some(text) = files.get(&name) {
-                write(machine, &format!("{PKI}/{name}"), mode, text)?;
+                write_file(machine, &format!("{PKI}/{name}"), mode, text)?;
             }
         }
     }
@@ -128,32 +128,32 @@ pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
 /// know the old CAs must accept new certificates, and new kubeconfigs must accept machines with old certificates.
 pub fn complete_rotation_files(machine: &Machine) -> Result<(), NodeError> {
     for Authority { file, signs, .. } in AUTHORITIES {
-        let trusted = read(machine, &format!("{PKI}/{file}.crt"))?.unwrap_or_default();
+        let trusted = read_optional_file(machine, &format!("{PKI}/{file}.crt"))?.unwrap_or_default();
         let Some([own, vouched]) = extract_rotated_pair(&trusted) else { continue };
         for name in signs {
-            change(machine, &format!("{PKI}/{name}.crt"), PUBLIC, |text| append_chain(text, &vouched))?;
+            edit_file(machine, &format!("{PKI}/{name}.crt"), PUBLIC, |text| append_chain(text, &vouched))?;
         }
         if file == "ca" {
-            write(machine, SIGNER, PUBLIC, &own)?;
+            write_file(machine, SIGNER, PUBLIC, &own)?;
             for name in KUBECONFIGS {
                 let path = format!("/etc/kubernetes/{name}.conf");
-                change(machine, &path, PRIVATE, |text| update_kubeconfig(text, &trusted, &vouched))?;
+                edit_file(machine, &path, PRIVATE, |text| update_kubeconfig(text, &trusted, &vouched))?;
             }
         }
     }
-    let trusted = read(machine, &format!("{PKI}/ca.crt"))?.unwrap_or_default();
+    let trusted = read_optional_file(machine, &format!("{PKI}/ca.crt"))?.unwrap_or_default();
     let (from, to) = if extract_rotated_pair(&trusted).is_some() {
-        (SIGNS_WITH, SIGNS_WITH_ONE)
+        (SIGN_WITH_CA_FLAG, SIGN_WITH_SIGNER_FLAG)
     } else {
-        (SIGNS_WITH_ONE, SIGNS_WITH)
+        (SIGN_WITH_SIGNER_FLAG, SIGN_WITH_CA_FLAG)
     };
-    change(machine, MANIFEST, PRIVATE, |text| text.replace(from, to))?;
+    edit_file(machine, MANIFEST, PRIVATE, |text| text.replace(from, to))?;
     Ok(())
 }
 
 /// Returns the self-signed and the cross-signed certificate of a new CA, if the bundle still contains the old CA.
 fn extract_rotated_pair(trusted: &str) -> Option<[String; 2]> {
-    Trust::of(trusted).filter(|trust| trust.former)?;
+    Trust::from_pem(trusted).filter(|trust| trust.former)?;
     let all = Certificate::load_pem_chain(trusted.as_bytes()).ok()?;
     let pem = |one: &Certificate| one.to_pem(LineEnding::LF).ok();
     Some([pem(all.first()?)?, pem(all.get(1)?)?])
@@ -185,28 +185,28 @@ fn update_kubeconfig(text: &str, trusted: &str, vouched: &str) -> String {
 }
 
 /// The text of a file; `None` if it does not exist.
-fn read(machine: &Machine, path: &str) -> Result<Option<String>, NodeError> {
-    match fs::read_to_string(machine.at(path)) {
+fn read_optional_file(machine: &Machine, path: &str) -> Result<Option<String>, NodeError> {
+    match fs::read_to_string(machine.resolve_path(path)) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed(format!("could not read {path}")).because(error)),
     }
 }
 
-fn write(machine: &Machine, path: &str, mode: u32, text: &str) -> Result<(), NodeError> {
+fn write_file(machine: &Machine, path: &str, mode: u32, text: &str) -> Result<(), NodeError> {
     machine
-        .write_as(path, mode, text.as_bytes())
+        .write_with_mode(path, mode, text.as_bytes())
         .map_err(|error| failed(format!("could not write {path}")).because(error))
 }
 
 /// Changes a file, if it exists.
-fn change(
+fn edit_file(
     machine: &Machine,
     path: &str,
     mode: u32,
     how: impl FnOnce(&str) -> String,
 ) -> Result<(), NodeError> {
-    let Some(before) = read(machine, path)? else { return Ok(()) };
+    let Some(before) = read_optional_file(machine, path)? else { return Ok(()) };
     let after = how(&before);
-    if after == before { Ok(()) } else { write(machine, path, mode, &after) }
+    if after == before { Ok(()) } else { write_file(machine, path, mode, &after) }
 }

@@ -19,9 +19,9 @@ use x509_cert::request::Version;
 use x509_cert::spki::AlgorithmIdentifierOwned;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
+use super::CertificateError;
 use super::EC;
 use super::Key;
-use super::NotMade;
 use super::P256;
 
 /// Kubernetes takes the common name as the user, and each organisation as a group.
@@ -29,7 +29,7 @@ const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
 const ORGANISATION: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.10");
 
 /// Returns the request and its new private key, both in PEM.
-pub fn create_request(user: &str, groups: &[String]) -> Result<(String, Redacted), NotMade> {
+pub fn create_request(user: &str, groups: &[String]) -> Result<(String, Redacted), CertificateError> {
     let random = SystemRandom::new();
     let (key, private) = Key::generate(&random)?;
     // The name is built from its parts, so that a comma in a user's name cannot add a group.

@@ -27,18 +27,18 @@ const FLAG: &str = "initial-cluster-state";
 
 /// Adds the flag to the ConfigMap from which `kubeadm upgrade` writes the manifests of all control planes.
 pub fn prepare_upgrade(machine: &Machine) -> Result<(), NodeError> {
-    if !machine.at(MANIFEST).exists() {
+    if !machine.resolve_path(MANIFEST).exists() {
         return Ok(());
     }
     let kubectl = |verb, more: [&str; 2]| {
         let own = ["kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", "--request-timeout=30s", verb];
         let object = ["--namespace=kube-system", "configmap/kubeadm-config"];
-        machine.output_of(&[&own[..], &object, &more].concat()).ok_or_else(|| {
+        machine.capture_stdout(&[&own[..], &object, &more].concat()).ok_or_else(|| {
             failed(format!("kubectl could not {verb} the ConfigMap kubeadm-config in kube-system"))
         })
     };
     let text = kubectl("get", ["--output", "jsonpath={.data.ClusterConfiguration}"])?;
-    let Some(changed) = with_flag(parse_configuration(&text)?) else { return Ok(()) };
+    let Some(changed) = add_cluster_state_flag(parse_configuration(&text)?) else { return Ok(()) };
     // JSON is valid YAML, and kubeadm rewrites the ConfigMap in its own style after the upgrade.
     let patch = json!({ "data": { "ClusterConfiguration": format!("{changed:#}") } });
     kubectl("patch", ["--patch", &patch.to_string()]).map(drop)
@@ -46,7 +46,7 @@ pub fn prepare_upgrade(machine: &Machine) -> Result<(), NodeError> {
 
 /// Parses a ClusterConfiguration. A YAML library for serde would make this program larger than its limit of 6 MB.
 fn parse_configuration(text: &str) -> Result<Value, NodeError> {
-    let mut report = Report::on(vec![None]);
+    let mut report = Report::for_files(vec![None]);
     let tree = parse_source(0, text.as_bytes(), &mut report).filter(|_| report.is_clean());
     tree.as_ref().map(convert_with_nulls).ok_or_else(|| {
         let problems: Vec<String> =
@@ -56,7 +56,7 @@ fn parse_configuration(text: &str) -> Result<Value, NodeError> {
 }
 
 /// Adds the flag to a ClusterConfiguration; `None` if the flag is already set, or if etcd is not local.
-fn with_flag(mut configuration: Value) -> Option<Value> {
+fn add_cluster_state_flag(mut configuration: Value) -> Option<Value> {
     let is_list = configuration["apiVersion"] != "kubeadm.k8s.io/v1beta3";
     let local = configuration.pointer_mut("/etcd/local")?.as_object_mut()?;
     match local.entry("extraArgs").or_insert_with(|| if is_list { json!([]) } else { json!({}) }) {
@@ -87,9 +87,10 @@ mod tests {
             ("v1beta4", json!({ "extraArgs": [own] }), json!([own, { "name": FLAG, "value": "existing" }])),
             ("v1beta3", json!({}), json!({ FLAG: "existing" })),
         ] {
-            let changed = with_flag(configuration(version, &json!({ "local": before }))).unwrap();
+            let changed =
+                add_cluster_state_flag(configuration(version, &json!({ "local": before }))).unwrap();
             assert_eq!(changed["etcd"]["local"]["extraArgs"], after);
-            assert_eq!(with_flag(changed), None);
+            assert_eq!(add_cluster_state_flag(changed), None);
         }
     }
 
@@ -105,6 +106,6 @@ mod tests {
 
     #[test]
     fn an_external_etcd_is_left_alone() {
-        assert_eq!(with_flag(configuration("v1beta4", &json!({ "external": {} }))), None);
+        assert_eq!(add_cluster_state_flag(configuration("v1beta4", &json!({ "external": {} }))), None);
     }
 }

@@ -11,11 +11,11 @@ use crate::machine::Machine;
 
 /// Writes an EncryptionConfiguration with a random key. An existing key is kept, because data may be encrypted with it.
 pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
-    if machine.at(ENCRYPTION_FILE).exists() {
+    if machine.resolve_path(ENCRYPTION_FILE).exists() {
         return Ok(());
     }
     let key = machine
-        .output_of(&["sh", "-c", "head -c 32 /dev/urandom | base64"])
+        .capture_stdout(&["sh", "-c", "head -c 32 /dev/urandom | base64"])
         .filter(|key| key.trim().len() == 44);
     let key = key.ok_or_else(|| failed("could not read a random key from /dev/urandom"))?;
     // Unlike AES-GCM, secretbox needs no key rotation after a number of writes.
@@ -30,14 +30,14 @@ pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// Writes the user's CA where kubeadm looks for an existing CA.
-pub fn put_authority(machine: &Machine, [certificate, key]: &[String; 2]) -> Result<(), NodeError> {
+pub fn install_own_authority(machine: &Machine, [certificate, key]: &[String; 2]) -> Result<(), NodeError> {
     certificate::check_own_authority(certificate, Some(&key.clone().into()), Timestamp::now())
         .map_err(|why| failed(why.to_string()))?;
     [("ca.key", crate::file::PRIVATE, key), ("ca.crt", 0o644, certificate)].into_iter().try_for_each(
         |(name, mode, text)| {
             let path = format!("/etc/kubernetes/pki/{name}");
             machine
-                .write_as(&path, mode, text.as_bytes())
+                .write_with_mode(&path, mode, text.as_bytes())
                 .map_err(|error| failed(format!("could not write {path}")).because(error))
         },
     )
@@ -53,12 +53,12 @@ mod tests {
         let machine = Machine::new(root.path().to_owned());
         let create = || {
             create_encryption_key(&machine)
-                .map(|()| std::fs::read(machine.at(ENCRYPTION_FILE)).unwrap())
+                .map(|()| std::fs::read(machine.resolve_path(ENCRYPTION_FILE)).unwrap())
                 .unwrap()
         };
         assert_eq!(create(), create());
         let both = "-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----".to_owned();
-        assert!(put_authority(&machine, &[both.clone(), both]).is_err());
-        assert!(!machine.at("/etc/kubernetes").exists());
+        assert!(install_own_authority(&machine, &[both.clone(), both]).is_err());
+        assert!(!machine.resolve_path("/etc/kubernetes").exists());
     }
 }

@@ -4,24 +4,24 @@
 use std::fs;
 
 use nix8s_core::model::Distribution;
-use nix8s_core::tool::on_node::ETCD;
+use nix8s_core::tool::on_node::ETCD_SCRIPT;
 
-use super::ALONE;
-use super::put_authorities;
+use super::IS_ONLY_MEMBER_SCRIPT;
+use super::clean_keeping_data;
+use super::restore_authorities;
 use super::restore_etcd;
-use super::set_aside;
 use crate::archive;
-use crate::backup::Directory;
+use crate::backup::ScratchDirectory;
 use crate::error::NodeError;
 use crate::failed;
 use crate::k0s;
 use crate::machine::Machine;
 
 /// Restores etcd's data and the certificate authorities, from which k0s creates everything else when it starts.
-pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
-    set_aside(machine, Distribution::K0s)?;
-    put_authorities(machine, directory, "/var/lib/k0s/pki")?;
-    super::keys::put_unpacked(machine, directory)?;
+pub fn restore_backup(machine: &Machine, directory: &ScratchDirectory) -> Result<(), NodeError> {
+    clean_keeping_data(machine, Distribution::K0s)?;
+    restore_authorities(machine, directory, "/var/lib/k0s/pki")?;
+    super::keys::restore_unpacked_files(machine, directory)?;
     let (name, address) = read_etcd_member(machine)?;
     let host = if address.contains(':') { format!("[{address}]") } else { address };
     let url = format!("https://{host}:2380");
@@ -30,7 +30,12 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
         format!("--initial-cluster={name}={url}"),
         format!("--initial-advertise-peer-urls={url}"),
     ];
-    restore_etcd(machine, &directory.at(archive::ETCD), &machine.at("/var/lib/k0s/etcd"), &member)?;
+    restore_etcd(
+        machine,
+        &directory.join(archive::ETCD),
+        &machine.resolve_path("/var/lib/k0s/etcd"),
+        &member,
+    )?;
     start_with_existing_data(machine)
 }
 
@@ -40,7 +45,8 @@ const CONFIGURATION: &str = "/etc/k0s/k0s.yaml";
 /// Reads this machine's etcd member name and peer address.
 fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
     let unclear = || failed(format!("{CONFIGURATION} does not have this machine's name and address"));
-    let text = fs::read_to_string(machine.at(CONFIGURATION)).map_err(|error| unclear().because(error))?;
+    let text =
+        fs::read_to_string(machine.resolve_path(CONFIGURATION)).map_err(|error| unclear().because(error))?;
     let all: serde_json::Value = serde_json::from_str(&text).map_err(|error| unclear().because(error))?;
     let etcd = &all["spec"]["storage"]["etcd"];
     let text = |value: &serde_json::Value| value.as_str().map(str::to_owned).ok_or_else(unclear);
@@ -56,7 +62,7 @@ fn start_with_existing_data(machine: &Machine) -> Result<(), NodeError> {
 /// A script that starts k0s's etcd without k0s, with `--force-new-cluster`, and stops etcd once the other members are removed.
 /// etcd listens on the same address as under k0s, so that the same commands reach it. Arguments: the machine's root directory, and
 /// the member's name.
-const FORGET: &str = r#"
+const FORCE_NEW_CLUSTER_SCRIPT: &str = r#"
 export ETCDCTL_API=3
 pki=$1/var/lib/k0s/pki/etcd
 etcd=$1/var/lib/k0s/bin/etcd
@@ -76,8 +82,10 @@ wait $! || true"#;
 /// Makes this machine the only member of etcd, and starts k0s.
 pub fn reset_etcd_membership(machine: &Machine, name: &str) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k0s.service"])?;
-    let (script, root) =
-        (format!("{ETCD}is_alone() {{ {ALONE}; }}{FORGET}"), machine.at("/").display().to_string());
+    let (script, root) = (
+        format!("{ETCD_SCRIPT}is_alone() {{ {IS_ONLY_MEMBER_SCRIPT}; }}{FORCE_NEW_CLUSTER_SCRIPT}"),
+        machine.resolve_path("/").display().to_string(),
+    );
     let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name]);
     // k0s is started again even if that failed.
     start_with_existing_data(machine)?;

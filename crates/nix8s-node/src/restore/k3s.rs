@@ -9,12 +9,12 @@ use std::time::Instant;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k3s;
 
-use super::BEGINS;
 use super::POLL;
+use super::RESTART_TIMEOUT;
 use super::move_aside;
 use super::restore_etcd;
 use crate::archive;
-use crate::backup::Directory;
+use crate::backup::ScratchDirectory;
 use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
@@ -23,20 +23,20 @@ use crate::machine::Machine;
 const IDENTITY: [&str; 3] = ["tls", "cred", "token"];
 
 /// Restores a k3s snapshot, with the token from the time of the backup.
-pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
+pub fn restore_backup(machine: &Machine, directory: &ScratchDirectory) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not prepare the snapshot").because(error);
-    let (restored, snapshot) = (directory.at("restored"), directory.at("snapshot"));
-    restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
+    let (restored, snapshot) = (directory.join("restored"), directory.join("snapshot"));
+    restore_etcd(machine, &directory.join(archive::ETCD), &restored, &[])?;
     // The disk is only known to have room for two copies of the data, and k3s makes a copy of its own.
-    fs::remove_file(directory.at(archive::ETCD)).map_err(cannot)?;
-    archive::as_snapshot(&restored.join("member/snap/db"), &snapshot).map_err(cannot)?;
+    fs::remove_file(directory.join(archive::ETCD)).map_err(cannot)?;
+    archive::write_snapshot_from_database(&restored.join("member/snap/db"), &snapshot).map_err(cannot)?;
     fs::remove_dir_all(&restored).map_err(cannot)?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
-    let server = machine.at("/var/lib/rancher/k3s/server");
+    let server = machine.resolve_path("/var/lib/rancher/k3s/server");
     move_aside(machine, &IDENTITY.map(|name| server.join(name)))?;
     // The data is encrypted with the token from the time of the backup. `nix8s restore` delivers the current token afterwards.
     let token =
-        fs::read_to_string(directory.at(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
+        fs::read_to_string(directory.join(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
     let token = Redacted::new(token.map_err(cannot)?);
     machine.write(k3s::SAVED_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
     machine.write(TOKEN, k3s::extract_password(&token).as_bytes()).map_err(cannot)?;
@@ -45,10 +45,11 @@ pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), No
 
 /// Lists k3s's snapshots, the etcd data that k3s has replaced in earlier restores, and the token that is needed to read them.
 pub fn list_data_copies(machine: &Machine) -> Vec<PathBuf> {
-    let entries = fs::read_dir(machine.at("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
+    let entries =
+        fs::read_dir(machine.resolve_path("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
     let is_copy = |name: &str| name == "snapshots" || name.starts_with("etcd-old-");
     let copies = entries.filter(|entry| is_copy(&entry.file_name().to_string_lossy()));
-    copies.map(|entry| entry.path()).chain([machine.at(k3s::SAVED_TOKEN)]).collect()
+    copies.map(|entry| entry.path()).chain([machine.resolve_path(k3s::SAVED_TOKEN)]).collect()
 }
 
 /// The token that the unit of k3s reads.
@@ -58,10 +59,10 @@ const TOKEN: &str = "/var/lib/nix8s/secrets/token";
 const ATTEMPTS: usize = 3;
 
 /// The drop-in that prevents systemd from restarting k3s, which exits after it has reset its cluster.
-const ONCE: &str = "/run/systemd/system/k3s.service.d/nix8s-reset.conf";
+const NO_RESTART_DROP_IN: &str = "/run/systemd/system/k3s.service.d/nix8s-reset.conf";
 
 /// The file that k3s writes when it begins to reset its cluster.
-const HAS_RESET: &str = "/var/lib/rancher/k3s/server/db/reset-flag";
+const RESET_FLAG_FILE: &str = "/var/lib/rancher/k3s/server/db/reset-flag";
 
 /// The configuration file that k3s's unit reads in addition to its flags.
 const ROLE: &str = k3s::ROLE_FILE;
@@ -71,21 +72,21 @@ const ROLE: &str = k3s::ROLE_FILE;
 pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not configure k3s to reset the cluster").because(error);
     // `nix8s-turn.path` starts k3s when the role file changes. A second start would restore the snapshot again.
-    let turn = |verb| machine.status(&["systemctl", verb, "nix8s-turn.path"]);
+    let turn = |verb| machine.run_for_status(&["systemctl", verb, "nix8s-turn.path"]);
     turn("stop")?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
-    let unit = machine.output_of(&["systemctl", "cat", "k3s.service"]).unwrap_or_default();
+    let unit = machine.capture_stdout(&["systemctl", "cat", "k3s.service"]).unwrap_or_default();
     let mut once = "[Service]\nRestart=no\n".to_owned();
-    if let Some(command) = copies_to_bucket(&unit).filter(|_| snapshot.is_some()) {
+    if let Some(command) = find_s3_command_line(&unit).filter(|_| snapshot.is_some()) {
         // Otherwise k3s looks for the snapshot in the S3 bucket to which it uploads its own snapshots.
         once.push_str(&format!("ExecStart=\nExecStart={command} --etcd-s3=false\n"));
     }
-    machine.write(ONCE, once.as_bytes()).map_err(cannot)?;
+    machine.write(NO_RESTART_DROP_IN, once.as_bytes()).map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
     let mut has_reset = false;
     for attempt in 0..ATTEMPTS {
         machine.write(ROLE, render_reset_settings(snapshot, attempt).as_bytes()).map_err(cannot)?;
-        let _ = fs::remove_file(machine.at(HAS_RESET));
+        let _ = fs::remove_file(machine.resolve_path(RESET_FLAG_FILE));
         machine.run(&["systemctl", "start", "--no-block", "k3s.service"])?;
         has_reset = wait_for_reset(machine);
         if has_reset {
@@ -94,12 +95,12 @@ pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Resu
     }
     // From here on, k3s starts as usual from its own data, which needs no setting.
     machine.run(&["systemctl", "stop", "k3s.service"])?;
-    fs::remove_file(machine.at(ONCE)).map_err(cannot)?;
+    fs::remove_file(machine.resolve_path(NO_RESTART_DROP_IN)).map_err(cannot)?;
     machine.run(&["systemctl", "daemon-reload"])?;
     if !has_reset {
-        let _ = fs::remove_file(machine.at(ROLE));
+        let _ = fs::remove_file(machine.resolve_path(ROLE));
         turn("start")?;
-        let log = machine.end_of_log("k3s.service");
+        let log = machine.read_log_tail("k3s.service");
         return Err(failed(format!("k3s did not reset the cluster; `journalctl -u k3s` ends with: {log}")));
     }
     machine.write(ROLE, b"write-kubeconfig-mode: \"0600\"\n").map_err(cannot)?;
@@ -124,15 +125,15 @@ fn render_reset_settings(snapshot: Option<&Path>, attempt: usize) -> String {
 /// Undoes the changes to systemd of a [`reset_etcd_membership`] that was killed. Otherwise k3s would neither start for a join
 /// nor restart after a crash.
 pub fn undo_killed_reset(machine: &Machine) -> Result<(), NodeError> {
-    if fs::remove_file(machine.at(ONCE)).is_ok() {
+    if fs::remove_file(machine.resolve_path(NO_RESTART_DROP_IN)).is_ok() {
         machine.run(&["systemctl", "daemon-reload"])?;
     }
-    machine.status(&["systemctl", "start", "nix8s-turn.path"]).map(drop)
+    machine.run_for_status(&["systemctl", "start", "nix8s-turn.path"]).map(drop)
 }
 
 /// The command line of the k3s unit, if k3s copies snapshots to a bucket. `unit` is the text of the unit and its
 /// drop-ins.
-fn copies_to_bucket(unit: &str) -> Option<String> {
+fn find_s3_command_line(unit: &str) -> Option<String> {
     let unit = unit.replace("\\\n", " ");
     let commands = unit.lines().filter_map(|line| line.trim().strip_prefix("ExecStart="));
     let last = commands.map(str::trim).rfind(|command| !command.is_empty())?;
@@ -142,11 +143,11 @@ fn copies_to_bucket(unit: &str) -> Option<String> {
 /// Waits until k3s has exited, and returns whether it has reset its cluster.
 fn wait_for_reset(machine: &Machine) -> bool {
     let begun = Instant::now();
-    while begun.elapsed() < BEGINS {
+    while begun.elapsed() < RESTART_TIMEOUT {
         std::thread::sleep(POLL);
         let show = ["systemctl", "show", "--property=ActiveState,Job,ExecMainStatus", "k3s.service"];
-        if let Some(status) = machine.output_of(&show).as_deref().and_then(exit_status) {
-            return status == "0" && machine.at(HAS_RESET).exists();
+        if let Some(status) = machine.capture_stdout(&show).as_deref().and_then(parse_exit_status) {
+            return status == "0" && machine.resolve_path(RESET_FLAG_FILE).exists();
         }
     }
     false
@@ -154,7 +155,7 @@ fn wait_for_reset(machine: &Machine) -> bool {
 
 /// The exit status of a unit that has started and ended. A unit that still waits for its dependencies, such as the network, is
 /// also inactive, but has a job.
-fn exit_status(properties: &str) -> Option<&str> {
+fn parse_exit_status(properties: &str) -> Option<&str> {
     let value = |name: &str| properties.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let waits = value("Job").is_some_and(|job| !matches!(job, "" | "0"));
     let has_ended = !waits && matches!(value("ActiveState"), Some("inactive" | "failed"));
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn a_unit_that_waits_for_others_has_not_ended() {
         let status = |state: &str, job: &str| {
-            exit_status(&format!("Job={job}\nActiveState={state}\nExecMainStatus=0\n")).is_some()
+            parse_exit_status(&format!("Job={job}\nActiveState={state}\nExecMainStatus=0\n")).is_some()
         };
         assert!(!status("inactive", "812"));
         assert!(!status("activating", "812"));
@@ -187,9 +188,9 @@ mod tests {
     #[test]
     fn the_command_of_the_unit_is_found() {
         let unit = "[Service]\nExecStart=/k3s server\n# drop-in\nExecStart=\nExecStart=/k3s server \\\n  --etcd-s3 \\\n  --x=1\n";
-        let command = copies_to_bucket(unit).unwrap();
+        let command = find_s3_command_line(unit).unwrap();
         let words: Vec<&str> = command.split_whitespace().collect();
         assert_eq!(words, ["/k3s", "server", "--etcd-s3", "--x=1"]);
-        assert_eq!(copies_to_bucket("ExecStart=/k3s server\n"), None);
+        assert_eq!(find_s3_command_line("ExecStart=/k3s server\n"), None);
     }
 }

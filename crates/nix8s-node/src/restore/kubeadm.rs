@@ -7,15 +7,15 @@ use std::time::Duration;
 use std::time::Instant;
 
 use nix8s_core::model::Distribution;
-use nix8s_core::tool::on_node::ETCD;
+use nix8s_core::tool::on_node::ETCD_SCRIPT;
 
-use super::ALONE;
-use super::BEGINS;
-use super::put_authorities;
+use super::IS_ONLY_MEMBER_SCRIPT;
+use super::RESTART_TIMEOUT;
+use super::clean_keeping_data;
+use super::restore_authorities;
 use super::restore_etcd;
-use super::set_aside;
 use crate::archive;
-use crate::backup::Directory;
+use crate::backup::ScratchDirectory;
 use crate::error::NodeError;
 use crate::failed;
 use crate::kubeadm;
@@ -23,17 +23,17 @@ use crate::kubeadm::etcd::MANIFEST;
 use crate::machine::Machine;
 
 /// Restores etcd's data and the certificate authorities, from which kubeadm creates everything else.
-pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
-    set_aside(machine, Distribution::Kubeadm)?;
-    put_authorities(machine, directory, "/etc/kubernetes/pki")?;
-    super::keys::put_unpacked(machine, directory)?;
+pub fn restore_backup(machine: &Machine, directory: &ScratchDirectory) -> Result<(), NodeError> {
+    clean_keeping_data(machine, Distribution::Kubeadm)?;
+    restore_authorities(machine, directory, "/etc/kubernetes/pki")?;
+    super::keys::restore_unpacked_files(machine, directory)?;
     let (name, url) = read_etcd_member(machine)?;
     let member = [
         format!("--name={name}"),
         format!("--initial-cluster={name}={url}"),
         format!("--initial-advertise-peer-urls={url}"),
     ];
-    restore_etcd(machine, &directory.at(archive::ETCD), &machine.at("/var/lib/etcd"), &member)?;
+    restore_etcd(machine, &directory.join(archive::ETCD), &machine.resolve_path("/var/lib/etcd"), &member)?;
     let words = [
         "init",
         "--config",
@@ -50,7 +50,7 @@ const INIT: &str = "/etc/kubernetes/kubeadm.yaml";
 /// The name and the peer address that kubeadm gives to etcd for this machine.
 fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
     let unclear = || failed(format!("{INIT} does not have this machine's name and address"));
-    let text = fs::read_to_string(machine.at(INIT)).map_err(|error| unclear().because(error))?;
+    let text = fs::read_to_string(machine.resolve_path(INIT)).map_err(|error| unclear().because(error))?;
     let documents =
         text.split("\n---\n").filter_map(|text| serde_json::from_str::<serde_json::Value>(text).ok());
     let init =
@@ -63,24 +63,27 @@ fn read_etcd_member(machine: &Machine) -> Result<(String, String), NodeError> {
 
 /// Stops every program that uses etcd's data.
 pub fn stop_control_plane(machine: &Machine) -> Result<(), NodeError> {
-    kubeadm::is_free(machine)?;
+    kubeadm::ensure_not_running(machine)?;
     machine.run(&["systemctl", "stop", "kubelet.service"])?;
     // containerd has to run, because containers are removed through it. A failure is ignored, because the machine may use another
     // runtime.
-    machine.status(&["systemctl", "start", "containerd.service"])?;
-    end_pod(machine, "etcd", "TERM")
+    machine.run_for_status(&["systemctl", "start", "containerd.service"])?;
+    stop_static_pod(machine, "etcd", "TERM")
 }
 
 /// Starts etcd once with `--force-new-cluster` to remove its other members, and then again without the flag.
 pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed(format!("could not change {MANIFEST}")).because(error);
-    let text = fs::read_to_string(machine.at(MANIFEST)).map_err(cannot)?;
-    let usual: String =
-        text.lines().filter(|line| line.trim() != FORGET).map(|line| format!("{line}\n")).collect();
+    let text = fs::read_to_string(machine.resolve_path(MANIFEST)).map_err(cannot)?;
+    let usual: String = text
+        .lines()
+        .filter(|line| line.trim() != FORCE_NEW_CLUSTER_LINE)
+        .map(|line| format!("{line}\n"))
+        .collect();
     let ordered: String = usual
         .lines()
         .map(|line| match line.strip_suffix("- etcd") {
-            Some(indent) if indent.trim().is_empty() => format!("{line}\n{indent}{FORGET}\n"),
+            Some(indent) if indent.trim().is_empty() => format!("{line}\n{indent}{FORCE_NEW_CLUSTER_LINE}\n"),
             _ => format!("{line}\n"),
         })
         .collect();
@@ -89,15 +92,15 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     }
     let begin = |manifest: &str| {
         machine.run(&["systemctl", "stop", "kubelet.service"])?;
-        end_pod(machine, "kube-apiserver", "KILL")?;
-        end_pod(machine, "etcd", "TERM")?;
+        stop_static_pod(machine, "kube-apiserver", "KILL")?;
+        stop_static_pod(machine, "etcd", "TERM")?;
         machine.write(MANIFEST, manifest.as_bytes()).map_err(cannot)?;
         machine.run(&["systemctl", "start", "kubelet.service"])
     };
-    let outcome = begin(&ordered).and_then(|()| wait_for_etcd(machine, ALONE));
+    let outcome = begin(&ordered).and_then(|()| wait_for_etcd(machine, IS_ONLY_MEMBER_SCRIPT));
     begin(&usual)?;
     outcome?;
-    wait_for_etcd(machine, ANSWERS)
+    wait_for_etcd(machine, IS_HEALTHY_SCRIPT)
 }
 
 /// Stops a control plane pod. The pod stays stopped as long as the kubelet is stopped.
@@ -105,23 +108,23 @@ pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
 /// The API server must be killed whenever etcd is restarted. Without etcd, it accepts connections but does not answer, so the
 /// kubelet waits a minute before it starts each pod. If the connection is refused, the kubelet continues at once. Such an API
 /// server also ignores SIGTERM, and has no data of its own.
-fn end_pod(machine: &Machine, program: &str, signal: &str) -> Result<(), NodeError> {
+fn stop_static_pod(machine: &Machine, program: &str, signal: &str) -> Result<(), NodeError> {
     const END: &str = r#"pkill "-$2" -x "$1"; while pgrep -x "$1" >/dev/null; do sleep 0.2; done"#;
     machine.run(&["sh", "-c", END, "sh", program, signal])
 }
 
 /// The flag that removes the other etcd members, as a line of the manifest.
-const FORGET: &str = "- --force-new-cluster";
+const FORCE_NEW_CLUSTER_LINE: &str = "- --force-new-cluster";
 
 /// A shell command that succeeds when etcd answers, and the etcd process with `--force-new-cluster` has ended.
-const ANSWERS: &str =
+const IS_HEALTHY_SCRIPT: &str =
     r#"! pgrep -f -- '--force-new-cluste[r]' >/dev/null && etcd_find "$1" && etcd_ctl endpoint health"#;
 
 fn wait_for_etcd(machine: &Machine, until: &str) -> Result<(), NodeError> {
-    let script = format!("{ETCD}\nexport ETCDCTL_API=3\n{until}");
-    let (begun, root) = (Instant::now(), machine.at("/").display().to_string());
-    while begun.elapsed() < BEGINS {
-        if machine.output_of(&["sh", "-c", &script, "sh", &root]).is_some() {
+    let script = format!("{ETCD_SCRIPT}\nexport ETCDCTL_API=3\n{until}");
+    let (begun, root) = (Instant::now(), machine.resolve_path("/").display().to_string());
+    while begun.elapsed() < RESTART_TIMEOUT {
+        if machine.capture_stdout(&["sh", "-c", &script, "sh", &root]).is_some() {
             return Ok(());
         }
         std::thread::sleep(Duration::from_secs(2));

@@ -26,11 +26,11 @@ use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::shared_record::SHARED_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
-use nix8s_core::tool::backup::REPLACED;
+use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
 use nix8s_core::tool::etcd_wal;
 use serde_json::Value;
 
-use super::backup::Directory;
+use super::backup::ScratchDirectory;
 use super::failed;
 use super::kubernetes;
 use super::machine::Machine;
@@ -43,22 +43,22 @@ const UNPACKED: &str = "/var/lib/nix8s/restored";
 
 /// Unpacks the backup that nix8s has sent to this machine, and deletes the archive. nix8s sends the backup again for another
 /// attempt.
-fn unpack(machine: &Machine) -> Result<Directory, NodeError> {
-    let directory = Directory::new(machine, UNPACKED)?;
-    let archive = machine.at(ARCHIVE);
+fn unpack_backup(machine: &Machine) -> Result<ScratchDirectory, NodeError> {
+    let directory = ScratchDirectory::new(machine, UNPACKED)?;
+    let archive = machine.resolve_path(ARCHIVE);
     let cannot = |error: io::Error| failed("could not unpack the backup").because(error);
     let file = File::open(&archive).map_err(cannot)?;
     // The archive has the cluster's keys in clear text, so it must not stay if a later step fails.
     fs::remove_file(archive).map_err(cannot)?;
     // The disk needs room for the unpacked archive, and for the data that is restored from it.
-    directory.has_room_for(unpacked_size(&file).map_err(cannot)?.saturating_mul(2))?;
-    tar::Archive::new(GzDecoder::new(file)).unpack(directory.at("")).map_err(cannot)?;
+    directory.ensure_free_space(read_unpacked_size(&file).map_err(cannot)?.saturating_mul(2))?;
+    tar::Archive::new(GzDecoder::new(file)).unpack(directory.join("")).map_err(cannot)?;
     Ok(directory)
 }
 
 /// The uncompressed size of a gzip file, from its last four bytes (RFC 1952). etcd's databases are too small to
 /// overflow that field.
-fn unpacked_size(mut file: &File) -> io::Result<u64> {
+fn read_unpacked_size(mut file: &File) -> io::Result<u64> {
     let mut size = [0; 4];
     file.seek(SeekFrom::End(-4))?;
     file.read_exact(&mut size)?;
@@ -89,21 +89,21 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
         "--mark-compacted",
         &token,
     ];
-    machine.run(&how.into_iter().chain(words(member)).collect::<Vec<_>>())
+    machine.run(&how.into_iter().chain(as_strs(member)).collect::<Vec<_>>())
 }
 
 /// The revision and the number of keys in a database of etcd, as JSON.
 fn read_snapshot_status(machine: &Machine, database: &Path) -> Result<String, NodeError> {
     let database = database.display().to_string();
-    let status = machine.output_of(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
+    let status = machine.capture_stdout(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
     status.ok_or_else(|| failed("etcdutl could not read etcd's data in the backup"))
 }
 
 /// Restores the backup that was sent to this machine with etcd's own program, and prints how many keys it contains.
 pub fn verify_backup(machine: &Machine) -> Result<(), NodeError> {
-    let directory = unpack(machine)?;
-    let restored = directory.at("restored");
-    restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
+    let directory = unpack_backup(machine)?;
+    let restored = directory.join("restored");
+    restore_etcd(machine, &directory.join(archive::ETCD), &restored, &[])?;
     print!("{}", read_snapshot_status(machine, &restored.join("member/snap/db"))?);
     Ok(())
 }
@@ -111,13 +111,13 @@ pub fn verify_backup(machine: &Machine) -> Result<(), NodeError> {
 /// Restores the backup that was sent to this machine and starts its cluster, with this machine as its only control
 /// plane.
 pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str) -> Result<(), NodeError> {
-    let directory = unpack(machine)?;
+    let directory = unpack_backup(machine)?;
     match distribution {
         Distribution::K3s => k3s::restore_backup(machine, &directory)?,
         Distribution::Kubeadm => kubeadm::restore_backup(machine, &directory)?,
         Distribution::K0s => k0s::restore_backup(machine, &directory)?,
     }
-    forget_others(machine, distribution, name)?;
+    delete_other_control_plane_nodes(machine, distribution, name)?;
     // The backup contains the Lease that `apply` or `run` held while making it. nix8s on another computer would wait a minute for
     // that run.
     delete_leases(machine, distribution, &["nix8s"])
@@ -127,9 +127,9 @@ pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str)
 const PUBLIC: u32 = 0o644;
 
 /// Copies the certificate authorities from a backup to their directory. The distribution creates everything else from them.
-fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Result<(), NodeError> {
+fn restore_authorities(machine: &Machine, directory: &ScratchDirectory, pki: &str) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not restore the cluster's CAs").because(error);
-    let kept = directory.at(archive::FILES).join(pki.trim_start_matches('/'));
+    let kept = directory.join(archive::FILES).join(pki.trim_start_matches('/'));
     for name in ["", "etcd"] {
         for entry in fs::read_dir(kept.join(name)).map_err(cannot)?.filter_map(Result::ok) {
             let file = entry.file_name().to_string_lossy().into_owned();
@@ -137,7 +137,9 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
                 let path = format!("{pki}/{name}/{file}").replace("//", "/");
                 // Certificates are world-readable, because the API server of k0s runs as its own user.
                 let mode = if file.ends_with(".crt") || file.ends_with(".pub") { PUBLIC } else { PRIVATE };
-                machine.write_as(&path, mode, &fs::read(entry.path()).map_err(cannot)?).map_err(cannot)?;
+                machine
+                    .write_with_mode(&path, mode, &fs::read(entry.path()).map_err(cannot)?)
+                    .map_err(cannot)?;
             }
         }
     }
@@ -152,12 +154,14 @@ fn move_aside(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
     if there.is_empty() {
         return Ok(());
     }
-    let kept = machine.at(REPLACED).join(Timestamp::now().strftime("%Y%m%dT%H%M%S.%3fZ").to_string());
+    let kept = machine
+        .resolve_path(REPLACED_ETCD_DIR)
+        .join(Timestamp::now().strftime("%Y%m%dT%H%M%S.%3fZ").to_string());
     crate::file::make_directory(&kept)
         .map_err(|error| failed(format!("could not create {}", kept.display())).because(error))?;
     // `mv` is used because the new directory may be on another disk.
     let kept = kept.display().to_string();
-    let argv: Vec<&str> = ["mv", "--target-directory", &kept].into_iter().chain(words(&there)).collect();
+    let argv: Vec<&str> = ["mv", "--target-directory", &kept].into_iter().chain(as_strs(&there)).collect();
     machine.run(&argv)
 }
 
@@ -172,14 +176,17 @@ pub fn stop_control_plane(machine: &Machine, distribution: Distribution) -> Resu
 }
 
 /// Stops this control plane and removes its state, but keeps its copies of etcd's data.
-pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
+pub fn clean_keeping_data(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
     stop_control_plane(machine, distribution)?;
     // Cleaning would delete the keys without which the kept data cannot be read.
-    let keys = super::backup::encryption_keys(machine, distribution)
+    let keys = super::backup::find_encryption_config(machine, distribution)
         .filter(|path| path.starts_with("/etc/kubernetes/pki/") || path.starts_with("/var/lib/k0s/"));
-    let data = machine.at(distribution.row().etcd_data).join("member");
-    let kept =
-        keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::list_data_copies(machine));
+    let data = machine.resolve_path(distribution.row().etcd_data).join("member");
+    let kept = keys
+        .map(|path| machine.resolve_path(&path))
+        .into_iter()
+        .chain([data])
+        .chain(k3s::list_data_copies(machine));
     move_aside(machine, &kept.collect::<Vec<_>>())?;
     kubernetes::clean_for_rejoining(machine, distribution)?;
     if distribution == Distribution::K3s { k3s::undo_killed_reset(machine) } else { Ok(()) }
@@ -197,7 +204,7 @@ pub fn write_procedure_record(machine: &Machine, text: &str) -> Result<(), NodeE
 
 /// Deletes the copies of a backup that a killed restore has left. They contain the cluster's keys in clear text.
 fn delete_backup_copies(machine: &Machine) -> Result<(), NodeError> {
-    let (archive, unpacked) = (machine.at(ARCHIVE), machine.at(UNPACKED));
+    let (archive, unpacked) = (machine.resolve_path(ARCHIVE), machine.resolve_path(UNPACKED));
     archive
         .parent()
         .into_iter()
@@ -213,9 +220,10 @@ fn delete_backup_copies(machine: &Machine) -> Result<(), NodeError> {
 pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     delete_backup_copies(machine)?;
     // Data that a restore has set aside cannot be read without the key.
-    let key = (!machine.at(REPLACED).exists()).then_some(nix8s_core::tool::kubeadm::ENCRYPTION_FILE);
+    let key = (!machine.resolve_path(REPLACED_ETCD_DIR).exists())
+        .then_some(nix8s_core::tool::kubeadm::ENCRYPTION_FILE);
     [RECORD_FILE, SHARED_FILE, crate::own_kubernetes::TURN_FILE].into_iter().chain(key).try_for_each(|path| {
-        match fs::remove_file(machine.at(path)) {
+        match fs::remove_file(machine.resolve_path(path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(failed(format!("could not remove {path}")).because(error))
             }
@@ -228,7 +236,8 @@ pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
 /// continue with.
 pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
     let directories = ROWS.iter().map(|row| row.etcd_data);
-    let logs = directories.map(|data| machine.at(data).join("member/wal")).find(|logs| logs.is_dir());
+    let logs =
+        directories.map(|data| machine.resolve_path(data).join("member/wal")).find(|logs| logs.is_dir());
     let mut files: Vec<PathBuf> = logs
         .into_iter()
         .flat_map(|logs| fs::read_dir(logs).into_iter().flatten().filter_map(Result::ok))
@@ -244,23 +253,27 @@ pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// Makes this machine the only member of etcd.
-pub fn go_on_alone(machine: &Machine, distribution: Distribution, name: &str) -> Result<(), NodeError> {
+pub fn continue_as_only_member(
+    machine: &Machine,
+    distribution: Distribution,
+    name: &str,
+) -> Result<(), NodeError> {
     match distribution {
         Distribution::K3s => k3s::reset_etcd_membership(machine, None)?,
         Distribution::Kubeadm => kubeadm::reset_etcd_membership(machine)?,
         Distribution::K0s => k0s::reset_etcd_membership(machine, name)?,
     }
-    forget_others(machine, distribution, name)
+    delete_other_control_plane_nodes(machine, distribution, name)
 }
 
 /// A shell command that succeeds when etcd has one voter, and that voter answers. `$1` is the machine's root directory. The
 /// command also removes learners, which etcd before 3.5.25 and 3.6.6 keeps (etcd-io/etcd#20896), and which would keep other
 /// members from joining.
-const ALONE: &str = r#"etcd_find "$1" && [ "$(etcd_ctl member list | grep -vc ', true$')" = 1 ] && etcd_ctl endpoint health >&2 &&
+const IS_ONLY_MEMBER_SCRIPT: &str = r#"etcd_find "$1" && [ "$(etcd_ctl member list | grep -vc ', true$')" = 1 ] && etcd_ctl endpoint health >&2 &&
   for id in $(etcd_ctl member list | sed -n 's/,.*, true$//p'); do etcd_ctl member remove "$id" >&2; done"#;
 
 /// How long restarting a cluster may take: etcd and the API server start during that time.
-const BEGINS: Duration = Duration::from_secs(600);
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The pause between two checks while the cluster restarts. The API is down meanwhile, so every pause prolongs the outage.
 const POLL: Duration = Duration::from_millis(500);
@@ -273,18 +286,24 @@ const LEADER_LEASES: [&str; 5] =
 /// Deletes Leases in `kube-system`. A failure is ignored, because every Lease also expires.
 fn delete_leases(machine: &Machine, distribution: Distribution, names: &[&str]) -> Result<(), NodeError> {
     let delete = ["--namespace=kube-system", "delete", "lease", "--ignore-not-found", "--wait=false"];
-    machine.status(&words(&backup::build_kubectl_argv(distribution, &[&delete, names].concat()))).map(drop)
+    machine
+        .run_for_status(&as_strs(&backup::build_kubectl_argv(distribution, &[&delete, names].concat())))
+        .map(drop)
 }
 
 /// Deletes the Nodes and the leader election Leases of the other control planes, which are no longer in etcd and will join again.
-fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Result<(), NodeError> {
+fn delete_other_control_plane_nodes(
+    machine: &Machine,
+    distribution: Distribution,
+    own: &str,
+) -> Result<(), NodeError> {
     let kubectl = |words: &[&str]| backup::build_kubectl_argv(distribution, words);
     let nodes = ["get", "nodes", "--selector=node-role.kubernetes.io/control-plane", "--output=name"];
     let begun = Instant::now();
     let stdout = loop {
-        match machine.output_of(&words(&kubectl(&nodes))) {
+        match machine.capture_stdout(&as_strs(&kubectl(&nodes))) {
             Some(stdout) => break stdout,
-            None if begun.elapsed() > BEGINS => {
+            None if begun.elapsed() > RESTART_TIMEOUT => {
                 return Err(failed("the API server of the cluster did not come back"));
             }
             None => std::thread::sleep(POLL),
@@ -295,14 +314,16 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
     if others.is_empty() {
         return Ok(());
     }
-    machine.run(&words(&kubectl(&[&["delete", "--wait=false"], &others[..]].concat())))?;
+    machine.run(&as_strs(&kubectl(&[&["delete", "--wait=false"], &others[..]].concat())))?;
     // k3s completes the deletion once its controllers run. Until then, the Nodes still appear to be Ready. A Node that outlasts
     // the timeout is treated like any Node whose machine is gone.
-    machine.status(&words(&kubectl(&[&["wait", "--for=delete", "--timeout=2m"], &others[..]].concat())))?;
+    machine.run_for_status(&as_strs(&kubectl(
+        &[&["wait", "--for=delete", "--timeout=2m"], &others[..]].concat(),
+    )))?;
     Ok(())
 }
 
-fn words(argv: &[String]) -> Vec<&str> {
+fn as_strs(argv: &[String]) -> Vec<&str> {
     argv.iter().map(String::as_str).collect()
 }
 
@@ -314,10 +335,10 @@ mod tests {
     fn a_backup_that_cannot_be_unpacked_does_not_stay_on_the_machine() {
         let root = tempfile::tempdir().unwrap();
         let machine = Machine::new(root.path().to_owned());
-        let archive = machine.at(ARCHIVE);
+        let archive = machine.resolve_path(ARCHIVE);
         fs::create_dir_all(archive.parent().unwrap()).unwrap();
         fs::write(&archive, "no archive").unwrap();
-        assert!(unpack(&machine).is_err());
-        assert!(!archive.exists() && !machine.at(UNPACKED).exists());
+        assert!(unpack_backup(&machine).is_err());
+        assert!(!archive.exists() && !machine.resolve_path(UNPACKED).exists());
     }
 }

@@ -15,14 +15,14 @@ use socket2::Socket;
 use socket2::Type;
 
 /// How long connecting may take. Both machines get their commands at the same time, over SSH connections that are already open.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause after a refused attempt.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns the connection between exactly these two addresses. Nothing listens afterwards.
 pub fn connect_to_peer(own: SocketAddr, peer: SocketAddr) -> io::Result<TcpStream> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
     let listener = bind_socket(own)?;
     listener.listen(8)?;
     listener.set_nonblocking(true)?;

@@ -12,8 +12,8 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Cordon;
+use nix8s_core::observed::ObservedApi;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 
@@ -28,37 +28,41 @@ const MANAGED_PREFIX: &str = "example.com/";
 /// Lists every contradiction between the waits and the world. `away` has the members that were removed by a command but are still
 /// configured.
 pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Vec<String> {
-    let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), node.seen())).collect();
-    let membership = membership::render(&world.fleet, Some(&ApiSeen { nodes, ..ApiSeen::default() })).digest;
+    let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), node.to_node_seen())).collect();
+    let membership =
+        membership::render_membership(&world.fleet, Some(&ObservedApi { nodes, ..ObservedApi::default() }))
+            .digest;
     let blocking: Vec<&Wait> = waits
         .iter()
-        .filter(|w| matches!(w.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval))
+        .filter(|w| matches!(w.cause.resolved_by(), ResolvedBy::Outside | ResolvedBy::Approval))
         .collect();
     // Other machines may wait for a skipped control plane, or for a skipped machine that differs from its configuration.
     let mut skipped = world.fleet.machines.values().filter(|m| m.skip && !away.contains(&m.name));
     let others_block = skipped
-        .any(|m| m.role == Role::ControlPlane || not_as_wanted(world, m, &membership, false).is_some())
+        .any(|m| m.role == Role::ControlPlane || describe_drift(world, m, &membership, false).is_some())
         || !blocking.is_empty()
-        || workers_down(world) >= world.fleet.upgrade.max_unavailable as usize;
+        || count_workers_down(world) >= world.fleet.upgrade.max_unavailable as usize;
     let mut wrong: Vec<String> =
-        waits.iter().filter_map(|w| wait_untrue(world, w, away, others_block)).collect();
+        waits.iter().filter_map(|w| describe_false_wait(world, w, away, others_block)).collect();
     let all_wait = blocking.iter().any(|w| w.machine.is_none());
     let waiting: BTreeSet<&MachineName> = waits
         .iter()
-        .filter(|w| w.cause.ends() != ResolvedBy::Info)
+        .filter(|w| w.cause.resolved_by() != ResolvedBy::Info)
         .filter_map(|w| w.machine.as_ref())
         .collect();
     for machine in world.fleet.machines.values().filter(|m| !m.skip && !away.contains(&m.name)) {
         if !waiting.contains(&machine.name) && !all_wait {
             wrong.extend(
-                not_as_wanted(world, machine, &membership, !waiting.is_empty())
+                describe_drift(world, machine, &membership, !waiting.is_empty())
                     .map(|why| format!("{}: {why}, but no wait reports that", machine.name)),
             );
         }
     }
     for name in world.hosts.keys().filter(|n| away.contains(*n) || !world.fleet.machines.contains_key(*n)) {
         if !waiting.contains(name) && !all_wait {
-            wrong.extend(not_gone(world, name).map(|why| format!("{name}: {why}, but no wait reports that")));
+            wrong.extend(
+                describe_remains(world, name).map(|why| format!("{name}: {why}, but no wait reports that")),
+            );
         }
     }
     wrong.extend(world.nodes.iter().filter_map(|(name, node)| {
@@ -73,17 +77,17 @@ pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineNa
     wrong
 }
 
-fn wait_untrue(
+fn describe_false_wait(
     world: &World,
     wait: &Wait,
     away: &BTreeSet<MachineName>,
     others_block: bool,
 ) -> Option<String> {
-    let host = wait.machine.as_ref().and_then(|name| world.meant_by(name));
+    let host = wait.machine.as_ref().and_then(|name| world.find_host_for(name));
     let node = wait.machine.as_ref().and_then(|name| world.nodes.get(name));
     let system_failed = || world.hosts.values().any(|m| !m.failed.is_empty());
     let holds = match wait.cause {
-        Cause::Silent | Cause::NotThereYet => !host.is_some_and(|m| m.answers(world.now)),
+        Cause::Silent | Cause::NotThereYet => !host.is_some_and(|m| m.is_reachable(world.now)),
         Cause::WrongKey => host.is_some_and(|m| !m.key_known),
         Cause::NotOurMachine => host.is_some_and(|m| {
             let marked = m
@@ -94,9 +98,9 @@ fn wait_untrue(
             m.uuid.starts_with("other-") || !marked
         }),
         Cause::WrongSystem => host.is_some_and(|m| m.os != Running::NixOs || m.installed.is_none()),
-        Cause::WrongHardware => {
-            host.is_some_and(|m| world.why_system_fails(&m.name).or(world.why_kexec_fails(&m.name)).is_some())
-        }
+        Cause::WrongHardware => host.is_some_and(|m| {
+            world.explain_system_failure(&m.name).or(world.explain_kexec_failure(&m.name)).is_some()
+        }),
         Cause::NeedsErase => host.is_some_and(|m| {
             let holds = m.disks.iter().any(|d| d.content != Content::Empty);
             holds || m.installed.is_some() || matches!(m.os, Running::Foreign(_))
@@ -119,14 +123,14 @@ fn wait_untrue(
         }
         Cause::DiskFull => host.is_some_and(|m| world.now < m.full),
         Cause::ShutDown => world.hosts.values().any(|host| !host.power),
-        Cause::LostData => !world.api_answers(),
+        Cause::LostData => !world.is_api_reachable(),
         Cause::Unfinished => {
             world.hosts.values().any(|host| host.installed.as_ref().is_some_and(|it| it.procedure.is_some()))
         }
-        Cause::Unknown => !world.api_answers() || host.is_some_and(|m| !m.answers(world.now)),
-        Cause::NotReady => !world.api_answers() || node.is_none_or(|n| !n.ready),
+        Cause::Unknown => !world.is_api_reachable() || host.is_some_and(|m| !m.is_reachable(world.now)),
+        Cause::NotReady => !world.is_api_reachable() || node.is_none_or(|n| !n.ready),
         Cause::BackOff | Cause::Pause | Cause::Window => has_bare_pod(world, wait.machine.as_ref()),
-        Cause::Unavailable if copies_are_old(world) => true,
+        Cause::Unavailable if has_stale_copy(world) => true,
         Cause::Earlier | Cause::Unavailable | Cause::Quorum => others_block,
         // No simulated scenario contains a downgrade, and every approval is given. Only the removal of the last copy of data is
         // never approved.
@@ -175,7 +179,7 @@ fn wait_untrue(
 }
 
 /// Counts the workers that cannot run pods, for any reason.
-fn workers_down(world: &World) -> usize {
+fn count_workers_down(world: &World) -> usize {
     world.nodes.values().filter(|n| !n.control_plane && (!n.ready || n.cordon() != Cordon::None)).count()
 }
 
@@ -187,7 +191,7 @@ fn has_bare_pod(world: &World, name: Option<&MachineName>) -> bool {
 }
 
 /// Whether a volume has a copy that is not up to date.
-fn copies_are_old(world: &World) -> bool {
+fn has_stale_copy(world: &World) -> bool {
     let mut volumes = world.common.volumes.values();
     volumes.any(|copies| copies.keys().any(|name| !world.serves_copy(copies, name)))
 }
@@ -198,7 +202,7 @@ fn has_only_copy(world: &World, name: Option<&MachineName>) -> bool {
 }
 
 /// Describes how a machine differs from its configuration, if it does.
-fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bool) -> Option<String> {
+fn describe_drift(world: &World, machine: &Machine, membership: &str, blocked: bool) -> Option<String> {
     let name = &machine.name;
     let Some(host) = world.hosts.get(name) else { return Some("there is no such host".to_owned()) };
     let Some(kind) = world.system_of(name, &world.fleet.version) else {
@@ -245,7 +249,7 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
     }
     if kind.distribution == Distribution::K3s
         && machine.role == Role::ControlPlane
-        && begins_another(world, host)
+        && would_start_new_cluster(world, host)
     {
         return Some(format!("if it loses its data, it joins no member: {:?}", host.kube.role_file));
     }
@@ -264,7 +268,7 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
 }
 
 /// Whether the role file of a k3s server names no other server that it could join.
-fn begins_another(world: &World, host: &Host) -> bool {
+fn would_start_new_cluster(world: &World, host: &Host) -> bool {
     let role = host.kube.role_file.as_deref().unwrap_or_default();
     let mut others = world
         .common
@@ -281,7 +285,7 @@ fn begins_another(world: &World, host: &Host) -> bool {
 }
 
 /// Describes the remains of a member that should have been removed, if there are any.
-fn not_gone(world: &World, name: &MachineName) -> Option<String> {
+fn describe_remains(world: &World, name: &MachineName) -> Option<String> {
     let node = world.nodes.get(name);
     if node.is_some_and(|n| !n.uid.starts_with("foreign-")) {
         return Some("its Node is still there".to_owned());
@@ -291,6 +295,6 @@ fn not_gone(world: &World, name: &MachineName) -> Option<String> {
     }
     let lost = world.check.lost.contains(name);
     let host = world.hosts.get(name)?;
-    (host.kube.state.is_some() && !lost && host.answers(world.now))
+    (host.kube.state.is_some() && !lost && host.is_reachable(world.now))
         .then(|| "its distribution's state is still there".to_owned())
 }

@@ -27,7 +27,11 @@ impl World {
                 })
         });
         if let Some(volume) = broken.map(|(volume, _)| volume.clone()) {
-            self.broken("r18", name, format!("{what} takes the last up-to-date copy of {volume} away"));
+            self.record_violation(
+                "r18",
+                name,
+                format!("{what} takes the last up-to-date copy of {volume} away"),
+            );
         }
     }
 }

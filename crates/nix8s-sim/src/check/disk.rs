@@ -10,7 +10,7 @@ use crate::world::host::Content;
 
 impl Check {
     /// Checks rule 3 when a new etcd cluster is created. `holders` are the machines that have data of another cluster.
-    pub(crate) fn new_etcd(&mut self, name: &MachineName, holders: &[MachineName], now: Ms) {
+    pub(crate) fn check_new_etcd(&mut self, name: &MachineName, holders: &[MachineName], now: Ms) {
         let lost = |m: &&MachineName| !self.lost.contains(*m);
         let holders: Vec<&str> = holders.iter().filter(lost).map(MachineName::as_str).collect();
         if !holders.is_empty() {
@@ -18,7 +18,7 @@ impl Check {
                 "a second cluster was initialised while there is a datastore on {}",
                 holders.join(", ")
             );
-            self.broken("r3", Some(name), text, now);
+            self.record_violation("r3", Some(name), text, now);
         }
     }
 }
@@ -35,7 +35,7 @@ impl World {
             || (scope.is_some() && self.check.ran_other_linux.contains(name))
             || (approval.erase_all_new && !host.lived)
             // The machine was created for this cluster, from an image.
-            || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates()) && !host.lived);
+            || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates_machines()) && !host.lived);
         let mut wrong = Vec::new();
         if host.lived && scope.is_none() {
             wrong.push(("r2", "an installation that had been in use was erased without approval".to_owned()));
@@ -52,7 +52,7 @@ impl World {
             }
         }
         for (rule, text) in wrong {
-            self.broken(rule, name, text);
+            self.record_violation(rule, name, text);
         }
     }
 }

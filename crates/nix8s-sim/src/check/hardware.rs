@@ -14,20 +14,20 @@ use crate::world::host::Running;
 impl World {
     /// Checks, before a machine is erased, that its configured system will work on it.
     pub(crate) fn check_system_fits(&mut self, name: &MachineName) {
-        if let Some(why) = self.why_system_fails(name) {
-            self.broken("r19", name, format!("it was erased for a system that {why}"));
+        if let Some(why) = self.explain_system_failure(name) {
+            self.record_violation("r19", name, format!("it was erased for a system that {why}"));
         }
     }
 
     /// Checks, before a machine boots an installer with kexec, that the installer will answer.
     pub(crate) fn check_kexec_works(&mut self, name: &MachineName) {
-        if let Some(why) = self.why_kexec_fails(name) {
-            self.broken("r19", name, format!("it booted an installer that {why}"));
+        if let Some(why) = self.explain_kexec_failure(name) {
+            self.record_violation("r19", name, format!("it booted an installer that {why}"));
         }
     }
 
     /// Why the configured system would not work on the machine, unless the user has skipped that check.
-    pub(crate) fn why_system_fails(&self, name: &MachineName) -> Option<&'static str> {
+    pub(crate) fn explain_system_failure(&self, name: &MachineName) -> Option<&'static str> {
         let (host, machine) = (self.hosts.get(name)?, self.fleet.machines.get(name)?);
         let required = &machine.requirements;
         let (needs, modules) = (&required.needs, &required.modules);
@@ -56,18 +56,18 @@ impl World {
             (HardwareCheck::NetworkDriver, Quirk::VendorDriver, !has_vendor_driver, "has no network driver"),
         ];
         let failure = failures.into_iter().find(|(check, quirk, matters, _)| {
-            host.has(*quirk) && *matters && !required.skipped.contains(check)
+            host.has_quirk(*quirk) && *matters && !required.skipped.contains(check)
         });
         failure.map(|(.., why)| why)
     }
 
     /// Why nixos-anywhere's own installer would not answer, unless the user has skipped that check.
-    pub(crate) fn why_kexec_fails(&self, name: &MachineName) -> Option<&'static str> {
+    pub(crate) fn explain_kexec_failure(&self, name: &MachineName) -> Option<&'static str> {
         let (host, machine) = (self.hosts.get(name)?, self.fleet.machines.get(name)?);
         let applies = |check| !machine.requirements.skipped.contains(&check);
         if host.os == Running::Installer || self.fleet.anywhere.image.is_some() {
             None
-        } else if host.has(Quirk::LittleMemory) && applies(HardwareCheck::Memory) {
+        } else if host.has_quirk(Quirk::LittleMemory) && applies(HardwareCheck::Memory) {
             Some("runs out of memory")
         } else {
             host.virtual_uplink(machine)

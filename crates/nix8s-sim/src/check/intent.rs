@@ -23,13 +23,18 @@ impl World {
             | Effect::Drain { machine, .. }
             | Effect::LeaveEtcd { machine, .. }
             | Effect::Clean { machine, .. }
-            | Effect::DeleteNode { machine, .. } => self.check_known(machine),
+            | Effect::DeleteNode { machine, .. } => self.check_answered_or_lost(machine),
             Effect::Install { machine, .. } => {
-                self.check_known(machine);
+                self.check_answered_or_lost(machine);
                 let lived = self.hosts.get(machine).is_some_and(|m| m.lived);
                 let named = self.check.approval.as_ref().is_none_or(|p| p.erase.contains_key(machine));
                 if lived && !named {
-                    self.broken("r2", machine, "nix8s began to erase an installation that had been in use, without approval".to_owned());
+                    self.record_violation(
+                        "r2",
+                        machine,
+                        "nix8s began to erase an installation that had been in use, without approval"
+                            .to_owned(),
+                    );
                 }
             }
             Effect::Init { machine } => {
@@ -46,11 +51,15 @@ impl World {
                         "initialising was begun while there is a datastore on {}",
                         holders.join(", ")
                     );
-                    self.broken("r3", machine, text);
+                    self.record_violation("r3", machine, text);
                 }
             }
             Effect::Uncordon { machine } if self.check.foreign_cordons.contains(machine) => {
-                self.broken("r14", machine, "removing a cordon that nix8s did not set was begun".to_owned());
+                self.record_violation(
+                    "r14",
+                    machine,
+                    "removing a cordon that nix8s did not set was begun".to_owned(),
+                );
             }
             _ => {}
         }
@@ -58,12 +67,12 @@ impl World {
 
     /// Checks rule 1: a machine that is removed must have answered in the last observation, or the user must have declared it
     /// lost.
-    fn check_known(&mut self, name: &MachineName) {
+    fn check_answered_or_lost(&mut self, name: &MachineName) {
         let since = self.check.observed.saturating_sub(OBSERVATION);
         let answered = self.check.answered.get(name).is_some_and(|at| *at >= since);
         let lost = self.check.lost.contains(name);
         if !answered && !lost {
-            self.broken("r1", name, "it did not answer when nix8s looked last".to_owned());
+            self.record_violation("r1", name, "it did not answer when nix8s looked last".to_owned());
         }
     }
 }

@@ -125,38 +125,44 @@ impl Check {
     }
 
     /// Records a changed configuration, which starts a new rollout.
-    pub(crate) fn new_fleet(&mut self, fleet: Arc<Cluster>, now: Ms) {
+    pub(crate) fn start_rollout(&mut self, fleet: Arc<Cluster>, now: Ms) {
         self.fleet = fleet;
         self.fleet_since = now;
         self.failed.clear();
     }
 
     /// Records the start of a run with this approval.
-    pub fn new_run(&mut self, approval: &Approval, now: Ms) {
+    pub fn start_run(&mut self, approval: &Approval, now: Ms) {
         self.run_since = now;
         self.approval = Some(approval.clone());
-        self.scripts.new_run();
+        self.scripts.start_run();
         self.affected.clear();
     }
 
     /// Records a call, to be shown with a violation.
-    pub(crate) fn called(&mut self, call: String) {
+    pub(crate) fn record_call(&mut self, call: String) {
         if self.calls.len() == CALLS_SHOWN {
             self.calls.pop_front();
         }
         self.calls.push_back(call);
     }
 
-    pub(crate) fn broken(&mut self, rule: &'static str, machine: Option<&MachineName>, text: String, at: Ms) {
+    pub(crate) fn record_violation(
+        &mut self,
+        rule: &'static str,
+        machine: Option<&MachineName>,
+        text: String,
+        at: Ms,
+    ) {
         let calls = self.calls.iter().cloned().collect();
         self.violations.push(Violation { rule, machine: machine.cloned(), text, at, calls });
     }
 }
 
 impl World {
-    pub(crate) fn broken(&mut self, rule: &'static str, machine: &MachineName, text: String) {
+    pub(crate) fn record_violation(&mut self, rule: &'static str, machine: &MachineName, text: String) {
         let now = self.now;
-        self.check.broken(rule, Some(machine), text, now);
+        self.check.record_violation(rule, Some(machine), text, now);
     }
 
     /// Whether the user is destroying or shutting down the whole cluster, in which case no quorum, budget or limit applies.
@@ -170,7 +176,11 @@ impl World {
     /// Checks that a machine is only powered off during a shutdown of the whole cluster.
     pub(crate) fn check_power_off(&mut self, name: &MachineName) {
         if !self.is_taken_down() {
-            self.broken("r4", name, "it was switched off although the cluster is not shut down".to_owned());
+            self.record_violation(
+                "r4",
+                name,
+                "it was switched off although the cluster is not shut down".to_owned(),
+            );
         }
         self.check_taken_down(name);
     }
@@ -187,29 +197,29 @@ impl World {
         let Some(host) = self.hosts.get(name) else { return };
         let holds = host.kube.datastore.is_some();
         if !is_its(host) {
-            self.broken("r1", name, "it was cleaned and is no machine of this cluster".to_owned());
+            self.record_violation("r1", name, "it was cleaned and is no machine of this cluster".to_owned());
         }
         let check = &self.check;
         let is_left = |host: &&Host| {
             let has_answered = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
-            let runs = host.kube.active && host.kube.datastore.is_none() && host.answers(self.now);
+            let runs = host.kube.active && host.kube.datastore.is_none() && host.is_reachable(self.now);
             runs && has_answered && is_its(host) && !check.trouble.contains_key(&host.name)
         };
         let worker = self.hosts.values().find(is_left).map(|host| host.name.clone());
         if let Some(worker) = worker.filter(|_| holds) {
-            self.broken("r8", name, format!("a control plane was cleaned before {worker}"));
+            self.record_violation("r8", name, format!("a control plane was cleaned before {worker}"));
         }
     }
 
     /// Whether the user asked to remove a member, or the member is no longer configured.
-    pub(crate) fn leaves(&self, name: &MachineName) -> bool {
+    pub(crate) fn is_leaving(&self, name: &MachineName) -> bool {
         self.check.leaving.contains(name) || !self.fleet.machines.contains_key(name)
     }
 
     /// Whether nix8s could know, from its last observation, that a machine's kubelet or etcd is not healthy.
-    pub(crate) fn known_unwell(&self, name: &MachineName) -> bool {
+    pub(crate) fn is_known_unhealthy(&self, name: &MachineName) -> bool {
         let Some(host) = self.hosts.get(name) else { return true };
-        let noticed = host.health.since.saturating_add(crate::world::node::GRACE + 5_000);
+        let noticed = host.health.since.saturating_add(crate::world::node::NODE_GRACE_PERIOD + 5_000);
         !host.health.well && noticed < self.check.observed
     }
 }

@@ -16,7 +16,7 @@ impl World {
         let (all, mut working) = self.voters();
         working.retain(|other| other != name);
         if working.len() * 2 > all {
-            self.broken(
+            self.record_violation(
                 "r20",
                 name,
                 format!("a second cluster was started while {} of {all} old members work", working.len()),
@@ -34,7 +34,11 @@ impl World {
             .values()
             .filter_map(|host| self.find_backup(host.installed.as_ref()?.archive.as_ref()?));
         if has_data && is_member && copies.all(|backup| backup.is_damaged) {
-            self.broken("r21", name, "its etcd data was discarded, and no replacement works".to_owned());
+            self.record_violation(
+                "r21",
+                name,
+                "its etcd data was discarded, and no replacement works".to_owned(),
+            );
         }
     }
 
@@ -50,7 +54,7 @@ impl World {
         if let Some(other) = self.find_member(|other| {
             other.name != *name && other.kube.authority.accepts(old) && !other.kube.authority.accepts(new)
         }) {
-            self.broken("r22", &other, format!("it is locked out by the new CAs of {name}"));
+            self.record_violation("r22", &other, format!("it is locked out by the new CAs of {name}"));
         }
     }
 
@@ -60,7 +64,7 @@ impl World {
             return;
         };
         if let Some(other) = self.find_member(|other| !other.kube.authority.accepts(own.kube.authority)) {
-            self.broken("r22", &other, "the rotation has ended without it".to_owned());
+            self.record_violation("r22", &other, "the rotation has ended without it".to_owned());
         }
     }
 
@@ -69,7 +73,7 @@ impl World {
         let current = self.versions_of(secret).now;
         let lacks_it = |name: &MachineName| !self.read_secret_files(name, secret).contains(&current);
         if let Some(name) = self.list_holders(secret).into_iter().find(lacks_it) {
-            self.broken("r22", &name, format!("it has only the deleted value of {secret}"));
+            self.record_violation("r22", &name, format!("it has only the deleted value of {secret}"));
         }
     }
 

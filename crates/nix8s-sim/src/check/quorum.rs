@@ -19,7 +19,7 @@ impl World {
         }
         if all < 3 {
             if self.check.approval.as_ref().is_some_and(|p| !p.allows(Risk::Interrupts)) {
-                self.broken("r4", name, format!("{what} takes the API away without approval"));
+                self.record_violation("r4", name, format!("{what} takes the API away without approval"));
             }
             self.check.taken.insert(name.clone());
             return;
@@ -30,7 +30,7 @@ impl World {
             others.iter().filter(|m| self.check.taken.contains(*m) && !working.contains(m)).collect();
         let down = others
             .iter()
-            .filter(|m| !working.contains(m) && (self.check.taken.contains(*m) || self.known_unwell(m)))
+            .filter(|m| !working.contains(m) && (self.check.taken.contains(*m) || self.is_known_unhealthy(m)))
             .count();
         let staying = others.len() - down;
         let text = if let Some(other) = down_by_us.first() {
@@ -41,22 +41,22 @@ impl World {
             None
         };
         if let Some(text) = text {
-            self.broken("r4", name, text);
+            self.record_violation("r4", name, text);
         }
         self.check.taken.insert(name.clone());
     }
 
     /// Checks that the remaining members still have a quorum after a member is removed from etcd.
-    pub(crate) fn check_leave(&mut self, name: &MachineName) {
+    pub(crate) fn check_member_removal(&mut self, name: &MachineName) {
         let (all, working) = self.voters();
         if all < 2 || !working.contains(name) {
             return;
         }
         let others = || self.common.etcd.iter().flat_map(Etcd::voters).filter(|m| *m != name);
-        let down = others().filter(|m| !working.contains(m) && self.known_unwell(m)).count();
+        let down = others().filter(|m| !working.contains(m) && self.is_known_unhealthy(m)).count();
         let staying = all - 1 - down;
         if staying * 2 < all {
-            self.broken("r4", name, format!("leaving etcd leaves {staying} of {} voters", all - 1));
+            self.record_violation("r4", name, format!("leaving etcd leaves {staying} of {} voters", all - 1));
         }
     }
 
@@ -64,15 +64,19 @@ impl World {
     pub(crate) fn check_quorum_is_lost(&mut self, name: &MachineName, what: &str) {
         let (all, working) = self.voters();
         if all > 1 && working.len() * 2 > all {
-            self.broken("r20", name, format!("{what} while {} of {all} voters work", working.len()));
+            self.record_violation(
+                "r20",
+                name,
+                format!("{what} while {} of {all} voters work", working.len()),
+            );
         }
     }
 
     /// Checks that a machine has left etcd before it is cleaned, or before its Node is deleted.
-    pub(crate) fn check_left(&mut self, name: &MachineName, what: &str) {
+    pub(crate) fn check_has_left_etcd(&mut self, name: &MachineName, what: &str) {
         let Some(etcd) = &self.common.etcd else { return };
         if etcd.members.contains_key(name) && etcd.members.len() > 1 {
-            self.broken("r9", name, format!("{what} before it left etcd"));
+            self.record_violation("r9", name, format!("{what} before it left etcd"));
         }
     }
 }

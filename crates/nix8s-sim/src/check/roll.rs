@@ -12,7 +12,7 @@ use crate::world::World;
 use crate::world::host::Host;
 
 /// The minor and the patch number, by which the versions of kubelets and API servers are compared. The build suffix is ignored.
-fn level(version: &Version) -> (u32, Option<u32>) {
+fn minor_and_patch(version: &Version) -> (u32, Option<u32>) {
     (version.minor, version.patch)
 }
 
@@ -35,7 +35,7 @@ impl World {
         let limit = given.map_or(default, |n| n as usize);
         let affected = self.check.affected.len();
         if affected > limit {
-            self.broken("r17", name, format!("{affected} machines affected, {limit} are allowed"));
+            self.record_violation("r17", name, format!("{affected} machines affected, {limit} are allowed"));
         }
     }
 
@@ -53,7 +53,7 @@ impl World {
             let managed = node.cordon() == Cordon::Managed;
             *other != name
                 && !node.control_plane
-                && (managed || (wanted && !node.ready && self.known_unwell(other)))
+                && (managed || (wanted && !node.ready && self.is_known_unhealthy(other)))
         };
         let down: Vec<String> = self.nodes.iter().filter(down).map(|(n, _)| n.to_string()).collect();
         let limit = self.fleet.upgrade.max_unavailable as usize;
@@ -63,7 +63,7 @@ impl World {
                 down.len(),
                 down.join(", ")
             );
-            self.broken("r5", name, text);
+            self.record_violation("r5", name, text);
         }
     }
 
@@ -71,7 +71,7 @@ impl World {
     pub(crate) fn check_switch(&mut self, name: &MachineName, to: &StorePath, interrupts: bool) {
         let Some(host) = self.hosts.get(name).filter(|_| !self.is_being_restored()).cloned() else { return };
         if host.failed.contains_key(to) {
-            self.broken("r16", name, format!("{to} failed its health checks here before"));
+            self.record_violation("r16", name, format!("{to} failed its health checks here before"));
         }
         self.check_copied_before_drain(name, &host, to);
         self.check_budget_of_failures(name, to);
@@ -95,7 +95,7 @@ impl World {
         let cordoned = self.nodes.get(name).is_some_and(|n| n.cordon() != Cordon::None);
         let copied = host.store.get(to).copied().unwrap_or(self.now);
         if cordoned && drained > self.check.run_since && copied > drained {
-            self.broken("r6", name, "it was drained before its new system was there".to_owned());
+            self.record_violation("r6", name, "it was drained before its new system was there".to_owned());
         }
     }
 
@@ -115,13 +115,13 @@ impl World {
             .check
             .failed
             .iter()
-            .filter(|(m, at)| *m != name && **at < observed && !self.leaves(m) && failed_now(m))
+            .filter(|(m, at)| *m != name && **at < observed && !self.is_leaving(m) && failed_now(m))
             .map(|(m, _)| m.to_string())
             .collect();
         let budget = self.fleet.upgrade.failure_budget as usize;
         // A machine that has not joined the cluster is not part of the rollout.
         if failed.len() > budget && self.nodes.contains_key(name) {
-            self.broken(
+            self.record_violation(
                 "r7",
                 name,
                 format!("the rollout should have halted: {} failed before", failed.join(", ")),
@@ -138,10 +138,10 @@ impl World {
         let Some(version) = kind.system.version else { return };
         if self.nodes.contains_key(name) {
             if version.minor > from.minor + 1 {
-                self.broken("r8", name, format!("{from} to {version} skips a minor version"));
+                self.record_violation("r8", name, format!("{from} to {version} skips a minor version"));
             }
             if version.minor < from.minor {
-                self.broken("r8", name, format!("{from} to {version} is a downgrade"));
+                self.record_violation("r8", name, format!("{from} to {version} is a downgrade"));
             }
             if kind.role == Role::Worker {
                 self.check_not_newer(name, &version);
@@ -155,10 +155,14 @@ impl World {
         let older = etcd.members.keys().find_map(|cp| {
             let kube = &self.hosts.get(cp)?.kube;
             let theirs = kube.components.clone().or(kube.version.clone())?;
-            (level(&theirs) < level(version)).then(|| (cp.clone(), theirs))
+            (minor_and_patch(&theirs) < minor_and_patch(version)).then(|| (cp.clone(), theirs))
         });
         if let Some((cp, theirs)) = older {
-            self.broken("r8", name, format!("a worker at {version} while control plane {cp} is at {theirs}"));
+            self.record_violation(
+                "r8",
+                name,
+                format!("a worker at {version} while control plane {cp} is at {theirs}"),
+            );
         }
     }
 
@@ -205,7 +209,7 @@ impl World {
             earlier && is_in_role && other.name != *name && self.waits_for_update(&other.name, &version)
         });
         if let Some(other) = pending.map(|m| m.name.clone()) {
-            self.broken("r8", name, format!("a control plane was switched before {other}"));
+            self.record_violation("r8", name, format!("a control plane was switched before {other}"));
         }
     }
 
@@ -227,14 +231,14 @@ impl World {
         let machine = self.fleet.machines.get(name);
         let settled = self.check.observed.saturating_sub(120_000);
         let named = self.check.approval.as_ref().and_then(|approval| approval.nodes.as_ref());
-        host.answers(self.now)
+        host.is_reachable(self.now)
             && named.is_none_or(|nodes| nodes.contains(name))
             && host.health.well
             && host.health.since < settled
             && node.ready
             && node.cordon() != Cordon::Foreign
             && machine.is_some_and(|m| !m.skip)
-            && !self.leaves(name)
+            && !self.is_leaving(name)
             && host.failed.is_empty()
             && host.held.as_ref() != Some(&wanted.system.path)
             && !self.check.trouble.contains_key(name)
@@ -254,14 +258,18 @@ impl World {
         if !self.nodes.get(name).is_some_and(|n| n.ready) {
             return;
         }
-        let held = self.pods.values().filter(|p| p.node.as_ref() == Some(name)).find_map(|p| self.held_by(p));
+        let held = self
+            .pods
+            .values()
+            .filter(|p| p.node.as_ref() == Some(name))
+            .find_map(|p| self.find_blocking_budget(p));
         if let Some(budget) = held {
-            self.broken("r10", name, format!("it was {what} with pods that {budget} holds"));
+            self.record_violation("r10", name, format!("it was {what} with pods that {budget} holds"));
         }
     }
 
     /// Records that nix8s knows from now on that a system has failed its health checks on a machine.
-    pub(crate) fn gates_failed(&mut self, name: &MachineName, path: &StorePath) {
+    pub(crate) fn record_failed_health_checks(&mut self, name: &MachineName, path: &StorePath) {
         let now = self.now;
         self.check.failed.entry(name.clone()).or_insert(now);
         if let Some(host) = self.host_mut(name) {
@@ -270,7 +278,7 @@ impl World {
     }
 
     /// Forgets a machine's failures, because the user has asked for a retry.
-    pub fn retry(&mut self, name: &MachineName) {
+    pub fn clear_failures(&mut self, name: &MachineName) {
         self.check.failed.remove(name);
         self.check.trouble.remove(name);
         if let Some(host) = self.host_mut(name) {

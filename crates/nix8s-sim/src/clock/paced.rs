@@ -46,7 +46,7 @@ impl Paced {
     }
 
     /// Waits for a number of simulated milliseconds.
-    pub async fn pass(&self, ms: Ms) {
+    pub async fn sleep_ms(&self, ms: Ms) {
         let (wake, woken) = oneshot::channel();
         {
             let mut state = self.state();

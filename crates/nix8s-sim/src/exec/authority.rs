@@ -13,11 +13,11 @@ use serde::Serialize;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
+use super::fail_with;
 use super::k0s::accepts_token;
-use super::kubeadm::in_charge;
-use super::prints;
+use super::kubeadm::ensure_working_control_plane;
 use super::stdin;
+use super::succeed_with;
 use super::words;
 use crate::world::World;
 use crate::world::authority::Authority;
@@ -36,7 +36,7 @@ pub(super) fn parse_staged(text: &str) -> Option<Authority> {
 }
 
 fn print_staged(authority: Authority) -> Output {
-    prints(
+    succeed_with(
         serde_json::to_string(&Staged { certificates: authority.to_pem(), authority }).expect("plain data"),
     )
 }
@@ -51,47 +51,49 @@ impl SimExec {
         let input = stdin(command);
         Some(match words(command).as_slice() {
             ["sh", "-c", PRINT_IF_PRESENT, _] => {
-                self.effect(to, (0, 1), |w, m| {
-                    w.hosts[m].kube.staged.map_or_else(|| prints(""), print_staged)
+                self.run_effect(to, (0, 1), |w, m| {
+                    w.hosts[m].kube.staged.map_or_else(|| succeed_with(""), print_staged)
                 })
                 .await
             }
             ["rm", "-f", kubeadm::NEXT_AUTHORITIES | k0s::NEXT_AUTHORITIES] => {
-                self.effect(to, (0, 1), delete_staged).await
+                self.run_effect(to, (0, 1), delete_staged).await
             }
             ["nix8s", "on-node", "k3s-authorities", flags @ ..] => {
-                self.effect(to, (1, 3), |w, m| change_k3s_datastore(w, m, flags)).await
+                self.run_effect(to, (1, 3), |w, m| change_k3s_datastore(w, m, flags)).await
             }
             ["nix8s", "on-node", "kubeadm-authorities", "next", flags @ ..] => {
-                self.effect(to, (1, 3), |w, m| print_staged(create_next(w, m, flags))).await
+                self.run_effect(to, (1, 3), |w, m| print_staged(create_next_authority(w, m, flags))).await
             }
             ["sh", "-c", kubeadm::KUBELET_CERTIFICATE, ..] => {
-                self.effect(to, (1, 3), sign_kubelet_certificate).await
+                self.run_effect(to, (1, 3), sign_kubelet_certificate).await
             }
-            ["sh", "-c", kubeadm::TAKE_CERTIFICATE] => {
-                self.effect(to, (1, 3), |w, m| take_kubelet_certificate(w, m, input)).await
+            ["sh", "-c", kubeadm::INSTALL_CERTIFICATE_SCRIPT] => {
+                self.run_effect(to, (1, 3), |w, m| take_kubelet_certificate(w, m, input)).await
             }
             ["nix8s", "on-node", "k0s-authorities"] => {
-                self.effect(to, (1, 3), |w, _| print_staged(Authority { signs: w.fresh(), former: None }))
-                    .await
+                self.run_effect(to, (1, 3), |w, _| {
+                    print_staged(Authority { signs: w.next_id(), former: None })
+                })
+                .await
             }
             ["nix8s", "on-node", "k0s-authorities", "--take"] => {
-                self.effect(to, (2, 8), take_k0s_authorities).await
+                self.run_effect(to, (2, 8), take_k0s_authorities).await
             }
             ["nix8s", "on-node", "k0s", "log-in-again"] => {
-                self.effect(to, (2, 8), |w, m| log_in_to_k0s(w, m, input)).await
+                self.run_effect(to, (2, 8), |w, m| log_in_to_k0s(w, m, input)).await
             }
-            ["sh", "-c", k0s::LOGS_IN] => self.start_and_wait_for_api(to, start_k0s).await,
+            ["sh", "-c", k0s::VERIFY_LOGIN_SCRIPT] => self.start_and_wait_for_api(to, start_k0s).await,
             ["sh", "-c", _, "kubectl", _, _, "rollout", "restart", _] => {
-                self.effect(to, (1, 3), publish).await
+                self.run_effect(to, (1, 3), publish_authority).await
             }
             ["sh", "-c", script] if script.contains("patch configmap cluster-info") => {
-                self.effect(to, (1, 3), publish).await
+                self.run_effect(to, (1, 3), publish_authority).await
             }
             ["cat", last] | ["sh", "-c", last]
                 if last.ends_with("ca.crt") || last.ends_with("kubelet.conf | base64 -d") =>
             {
-                self.effect(to, (0, 1), print_trusted).await
+                self.run_effect(to, (0, 1), print_trusted).await
             }
             _ => return None,
         })
@@ -101,37 +103,37 @@ impl SimExec {
 fn print_trusted(world: &mut World, name: &MachineName) -> Output {
     let kube = &world.hosts[name].kube;
     if kube.state.is_some() {
-        prints(kube.authority.to_pem())
+        succeed_with(kube.authority.to_pem())
     } else {
-        complained(1, "cat: ca.crt: No such file or directory")
+        fail_with(1, "cat: ca.crt: No such file or directory")
     }
 }
 
-fn create_next(world: &mut World, name: &MachineName, flags: &[&str]) -> Authority {
+fn create_next_authority(world: &mut World, name: &MachineName, flags: &[&str]) -> Authority {
     match (world.hosts[name].kube.authority, flags) {
         (own, ["--alone"]) => Authority { former: None, ..own },
-        (Authority { signs, former: None }, _) => Authority { signs: world.fresh(), former: Some(signs) },
+        (Authority { signs, former: None }, _) => Authority { signs: world.next_id(), former: Some(signs) },
         (rotated, _) => rotated,
     }
 }
 
 fn change_k3s_datastore(world: &mut World, name: &MachineName, flags: &[&str]) -> Output {
-    let next = create_next(world, name, flags);
+    let next = create_next_authority(world, name, flags);
     store_in_cluster(world, name, next)
 }
 
-fn publish(world: &mut World, name: &MachineName) -> Output {
+fn publish_authority(world: &mut World, name: &MachineName) -> Output {
     store_in_cluster(world, name, world.hosts[name].kube.authority)
 }
 
 fn store_in_cluster(world: &mut World, via: &MachineName, authority: Authority) -> Output {
-    if let Err(refusal) = in_charge(world, via) {
+    if let Err(refusal) = ensure_working_control_plane(world, via) {
         return refusal;
     }
     if let Some(etcd) = &mut world.common_mut().etcd {
         etcd.authority = authority;
     }
-    prints("")
+    succeed_with("")
 }
 
 fn delete_staged(world: &mut World, name: &MachineName) -> Output {
@@ -139,7 +141,7 @@ fn delete_staged(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.kube.staged = None;
     }
-    prints("")
+    succeed_with("")
 }
 
 fn sign_kubelet_certificate(world: &mut World, via: &MachineName) -> Output {
@@ -147,45 +149,45 @@ fn sign_kubelet_certificate(world: &mut World, via: &MachineName) -> Output {
     if kube.datastore.is_some() {
         print_staged(kube.authority)
     } else {
-        complained(1, "error: the CA files do not exist")
+        fail_with(1, "error: the CA files do not exist")
     }
 }
 
 /// Simulates the script that installs a kubelet certificate. It overwrites `ca.crt` with the signing control plane's copy, even on
 /// a control plane.
 fn take_kubelet_certificate(world: &mut World, name: &MachineName, input: &str) -> Output {
-    let Some(authority) = parse_staged(input) else { return complained(1, "error: this is no certificate") };
+    let Some(authority) = parse_staged(input) else { return fail_with(1, "error: this is no certificate") };
     let kube = &world.hosts[name].kube;
     if kube.datastore.is_some() && kube.authority.signs != authority.signs {
-        world.broken("r22", name, "its ca.crt no longer matches its ca.key".to_owned());
+        world.record_violation("r22", name, "its ca.crt no longer matches its ca.key".to_owned());
     }
     world.set_authority(name, authority);
-    prints("")
+    succeed_with("")
 }
 
 fn take_k0s_authorities(world: &mut World, name: &MachineName) -> Output {
     let Some(staged) = world.hosts[name].kube.staged else {
-        return complained(1, "error: no authorities are staged");
+        return fail_with(1, "error: no authorities are staged");
     };
     world.stop_kubernetes(name);
     world.set_authority(name, staged);
-    prints("")
+    succeed_with("")
 }
 
 fn start_k0s(world: &mut World, name: &MachineName) -> Output {
     if !world.hosts[name].kube.active {
         world.start_kubernetes(name);
     }
-    prints("")
+    succeed_with("")
 }
 
 fn log_in_to_k0s(world: &mut World, name: &MachineName, token: &str) -> Output {
     if world.hosts[name].kube.datastore.is_none() {
         let server =
             world.voters().1.pop().filter(|_| accepts_token(world, Some(&token.to_owned()), Role::Worker));
-        let Some(server) = server else { return complained(1, "error: the token is not accepted") };
+        let Some(server) = server else { return fail_with(1, "error: the token is not accepted") };
         world.set_authority(name, world.hosts[&server].kube.authority);
     }
     world.start_kubernetes(name);
-    prints("")
+    succeed_with("")
 }

@@ -7,7 +7,7 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Transition;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::FILES;
 use nix8s_core::tool::Output;
@@ -17,9 +17,9 @@ use nix8s_core::tool::nixos_anywhere::IDENTITY_FILE;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
-use super::prints;
-use super::reach;
+use super::connect_to_address;
+use super::fail_with;
+use super::succeed_with;
 use crate::fault::CallFault;
 use crate::world::World;
 use crate::world::host::Content;
@@ -36,47 +36,52 @@ impl SimExec {
             return self.kexec(first, command).await;
         }
         let [first @ .., "--extra-files", extra, "--phases", phases] = arguments else {
-            return super::unknown(command);
+            return super::reject_unknown_command(command);
         };
         if *extra != format!("{FILES}/{EXTRA}") {
-            return super::unknown(command);
+            return super::reject_unknown_command(command);
         }
-        let Some((system, address)) = target(first) else { return super::unknown(command) };
+        let Some((system, address)) = parse_target(first) else {
+            return super::reject_unknown_command(command);
+        };
         let mark = command.files.get(&format!("{EXTRA}{IDENTITY_FILE}"));
-        let mark: Option<Mark> = mark.and_then(|file| serde_json::from_str(file.text.expose()).ok());
-        let found =
-            self.shared.with(|w| (kind_of(w, system), reach(w, Some(address)), w.now < w.common.here_full));
+        let mark: Option<IdentityMark> = mark.and_then(|file| serde_json::from_str(file.text.expose()).ok());
+        let found = self.shared.with_world(|w| {
+            (find_system(w, system), connect_to_address(w, Some(address)), w.now < w.common.here_full)
+        });
         let given_up = command.files.get(GIVEN_UP).map_or("", |file| file.text.expose());
         let given_up: Vec<String> = given_up.lines().map(str::to_owned).collect();
         let (Some(kind), Some(mark)) = (found.0, mark) else {
-            return complained(1, format!("aborted: {system} must be an existing store-path"));
+            return fail_with(1, format!("aborted: {system} must be an existing store-path"));
         };
         if found.2 {
-            return complained(1, "error: writing to file: No space left on device");
+            return fail_with(1, "error: writing to file: No space left on device");
         }
         match found.1 {
-            Err(e) => complained(1, format!("ssh: connect to host {address}: {e}")),
+            Err(e) => fail_with(1, format!("ssh: connect to host {address}: {e}")),
             Ok(to) => {
-                self.install_on(to, kind, mark, phases, &given_up).await.unwrap_or_else(|e| complained(1, e))
+                self.install_on(to, kind, mark, phases, &given_up).await.unwrap_or_else(|e| fail_with(1, e))
             }
         }
     }
 
     /// Boots an installer, and does nothing else.
     async fn kexec(&self, arguments: &[&str], command: &Command) -> Output {
-        let Some((_, address)) = target(arguments) else { return super::unknown(command) };
-        let booted = match self.shared.with(|w| reach(w, Some(address))) {
-            Err(e) => Err(format!("ssh: connect to host {address}: {e}")),
-            Ok(to) => self.boot_installer(&to).await.map(|_| prints("### Done! ###\n")),
+        let Some((_, address)) = parse_target(arguments) else {
+            return super::reject_unknown_command(command);
         };
-        booted.unwrap_or_else(|e| complained(1, e))
+        let booted = match self.shared.with_world(|w| connect_to_address(w, Some(address))) {
+            Err(e) => Err(format!("ssh: connect to host {address}: {e}")),
+            Ok(to) => self.boot_installer(&to).await.map(|_| succeed_with("### Done! ###\n")),
+        };
+        booted.unwrap_or_else(|e| fail_with(1, e))
     }
 
     async fn boot_installer(&self, to: &Connection) -> Result<Connection, String> {
-        self.take("kexec", (30, 60)).await;
-        self.shared.with(|w| {
-            still(w, to)?;
-            into_installer(w, &to.name).ok_or_else(lost)
+        self.wait_random_seconds("kexec", (30, 60)).await;
+        self.shared.with_world(|w| {
+            ensure_connected(w, to)?;
+            kexec_into_installer(w, &to.name).ok_or_else(describe_lost_connection)
         })
     }
 
@@ -84,48 +89,48 @@ impl SimExec {
         &self,
         to: Connection,
         kind: BuiltSystem,
-        mark: Mark,
+        mark: IdentityMark,
         phases: &str,
         given_up: &[String],
     ) -> Result<Output, String> {
         let has = |phase: &str| phases.split(',').any(|one| one == phase);
         let name = &to.name;
-        if !self.shared.with(|w| w.hosts.get(name).is_some_and(|m| m.os == Running::Installer)) {
+        if !self.shared.with_world(|w| w.hosts.get(name).is_some_and(|m| m.os == Running::Installer)) {
             return Err("error: no installer runs there".to_owned());
         }
         // nixos-anywhere needs this time to set up its login, and to copy the script that partitions the disks.
-        self.take("kexec", (30, 60)).await;
+        self.wait_random_seconds("kexec", (30, 60)).await;
         if has("disko") {
-            self.take("disko", (15, 30)).await;
-            self.shared.with(|w| {
-                still(w, &to)?;
-                erase(w, name, &mark.installation, given_up)
+            self.wait_random_seconds("disko", (15, 30)).await;
+            self.shared.with_world(|w| {
+                ensure_connected(w, &to)?;
+                erase_disks(w, name, &mark.installation, given_up)
             })?;
         }
-        let broken = self.shared.fault(&format!("{name}: half an installation"));
-        self.take("install", (120, 240)).await;
+        let broken = self.shared.draw_call_fault(&format!("{name}: half an installation"));
+        self.wait_random_seconds("install", (120, 240)).await;
         if broken == Some(CallFault::Fails) {
             return Err("error: cannot download: curl: (28) Operation timed out".to_owned());
         }
-        self.shared.with(|w| {
-            still(w, &to)?;
-            put(w, name, &kind, &mark);
+        self.shared.with_world(|w| {
+            ensure_connected(w, &to)?;
+            install_system(w, name, &kind, &mark);
             Ok::<(), String>(())
         })?;
-        self.take("umount", (3, 10)).await;
+        self.wait_random_seconds("umount", (3, 10)).await;
         if has("reboot") {
-            self.shared.with(|w| {
-                still(w, &to)?;
+            self.shared.with_world(|w| {
+                ensure_connected(w, &to)?;
                 w.reboot(name);
                 Ok::<(), String>(())
             })?;
         }
-        Ok(prints("### Done! ###\n"))
+        Ok(succeed_with("### Done! ###\n"))
     }
 }
 
 /// The system and the address of an installation.
-fn target<'a>(arguments: &[&'a str]) -> Option<(&'a str, &'a str)> {
+fn parse_target<'a>(arguments: &[&'a str]) -> Option<(&'a str, &'a str)> {
     match arguments {
         ["--store-paths", _, system, "--target-host", target, ..]
         | ["--flake", system, "--target-host", target, ..] => {
@@ -137,25 +142,29 @@ fn target<'a>(arguments: &[&'a str]) -> Option<(&'a str, &'a str)> {
 
 /// The system to install: a store path on this computer, or a machine's system in a flake, which has the
 /// configured version.
-fn kind_of(world: &World, system: &str) -> Option<BuiltSystem> {
+fn find_system(world: &World, system: &str) -> Option<BuiltSystem> {
     match system.rsplit_once('#') {
         None => world.systems.get(&StorePath::new(system)).cloned(),
         Some((_, machine)) => world.system_of(&machine.parse().ok()?, &world.fleet.version),
     }
 }
 
-fn lost() -> String {
+fn describe_lost_connection() -> String {
     "client_loop: send disconnect: Broken pipe".to_owned()
 }
 
 /// Fails if the connection is no longer open.
-fn still(world: &World, to: &Connection) -> Result<(), String> {
-    let host = world.hosts.get(&to.name).ok_or_else(lost)?;
-    if host.boots == to.boots && host.answers(world.now) { Ok(()) } else { Err(lost()) }
+fn ensure_connected(world: &World, to: &Connection) -> Result<(), String> {
+    let host = world.hosts.get(&to.name).ok_or_else(describe_lost_connection)?;
+    if host.boots == to.boots && host.is_reachable(world.now) {
+        Ok(())
+    } else {
+        Err(describe_lost_connection())
+    }
 }
 
 /// Simulates kexec into an installer: everything that was running is gone, and the disks are unchanged.
-fn into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
+fn kexec_into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
     world.check_kexec_works(name);
     if matches!(world.hosts.get(name)?.os, Running::Foreign(_)) {
         world.check.ran_other_linux.insert(name.clone());
@@ -175,7 +184,7 @@ fn into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
 
 /// Simulates disko, which erases the system disk, the etcd disk, and the disks whose data the user has given up. All other disks
 /// must belong to nix8s, or be empty.
-fn erase(
+fn erase_disks(
     world: &mut World,
     name: &MachineName,
     installation: &str,
@@ -188,20 +197,20 @@ fn erase(
         let disk = world.hosts.get(name).and_then(|host| host.disks.iter().find(at));
         disk.is_some_and(|disk| matches!(disk.content, Content::Foreign(_)))
     };
-    let mut kept = disks.kept().map(|(path, _)| path).filter(|path| !is_given_up(path));
+    let mut kept = disks.list_preserved().map(|(path, _)| path).filter(|path| !is_given_up(path));
     if let Some(path) = kept.find(|path| holds_other(path)) {
         return Err(format!(
             "{path} holds something else than what nix8s would put there. It is not erased here"
         ));
     }
-    let mut paths: Vec<String> = disks.erased(EraseScope::System).map(str::to_owned).collect();
+    let mut paths: Vec<String> = disks.list_erased(EraseScope::System).map(str::to_owned).collect();
     paths.extend_from_slice(given_up);
     paths.sort();
     paths.dedup();
-    world.phase_begins("provisioning", name);
+    world.check_phase_start("provisioning", name);
     world.check_erase(name, &paths);
     world.check_system_fits(name);
-    let host = world.host_mut(name).ok_or_else(lost)?;
+    let host = world.host_mut(name).ok_or_else(describe_lost_connection)?;
     for path in &paths {
         if let Some(disk) = host.disk_mut(path) {
             disk.content = Content::Managed(installation.to_owned());
@@ -218,10 +227,10 @@ fn erase(
     Ok(())
 }
 
-fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
+fn install_system(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &IdentityMark) {
     let now = world.now;
     let path = kind.system.path.clone();
-    world.know_system(kind.clone());
+    world.record_system(kind.clone());
     let Some(host) = world.host_mut(name) else { return };
     host.store.insert(path.clone(), now);
     host.installed = Some(Installed {
@@ -236,5 +245,5 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
         secrets: BTreeMap::new(),
         archive: None,
     });
-    world.happens(name, Transition::Provision);
+    world.record_transition(name, Transition::Provision);
 }

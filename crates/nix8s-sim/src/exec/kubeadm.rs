@@ -11,18 +11,18 @@ use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
-use super::prints;
+use super::fail_with;
 use super::stdin;
+use super::succeed_with;
 use super::words;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::host::Belongs;
-use crate::world::kubernetes::CERTIFICATES;
+use crate::world::host::JoinState;
+use crate::world::kubernetes::CERTIFICATE_VALIDITY;
 
 impl SimExec {
     /// Runs the command if it is a kubeadm or etcdctl command, and returns `None` otherwise.
-    pub(super) async fn kubeadm(
+    pub(super) async fn run_kubeadm_command(
         &self,
         to: &Connection,
         command: &Command,
@@ -37,140 +37,141 @@ impl SimExec {
                 "/etc/kubernetes/kubeadm.yaml",
                 "--skip-token-print",
             ] => self.init(to).await,
-            ["sh", "-c", kubeadm::UPLOAD_CERTS] => self.effect(to, (2, 5), certificates).await,
+            ["sh", "-c", kubeadm::UPLOAD_CERTS] => self.run_effect(to, (2, 5), upload_certificates).await,
             ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"] => {
-                self.effect(to, (1, 3), token).await
+                self.run_effect(to, (1, 3), create_token).await
             }
             ["nix8s", "on-node", "kubeadm-join"] => self.join(to, stdin(command)).await,
             ["nix8s", "on-node", "kubeadm", "--of", system, "upgrade", "apply", "--yes", version] => {
-                self.effect(to, (60, 180), |w, m| apply(w, m, system, version)).await
+                self.run_effect(to, (60, 180), |w, m| apply_upgrade(w, m, system, version)).await
             }
             ["nix8s", "on-node", "kubeadm", "--of", system, "upgrade", "node"] => {
-                self.effect(to, (20, 60), |w, m| node(w, m, system)).await
+                self.run_effect(to, (20, 60), |w, m| upgrade_node(w, m, system)).await
             }
-            ["nix8s", "on-node", "kubeadm-renew"] => self.effect(to, (5, 15), renew).await,
+            ["nix8s", "on-node", "kubeadm-renew"] => self.run_effect(to, (5, 15), renew_certificates).await,
             ["nix8s", "on-node", "etcdctl", "member", "remove", id] => {
-                self.effect(to, (1, 4), |w, m| remove_member(w, m, id)).await
+                self.run_effect(to, (1, 4), |w, m| remove_member(w, m, id)).await
             }
             _ => return None,
         })
     }
 
     async fn init(&self, to: &Connection) -> Result<Output, ExecError> {
-        let begun = self.effect(to, (2, 5), begin).await?;
+        let begun = self.run_effect(to, (2, 5), run_preflight).await?;
         if begun.status != 0 {
             return Ok(begun);
         }
-        self.effect(to, (40, 90), |w, m| {
-            let id = w.new_etcd(m);
-            joined(w, m, id);
-            prints("Your Kubernetes control-plane has initialized successfully!\n")
+        self.run_effect(to, (40, 90), |w, m| {
+            let id = w.create_etcd(m);
+            finish_join(w, m, id);
+            succeed_with("Your Kubernetes control-plane has initialized successfully!\n")
         })
         .await
     }
 
     async fn join(&self, to: &Connection, stdin: &str) -> Result<Output, ExecError> {
         let arguments: Vec<&str> = stdin.lines().collect();
-        let valid = self.shared.with(|w| admitted(w, &to.name, &arguments));
+        let valid = self.shared.with_world(|w| ensure_may_join(w, &to.name, &arguments));
         if let Err(why) = valid {
-            self.shared.pass(5 * SECOND).await;
-            return Ok(complained(1, why));
+            self.shared.sleep_ms(5 * SECOND).await;
+            return Ok(fail_with(1, why));
         }
-        let begun = self.effect(to, (2, 5), begin).await?;
+        let begun = self.run_effect(to, (2, 5), run_preflight).await?;
         if begun.status != 0 {
             return Ok(begun);
         }
         let control_plane = arguments.contains(&"--control-plane");
-        self.effect(to, (20, 40), |w, m| {
-            let Some(id) = w.common.etcd.as_ref().map(|e| e.id).filter(|_| w.api_up()) else {
-                return complained(1, "error execution phase kubelet-start: the API server does not answer");
+        self.run_effect(to, (20, 40), |w, m| {
+            let Some(id) = w.common.etcd.as_ref().map(|e| e.id).filter(|_| w.is_api_up()) else {
+                return fail_with(1, "error execution phase kubelet-start: the API server does not answer");
             };
             if control_plane {
                 w.add_member(m);
             }
-            joined(w, m, id);
-            prints("This node has joined the cluster\n")
+            finish_join(w, m, id);
+            succeed_with("This node has joined the cluster\n")
         })
         .await
     }
 }
 
 /// Runs the preflight checks, after which kubeadm writes its first files.
-fn begin(world: &mut World, name: &MachineName) -> Output {
-    let fits =
-        world.kind_on(name).is_some_and(|k| k.distribution == Distribution::Kubeadm && k.role != Role::None);
+fn run_preflight(world: &mut World, name: &MachineName) -> Output {
+    let fits = world
+        .running_system(name)
+        .is_some_and(|k| k.distribution == Distribution::Kubeadm && k.role != Role::None);
     if !fits {
-        return complained(127, "kubeadm: command not found");
+        return fail_with(127, "kubeadm: command not found");
     }
-    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     if host.kube.state.is_some() || host.kube.datastore.is_some() {
-        return complained(
+        return fail_with(
             1,
             "error execution phase preflight: [ERROR FileAvailable--etc-kubernetes-kubelet.conf]: \
              /etc/kubernetes/kubelet.conf already exists",
         );
     }
-    host.kube.state = Some(Belongs::Begun);
-    prints("")
+    host.kube.state = Some(JoinState::Begun);
+    succeed_with("")
 }
 
-fn joined(world: &mut World, name: &MachineName, id: u64) {
-    let Some(kind) = world.kind_on(name).cloned() else { return };
+fn finish_join(world: &mut World, name: &MachineName, id: u64) {
+    let Some(kind) = world.running_system(name).cloned() else { return };
     let version = kind.system.version.clone();
     world.hand_out_authority(name);
-    let end = (kind.role == Role::ControlPlane).then_some(world.now + CERTIFICATES);
+    let end = (kind.role == Role::ControlPlane).then_some(world.now + CERTIFICATE_VALIDITY);
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = end;
-        host.kube.state = Some(Belongs::Joined(id));
+        host.kube.state = Some(JoinState::Joined(id));
         host.kube.active = true;
         host.kube.version.clone_from(&version);
         host.kube.components.clone_from(&version);
     }
     world.refresh(name);
     if let Some(version) = version {
-        world.register(name, &version, kind.role);
+        world.register_node(name, &version, kind.role);
     }
 }
 
 /// Fails unless this control plane is a working etcd voter and the API is up.
-pub(super) fn in_charge(world: &World, name: &MachineName) -> Result<(), Output> {
-    let votes = world.hosts.get(name).is_some_and(|m| world.votes(m));
-    if votes && world.api_up() {
+pub(super) fn ensure_working_control_plane(world: &World, name: &MachineName) -> Result<(), Output> {
+    let votes = world.hosts.get(name).is_some_and(|m| world.is_healthy_voter(m));
+    if votes && world.is_api_up() {
         Ok(())
     } else {
-        Err(complained(1, "error: failed to connect to the API server on localhost:6443"))
+        Err(fail_with(1, "error: failed to connect to the API server on localhost:6443"))
     }
 }
 
-fn certificates(world: &mut World, name: &MachineName) -> Output {
-    if let Err(no) = in_charge(world, name) {
+fn upload_certificates(world: &mut World, name: &MachineName) -> Output {
+    if let Err(no) = ensure_working_control_plane(world, name) {
         return no;
     }
     let mut random = world.random("certificate key");
-    let key: String = (0..4).map(|_| format!("{:016x}", random.bits())).collect();
+    let key: String = (0..4).map(|_| format!("{:016x}", random.next_bits())).collect();
     let until = world.now + 2 * 3600 * SECOND;
     world.common_mut().tokens.insert(key.clone(), until);
-    prints(format!("[upload-certs] Using certificate key:\n{key}\n"))
+    succeed_with(format!("[upload-certs] Using certificate key:\n{key}\n"))
 }
 
-fn token(world: &mut World, name: &MachineName) -> Output {
-    if let Err(no) = in_charge(world, name) {
+fn create_token(world: &mut World, name: &MachineName) -> Output {
+    if let Err(no) = ensure_working_control_plane(world, name) {
         return no;
     }
-    let bits = world.random("token").bits();
+    let bits = world.random("token").next_bits();
     let token = format!("{:06x}.{bits:016x}", bits >> 40);
     let now = world.now;
     let tokens = &mut world.common_mut().tokens;
     tokens.retain(|_, until| *until > now);
     tokens.insert(token.clone(), now + 600 * SECOND);
     let address = world.hosts.get(name).map_or_else(String::new, |m| m.address.clone());
-    prints(format!(
+    succeed_with(format!(
         "kubeadm join {address}:6443 --token {token} --discovery-token-ca-cert-hash sha256:{bits:064x} \n"
     ))
 }
 
 /// Fails unless the join token is valid and the API server answers.
-fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(), String> {
+fn ensure_may_join(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(), String> {
     let after =
         |flag: &str| arguments.iter().position(|a| *a == flag).and_then(|at| arguments.get(at + 1)).copied();
     let good = |text: Option<&str>| {
@@ -182,7 +183,7 @@ fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(),
             "error execution phase preflight: x509: certificate has expired or is not yet valid".to_owned()
         );
     }
-    if world.now < host.peers_cut || !world.api_up() {
+    if world.now < host.peers_cut || !world.is_api_up() {
         return Err(
             "error execution phase preflight: couldn't validate the identity of the API Server".to_owned()
         );
@@ -201,29 +202,29 @@ fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(),
 }
 
 /// Whether a system on the machine contains a kubeadm of this version.
-fn is_kubeadm(world: &World, name: &MachineName, system: &str, version: &Version) -> bool {
+fn has_kubeadm_version(world: &World, name: &MachineName, system: &str, version: &Version) -> bool {
     let Some(host) = world.hosts.get(name) else { return false };
     let there = host.store.keys().find(|path| path.as_str() == system);
     let system = there.and_then(|path| world.systems.get(path));
     system.is_some_and(|kind| kind.system.version.as_ref() == Some(version))
 }
 
-fn apply(world: &mut World, name: &MachineName, system: &str, version: &str) -> Output {
-    if let Err(no) = in_charge(world, name) {
+fn apply_upgrade(world: &mut World, name: &MachineName, system: &str, version: &str) -> Output {
+    if let Err(no) = ensure_working_control_plane(world, name) {
         return no;
     }
     let Ok(version) = version.parse::<Version>() else {
-        return complained(1, format!("error: {version:?} is not a version"));
+        return fail_with(1, format!("error: {version:?} is not a version"));
     };
-    if version.patch.is_none() || !is_kubeadm(world, name, system, &version) {
-        return complained(1, format!("error: {system} has no kubeadm {version}"));
+    if version.patch.is_none() || !has_kubeadm_version(world, name, system, &version) {
+        return fail_with(1, format!("error: {system} has no kubeadm {version}"));
     }
     let Some(current) = world.common.etcd.as_ref().and_then(|e| e.version.clone()) else {
-        return complained(1, "error: this cluster was not made by kubeadm");
+        return fail_with(1, "error: this cluster was not made by kubeadm");
     };
     if version.minor > current.minor + 1 || version.minor < current.minor {
-        world.broken("r8", name, format!("kubeadm upgrade apply from {current} to {version}"));
-        return complained(
+        world.record_violation("r8", name, format!("kubeadm upgrade apply from {current} to {version}"));
+        return fail_with(
             1,
             format!("error: FATAL: this version of kubeadm cannot upgrade {current} to {version}"),
         );
@@ -232,42 +233,42 @@ fn apply(world: &mut World, name: &MachineName, system: &str, version: &str) -> 
     if let Some(etcd) = &mut world.common_mut().etcd {
         etcd.version = Some(version.clone());
     }
-    components(world, name, version)
+    upgrade_components(world, name, version)
 }
 
-fn node(world: &mut World, name: &MachineName, system: &str) -> Output {
+fn upgrade_node(world: &mut World, name: &MachineName, system: &str) -> Output {
     let Some(version) = world.common.etcd.as_ref().and_then(|e| e.version.clone()) else {
-        return complained(1, "error: this cluster was not made by kubeadm");
+        return fail_with(1, "error: this cluster was not made by kubeadm");
     };
-    if !world.api_up() {
-        return complained(
+    if !world.is_api_up() {
+        return fail_with(
             1,
             "error: couldn't get the cluster's configuration: the API server does not answer",
         );
     }
-    if !is_kubeadm(world, name, system, &version) {
-        return complained(1, format!("error: {system} has no kubeadm {version}"));
+    if !has_kubeadm_version(world, name, system, &version) {
+        return fail_with(1, format!("error: {system} has no kubeadm {version}"));
     }
     world.check_control_plane_down(name, "an upgrade");
-    components(world, name, version)
+    upgrade_components(world, name, version)
 }
 
-fn components(world: &mut World, name: &MachineName, version: Version) -> Output {
-    let end = world.now + CERTIFICATES;
+fn upgrade_components(world: &mut World, name: &MachineName, version: Version) -> Output {
+    let end = world.now + CERTIFICATE_VALIDITY;
     if let Some(host) = world.host_mut(name) {
         host.kube.components = Some(version);
         // This also renews the certificates of a control plane.
         host.kube.certificates_end = host.kube.certificates_end.map(|_| end);
     }
     world.check.taken.remove(name);
-    prints("[upgrade] The configuration for this node was successfully upgraded!\n")
+    succeed_with("[upgrade] The configuration for this node was successfully upgraded!\n")
 }
 
 /// Renews the certificates, and restarts the static pods.
-fn renew(world: &mut World, name: &MachineName) -> Output {
-    let end = world.now + CERTIFICATES;
+fn renew_certificates(world: &mut World, name: &MachineName) -> Output {
+    let end = world.now + CERTIFICATE_VALIDITY;
     if world.hosts.get(name).is_none_or(|host| host.kube.datastore.is_none()) {
-        return complained(
+        return fail_with(
             1,
             "cp: cannot stat '/etc/kubernetes/pki/apiserver.crt': No such file or directory",
         );
@@ -282,13 +283,13 @@ fn renew(world: &mut World, name: &MachineName) -> Output {
         }
     }
     world.start_kubernetes(name);
-    prints(
+    succeed_with(
         "Done renewing certificates. You must restart the kube-apiserver, kube-controller-manager, kube-scheduler and etcd, so that they can use the new certificates.\n",
     )
 }
 
 fn remove_member(world: &mut World, via: &MachineName, id: &str) -> Output {
-    if let Err(no) = in_charge(world, via) {
+    if let Err(no) = ensure_working_control_plane(world, via) {
         return no;
     }
     let member = world
@@ -299,9 +300,9 @@ fn remove_member(world: &mut World, via: &MachineName, id: &str) -> Output {
         .find(|(_, m)| m.as_str() == id)
         .map(|(n, _)| n.clone());
     let Some(member) = member else {
-        return complained(1, "Error: etcdserver: member not found");
+        return fail_with(1, "Error: etcdserver: member not found");
     };
-    world.check_leave(&member);
+    world.check_member_removal(&member);
     world.remove_member(&member);
-    prints(format!("Member {id} removed from cluster\n"))
+    succeed_with(format!("Member {id} removed from cluster\n"))
 }

@@ -12,56 +12,56 @@ use nix8s_core::tool::lima;
 use serde_json::json;
 
 use super::SimExec;
-use super::complained;
-use super::prints;
-use super::unknown;
+use super::fail_with;
+use super::reject_unknown_command;
+use super::succeed_with;
 use crate::world::World;
 
 /// The address of all Lima machines, each of which has its own port.
-const HERE: &str = "127.0.0.1";
+const LOOPBACK: &str = "127.0.0.1";
 
 impl SimExec {
     /// Runs a Lima command. `words` are the arguments after the program and `--tty=false`.
-    pub(super) async fn lima(&self, words: &[&str], command: &Command) -> Output {
+    pub(super) async fn run_lima_command(&self, words: &[&str], command: &Command) -> Output {
         match words {
-            ["list", "--json"] => self.shared.with(|w| {
+            ["list", "--json"] => self.shared.with_world(|w| {
                 let line = |(name, runs): (&MachineName, &bool)| {
                     let status = if *runs { "Running" } else { "Stopped" };
-                    let port = lima::Ports::free(name, |_| false).ssh;
+                    let port = lima::Ports::find_free(name, |_| false).ssh;
                     format!("{}\n", json!({ "name": name, "status": status, "sshLocalPort": port }))
                 };
-                prints(w.common.lima.iter().map(line).collect::<String>())
+                succeed_with(w.common.lima.iter().map(line).collect::<String>())
             }),
-            ["edit", "--set", _, _] => prints(""),
+            ["edit", "--set", _, _] => succeed_with(""),
             ["create", name, _] => {
-                self.take("lima", (5, 20)).await;
+                self.wait_random_seconds("lima", (5, 20)).await;
                 let name = name.trim_start_matches("--name=").parse::<MachineName>();
-                self.shared.with(|w| match name {
+                self.shared.with_world(|w| match name {
                     Ok(name) if !w.common.lima.contains_key(&name) => {
                         w.create_vm(&name);
                         w.power_off(&name);
                         w.common_mut().lima.insert(name, false);
-                        prints("")
+                        succeed_with("")
                     }
-                    Ok(_) | Err(_) => complained(1, "instance already exists"),
+                    Ok(_) | Err(_) => fail_with(1, "instance already exists"),
                 })
             }
             [verb @ ("start" | "stop" | "delete"), .., name] => {
-                self.take("lima", (10, 40)).await;
+                self.wait_random_seconds("lima", (10, 40)).await;
                 let name = name.parse::<MachineName>();
-                let (output, boots) = self.shared.with(|w| match &name {
+                let (output, boots) = self.shared.with_world(|w| match &name {
                     Ok(name) if w.common.lima.contains_key(name) => {
-                        turn(w, verb, name);
+                        change_vm_state(w, verb, name);
                         let up_at = w.hosts.get(name).filter(|_| *verb == "start").map(|host| host.up_at);
-                        (prints(""), up_at.map_or(0, |at| at.saturating_sub(w.now)))
+                        (succeed_with(""), up_at.map_or(0, |at| at.saturating_sub(w.now)))
                     }
-                    Ok(_) | Err(_) => (complained(1, "instance does not exist"), 0),
+                    Ok(_) | Err(_) => (fail_with(1, "instance does not exist"), 0),
                 });
                 // Lima waits until it can log in.
-                self.shared.pass(boots).await;
+                self.shared.sleep_ms(boots).await;
                 output
             }
-            _ => unknown(command),
+            _ => reject_unknown_command(command),
         }
     }
 }
@@ -70,11 +70,11 @@ impl SimExec {
 pub(super) fn forward_api_port(world: &mut World, name: &str) -> Output {
     let now = world.now;
     match name.parse::<MachineName>() {
-        Ok(name) if world.hosts.get(&name).is_some_and(|host| host.answers(now)) => {
+        Ok(name) if world.hosts.get(&name).is_some_and(|host| host.is_reachable(now)) => {
             world.common_mut().forwarded.insert(name);
-            prints("")
+            succeed_with("")
         }
-        Ok(_) | Err(_) => complained(255, "ssh: connect to host 127.0.0.1: Connection refused"),
+        Ok(_) | Err(_) => fail_with(255, "ssh: connect to host 127.0.0.1: Connection refused"),
     }
 }
 
@@ -94,7 +94,7 @@ impl World {
     }
 }
 
-fn turn(world: &mut World, verb: &str, name: &MachineName) {
+fn change_vm_state(world: &mut World, verb: &str, name: &MachineName) {
     let runs = verb == "start";
     match verb {
         "start" => world.reboot(name),
@@ -114,7 +114,7 @@ pub(super) fn resolve_address<'c>(world: &World, command: &'c Command) -> Cow<'c
         Host::Machine { name, ssh } => Some((name, ssh)),
         Host::Here => command.reaches.as_ref().map(|(name, ssh)| (name, ssh)),
     };
-    let reached = reached.filter(|(_, ssh)| ssh.host.as_deref() == Some(HERE));
+    let reached = reached.filter(|(_, ssh)| ssh.host.as_deref() == Some(LOOPBACK));
     let Some(host) = reached.and_then(|(name, _)| world.hosts.get(name)) else {
         return Cow::Borrowed(command);
     };
@@ -123,7 +123,7 @@ pub(super) fn resolve_address<'c>(world: &World, command: &'c Command) -> Cow<'c
         ssh.host = Some(host.address.clone());
     }
     for word in &mut command.argv {
-        *word = word.replace(&format!("@{HERE}"), &format!("@{}", host.address));
+        *word = word.replace(&format!("@{LOOPBACK}"), &format!("@{}", host.address));
     }
     Cow::Owned(command)
 }

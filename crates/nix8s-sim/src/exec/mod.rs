@@ -49,85 +49,88 @@ struct Connection {
     boots: u32,
 }
 
-fn prints(stdout: impl Into<String>) -> Output {
+fn succeed_with(stdout: impl Into<String>) -> Output {
     Output { status: 0, stdout: stdout.into(), stderr: String::new() }
 }
 
-fn complained(status: i32, stderr: impl Into<String>) -> Output {
+fn fail_with(status: i32, stderr: impl Into<String>) -> Output {
     Output { status, stdout: String::new(), stderr: stderr.into() }
 }
 
 #[async_trait]
 impl Exec for SimExec {
     async fn run(&self, command: &Command) -> Result<Output, ExecError> {
-        let stream = stream(command);
+        let stream = name_fault_stream(command);
         let text = stream.clone();
-        self.shared.with(|w| {
+        self.shared.with_world(|w| {
             let at = w.now;
             // This command is the first request of an observation. The time is taken now: the response may be slow or fail, so
             // other responses may arrive before it.
             if let ["nix8s", "-o", "json", "secrets", "check", _] = words(command).as_slice() {
                 w.check.observed = at;
             }
-            w.check.called(format!("{at} {text} {}", command.argv.get(3..).unwrap_or_default().join(" ")));
+            w.check
+                .record_call(format!("{at} {text} {}", command.argv.get(3..).unwrap_or_default().join(" ")));
         });
-        self.shared.moment().await;
-        self.shared.with(|w| {
+        self.shared.pass_kill_point().await;
+        self.shared.with_world(|w| {
             if w.awaits_name {
                 crate::make::add_missing_hosts(w);
             }
         });
         if let (Host::Machine { ssh, .. }, [.., SHARED_FILE]) = (&command.on, words(command).as_slice()) {
-            return self.shared.with(|w| on_node::access_shared_record(w, ssh.host.as_deref(), command));
+            return self
+                .shared
+                .with_world(|w| on_node::access_shared_record(w, ssh.host.as_deref(), command));
         }
-        let fault = self.shared.fault(&stream);
+        let fault = self.shared.draw_call_fault(&stream);
         match fault {
             Some(CallFault::Fails) => {
-                self.trouble(command);
-                self.shared.with(|w| w.script_ran(command));
-                self.shared.with(|w| w.script_heard(command, false));
-                self.shared.pass(3 * SECOND).await;
-                return Ok(complained(1, "error: a fault of the simulated world"));
+                self.record_trouble(command);
+                self.shared.with_world(|w| w.record_script_run(command));
+                self.shared.with_world(|w| w.record_script_result(command, false));
+                self.shared.sleep_ms(3 * SECOND).await;
+                return Ok(fail_with(1, "error: a fault of the simulated world"));
             }
             Some(CallFault::Hangs) => {
-                self.trouble(command);
-                self.shared.with(|w| w.script_ran(command));
-                self.shared.with(|w| w.script_heard(command, false));
+                self.record_trouble(command);
+                self.shared.with_world(|w| w.record_script_run(command));
+                self.shared.with_world(|w| w.record_script_result(command, false));
                 std::future::pending::<()>().await;
             }
             Some(CallFault::LostBefore) => {
-                self.trouble(command);
-                self.shared.with(|w| w.script_ran(command));
-                self.shared.with(|w| w.script_heard(command, false));
-                self.shared.pass(5 * SECOND).await;
+                self.record_trouble(command);
+                self.shared.with_world(|w| w.record_script_run(command));
+                self.shared.with_world(|w| w.record_script_result(command, false));
+                self.shared.sleep_ms(5 * SECOND).await;
                 return Err(ExecError::Lost);
             }
-            Some(CallFault::Slow) => self.shared.pass(15 * SECOND).await,
+            Some(CallFault::Slow) => self.shared.sleep_ms(15 * SECOND).await,
             Some(CallFault::LostAfter) | None => {}
         }
         if let Some((phase, name)) = find_started_phase(command) {
-            self.shared.with(|w| w.phase_begins(phase, &name));
+            self.shared.with_world(|w| w.check_phase_start(phase, &name));
         }
-        let resolved = self.shared.with(|w| lima::resolve_address(w, command));
+        let resolved = self.shared.with_world(|w| lima::resolve_address(w, command));
         let command = &*resolved;
         let result = match &command.on {
-            _ if is_user_command(command) => self.users(command).await,
-            Host::Here => self.here(command).await,
-            Host::Machine { ssh, .. } => self.on_machine(ssh.host.as_deref(), command).await,
+            _ if is_user_command(command) => self.run_user_command(command).await,
+            Host::Here => self.run_here(command).await,
+            Host::Machine { ssh, .. } => self.run_on_machine(ssh.host.as_deref(), command).await,
         };
-        self.shared.moment().await;
+        self.shared.pass_kill_point().await;
         let result = if fault == Some(CallFault::LostAfter) { Err(ExecError::Lost) } else { result };
         let well = result.as_ref().is_ok_and(|output| output.status == 0);
-        self.shared.with(|w| w.script_heard(command, well));
+        self.shared.with_world(|w| w.record_script_result(command, well));
         if !well {
-            self.trouble(command);
+            self.record_trouble(command);
         }
         result
     }
 }
 
 /// Names the stream of faults for a command: the machine and the first words.
-fn stream(command: &Command) -> String {
+fn name_fault_stream(command: &Command) -> String {
     let on = match &command.on {
         Host::Here => "here",
         Host::Machine { name, .. } => name.as_str(),
@@ -137,9 +140,9 @@ fn stream(command: &Command) -> String {
 }
 
 /// The machine that answers at an address, or the error.
-fn reach(world: &World, address: Option<&str>) -> Result<Connection, ExecError> {
+fn connect_to_address(world: &World, address: Option<&str>) -> Result<Connection, ExecError> {
     let address = address.ok_or(ExecError::NoAddress)?;
-    let Some(host) = world.at_address(address).and_then(|name| world.hosts.get(name)) else {
+    let Some(host) = world.machine_at_address(address).and_then(|name| world.hosts.get(name)) else {
         return Err(ExecError::TimedOut);
     };
     if !host.power || world.now < host.operator_cut || host.os == Running::Nothing {
@@ -158,14 +161,14 @@ impl SimExec {
     /// Waits for the duration of a command on a machine, and then applies its effect there. If the machine
     /// rebooted meanwhile, nothing happens; if only the connection was lost, the effect happens and the
     /// answer is lost.
-    async fn effect(
+    async fn run_effect(
         &self,
         to: &Connection,
         takes: (u64, u64),
         f: impl FnOnce(&mut World, &MachineName) -> Output,
     ) -> Result<Output, ExecError> {
-        self.take(to.name.as_str(), takes).await;
-        self.shared.with(|w| {
+        self.wait_random_seconds(to.name.as_str(), takes).await;
+        self.shared.with_world(|w| {
             let host = w.hosts.get(&to.name).ok_or(ExecError::Lost)?;
             if host.boots != to.boots || !host.is_up(w.now) {
                 return Err(ExecError::Lost);
@@ -177,41 +180,41 @@ impl SimExec {
     }
 
     /// Simulates one of the user's own commands, which is printed and counted, but never run.
-    async fn users(&self, command: &Command) -> Result<Output, ExecError> {
+    async fn run_user_command(&self, command: &Command) -> Result<Output, ExecError> {
         if let Some(name) =
             command.argv.get(1).and_then(|word| word.strip_prefix(RECONCILER)?.strip_prefix('='))
         {
-            let fleet = self.shared.with(|w| Arc::clone(&w.fleet));
+            let fleet = self.shared.with_world(|w| Arc::clone(&w.fleet));
             if fleet.bootstrap.reconcilers.get(name).is_some_and(UserReconciler::is_long_running) {
                 return std::future::pending().await;
             }
             // As long as an observation that finds nothing to do.
-            self.take("reconciler", (1, 3)).await;
-            return Ok(prints(""));
+            self.wait_random_seconds("reconciler", (1, 3)).await;
+            return Ok(succeed_with(""));
         }
         let ran = |w: &mut World| {
-            w.script_ran(command);
-            prints("")
+            w.record_script_run(command);
+            succeed_with("")
         };
         match &command.on {
             Host::Here => {
-                self.take("script", (1, 3)).await;
-                Ok(self.shared.with(ran))
+                self.wait_random_seconds("script", (1, 3)).await;
+                Ok(self.shared.with_world(ran))
             }
             Host::Machine { ssh, .. } => {
-                let to = self.shared.with(|w| reach(w, ssh.host.as_deref()))?;
-                self.effect(&to, (1, 3), |w, _| ran(w)).await
+                let to = self.shared.with_world(|w| connect_to_address(w, ssh.host.as_deref()))?;
+                self.run_effect(&to, (1, 3), |w, _| ran(w)).await
             }
         }
     }
 
     /// Records that something failed on a machine: nix8s may treat it with caution for a while.
-    fn trouble(&self, command: &Command) {
+    fn record_trouble(&self, command: &Command) {
         let name = match &command.on {
             Host::Machine { name, .. } => Some(name.clone()),
             Host::Here => command.argv.iter().find_map(|a| a.rsplit(['.', '@']).next()?.parse().ok()),
         };
-        self.shared.with(|w| {
+        self.shared.with_world(|w| {
             let at = w.now;
             if let Some(name) = name {
                 w.check.trouble.insert(name, at);
@@ -220,15 +223,15 @@ impl SimExec {
     }
 
     /// Waits for a random number of seconds in this range.
-    async fn take(&self, purpose: &str, (low, high): (u64, u64)) {
-        let ms: Ms = self.shared.with(|w| w.seconds(purpose, low, high));
-        self.shared.pass(ms).await;
+    async fn wait_random_seconds(&self, purpose: &str, (low, high): (u64, u64)) {
+        let ms: Ms = self.shared.with_world(|w| w.random_duration(purpose, low, high));
+        self.shared.sleep_ms(ms).await;
     }
 }
 
 /// The output for a command that no file in `tool` builds. Such a command is a bug in nix8s, not a simulated fault.
-fn unknown(command: &Command) -> Output {
-    complained(127, format!("the simulated world does not know this command: {:?}", command.argv))
+fn reject_unknown_command(command: &Command) -> Output {
+    fail_with(127, format!("the simulated world does not know this command: {:?}", command.argv))
 }
 
 /// The standard input of a command.

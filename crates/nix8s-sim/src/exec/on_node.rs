@@ -10,10 +10,10 @@ use nix8s_core::hardware::Hardware;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::DiskSpace;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::Space;
 use nix8s_core::observed::is_healthy_voter;
 use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::secret::Secret;
@@ -24,19 +24,19 @@ use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
-use nix8s_core::tool::on_node::Expected;
+use nix8s_core::tool::on_node::ExpectedMachine;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
 use nix8s_core::tool::on_node::system::DESCRIPTION;
 use nix8s_engine::port::ExecError;
 
 use super::SimExec;
-use super::complained;
-use super::prints;
-use super::reach;
+use super::connect_to_address;
+use super::fail_with;
+use super::reject_unknown_command;
 use super::remote_build::realise_derivation;
+use super::succeed_with;
 use super::this_computer::format_authority_line;
-use super::unknown;
 use super::words;
 use crate::world::Ms;
 use crate::world::SECOND;
@@ -50,66 +50,76 @@ use crate::world::system::Poison;
 use crate::world::system::release_of;
 
 impl SimExec {
-    pub(super) async fn on_machine(
+    pub(super) async fn run_on_machine(
         &self,
         address: Option<&str>,
         command: &Command,
     ) -> Result<Output, ExecError> {
-        let to = match self.shared.with(|w| reach(w, address)) {
+        let to = match self.shared.with_world(|w| connect_to_address(w, address)) {
             Ok(to) => to,
             Err(error) => {
                 // A timeout takes long, a refusal does not.
                 let takes = if error == ExecError::TimedOut { (10, 10) } else { (0, 1) };
-                self.take("ssh", takes).await;
+                self.wait_random_seconds("ssh", takes).await;
                 return Err(error);
             }
         };
         let stdin = super::stdin(command).to_owned();
         match words(command).as_slice() {
-            ["nix8s", "on-node", "probe"] => self.effect(&to, (0, 2), probe).await,
+            ["nix8s", "on-node", "probe"] => self.run_effect(&to, (0, 2), probe).await,
             // The simulated API server uses no keys.
             ["nix8s", "on-node", "kubeadm-encryption-key" | "kubeadm-own-authority"]
             | ["nix8s", "on-node", "read" | "write", ENCRYPTION_FILE] => {
-                self.effect(&to, (0, 1), |_, _| prints("")).await
+                self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
             }
             ["nix8s", "on-node", "write", path] => {
-                self.effect(&to, (0, 2), |w, m| write(w, m, path, stdin)).await
+                self.run_effect(&to, (0, 2), |w, m| write_file(w, m, path, stdin)).await
             }
             // The simulated k3s does not read labels.
-            ["sh", "-c", k3s::FORGET_LABELS, _] => Ok(prints("")),
-            ["nix8s", "on-node", "read", path] => self.effect(&to, (0, 2), |w, m| read(w, m, path)).await,
-            ["nix8s", "on-node", "adopt"] => self.effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
-            ["nix8s", "on-node", "confirm"] => self.effect(&to, (0, 2), |w, m| confirm(w, m, &stdin)).await,
-            ["nix8s", "on-node", "gates"] => self.effect(&to, (1, 5), |w, m| gates(w, m, &stdin)).await,
-            ["nix8s", "on-node", "stay-out"] => self.effect(&to, (0, 1), stay_out).await,
-            ["nix8s", "on-node", "clean", _] => self.effect(&to, (5, 20), clean).await,
-            ["systemd-run", .., "sshd", "-D", "-p", _] => self.effect(&to, (0, 1), |_, _| prints("")).await,
-            ["systemctl", "restart", unit] => self.effect(&to, (1, 3), |w, m| restart(w, m, unit)).await,
-            ["nix8s", "on-node", "k3s-renew"] => self.effect(&to, (1, 3), renew).await,
+            ["sh", "-c", k3s::FORGET_LABELS, _] => Ok(succeed_with("")),
+            ["nix8s", "on-node", "read", path] => {
+                self.run_effect(&to, (0, 2), |w, m| read_file(w, m, path)).await
+            }
+            ["nix8s", "on-node", "adopt"] => self.run_effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
+            ["nix8s", "on-node", "confirm"] => {
+                self.run_effect(&to, (0, 2), |w, m| confirm_identity(w, m, &stdin)).await
+            }
+            ["nix8s", "on-node", "gates"] => {
+                self.run_effect(&to, (1, 5), |w, m| run_health_checks(w, m, &stdin)).await
+            }
+            ["nix8s", "on-node", "stay-out"] => self.run_effect(&to, (0, 1), prevent_k3s_restart).await,
+            ["nix8s", "on-node", "clean", _] => self.run_effect(&to, (5, 20), clean).await,
+            ["systemd-run", .., "sshd", "-D", "-p", _] => {
+                self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
+            }
+            ["systemctl", "restart", unit] => {
+                self.run_effect(&to, (1, 3), |w, m| restart_unit(w, m, unit)).await
+            }
+            ["nix8s", "on-node", "k3s-renew"] => self.run_effect(&to, (1, 3), renew_k3s_certificates).await,
             ["nix-store", "--realise", derivation, "--add-root", _] => {
-                self.effect(&to, (40, 120), |w, m| realise_derivation(w, m, derivation)).await
+                self.run_effect(&to, (40, 120), |w, m| realise_derivation(w, m, derivation)).await
             }
             ["cat", path] if path.ends_with(DESCRIPTION) => {
                 let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
-                self.effect(&to, (0, 1), |w, _| {
-                    prints(serde_json::to_string(&w.systems[&system].system).expect("plain data"))
+                self.run_effect(&to, (0, 1), |w, _| {
+                    succeed_with(serde_json::to_string(&w.systems[&system].system).expect("plain data"))
                 })
                 .await
             }
             ["journalctl", ..] => {
-                self.effect(&to, (0, 2), |_, m| {
-                    prints(format!("{m} systemd[1]: a simulated machine keeps no journal\n"))
+                self.run_effect(&to, (0, 2), |_, m| {
+                    succeed_with(format!("{m} systemd[1]: a simulated machine keeps no journal\n"))
                 })
                 .await
             }
             ["nix8s", "on-node", "switch", rest @ ..] => self.switch(&to, rest, command).await,
             ["nix8s", "on-node", "confirm-boot", system] => {
                 let system = StorePath::new(system);
-                self.effect(&to, (0, 2), |w, m| super::switch::confirm_boot(w, m, &system)).await
+                self.run_effect(&to, (0, 2), |w, m| super::switch::confirm_boot(w, m, &system)).await
             }
             ["nix8s", "on-node", "confirm-switch", nonce] => self.confirm_switch(&to, nonce).await,
             _ => {
-                if let Some(done) = self.k0s(&to, command).await {
+                if let Some(done) = self.run_k0s_command(&to, command).await {
                     return done;
                 }
                 if let Some(done) = self.run_recovery_command(&to, command).await {
@@ -127,13 +137,15 @@ impl SimExec {
                 if let Some(done) = self.run_transfer_command(&to, command).await {
                     return done;
                 }
-                self.kubeadm(&to, command).await.unwrap_or_else(|| Ok(unknown(command)))
+                self.run_kubeadm_command(&to, command)
+                    .await
+                    .unwrap_or_else(|| Ok(reject_unknown_command(command)))
             }
         }
     }
 }
 
-fn hardware(host: &Host) -> Hardware {
+fn describe_hardware(host: &Host) -> Hardware {
     let disk = |disk: &crate::world::host::SimDisk| Disk {
         paths: disk.paths.clone(),
         serial: disk.serial.clone(),
@@ -153,18 +165,18 @@ fn hardware(host: &Host) -> Hardware {
 }
 
 /// The time that the machine's clock shows, in seconds.
-fn shown(host: &Host, now: Ms) -> i64 {
+fn read_clock_s(host: &Host, now: Ms) -> i64 {
     now / SECOND + if now < host.skewed { 600 } else { 0 }
 }
 
 /// The free disk space of an installed system. Other systems report no file systems.
-fn space(host: &Host, now: Ms) -> Vec<Space> {
+fn list_free_space(host: &Host, now: Ms) -> Vec<DiskSpace> {
     if host.os != Running::NixOs {
         return Vec::new();
     }
     let free = |gigabytes: u64| if now < host.full { 0 } else { gigabytes << 30 };
-    let root = |path: &str| Space { path: path.to_owned(), free: free(400), size: 900 << 30 };
-    let boot = Space { path: "/boot".to_owned(), free: 1 << 29, size: 1 << 30 };
+    let root = |path: &str| DiskSpace { path: path.to_owned(), free: free(400), size: 900 << 30 };
+    let boot = DiskSpace { path: "/boot".to_owned(), free: 1 << 29, size: 1 << 30 };
     vec![root("/nix"), boot, root("/tmp"), root("/var/lib")]
 }
 
@@ -175,11 +187,11 @@ fn etcd_version(running: &Option<nix8s_core::observed::System>) -> Option<String
 }
 
 fn probe(world: &mut World, name: &MachineName) -> Output {
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     let nixos = host.os == Running::NixOs;
     let running = host.running().and_then(|p| world.systems.get(p)).map(|k| k.system.clone());
     let kube = if nixos { host.kube.clone() } else { KubeState::default() };
-    let runs = world.kind_on(name).map(|kind| kind.distribution);
+    let runs = world.running_system(name).map(|kind| kind.distribution);
     let version = running.as_ref().and_then(|s| s.version.clone());
     let probe = Probe {
         os: match &host.os {
@@ -188,7 +200,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
             Running::Installer => Os::Installer,
             Running::NixOs => Os::NixOs { release: host.running().map_or("26.05", release_of).to_owned() },
         },
-        hardware: hardware(host),
+        hardware: describe_hardware(host),
         equipment: world.fleet.machines.get(name).map(|machine| Arc::new(host.equipment(machine))),
         mark: host.installed.as_ref().and_then(|i| i.mark.clone()),
         copied: if nixos { host.store.keys().cloned().collect() } else { Default::default() },
@@ -214,8 +226,9 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
             .as_ref()
             .filter(|_| nixos)
             .and_then(|installed| installed.procedure.clone()),
-        shared_record: (host.installed.as_ref().filter(|_| nixos))
-            .and_then(|installed| Some(nix8s_core::digest::of(installed.shared_record.as_ref()?.as_bytes()))),
+        shared_record: (host.installed.as_ref().filter(|_| nixos)).and_then(|installed| {
+            Some(nix8s_core::digest::short_sha256(installed.shared_record.as_ref()?.as_bytes()))
+        }),
         membership: if nixos { host.membership.clone() } else { None },
         secret_files: host.installed.as_ref().and_then(|installed| installed.secret_files.digest.clone()),
         stale_units: host.installed.iter().flat_map(|it| it.secret_files.stale_units.clone()).collect(),
@@ -236,8 +249,8 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         etcd_data: None,
         volumes: world.volumes_on(name),
         etcd_version: etcd_version(&running).filter(|_| kube.datastore.is_some()),
-        clock: Some(shown(host, world.now)),
-        space: space(host, world.now),
+        clock: Some(read_clock_s(host, world.now)),
+        space: list_free_space(host, world.now),
         running,
     };
     let now = world.now;
@@ -252,7 +265,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
     } else {
         world.check.etcd_silent.insert(name.clone());
     }
-    prints(serde_json::to_string(&probe).expect("a probe is plain data"))
+    succeed_with(serde_json::to_string(&probe).expect("a probe is plain data"))
 }
 
 /// Reads or writes the shared record. That takes no simulated time, and fails only if the machine is unreachable or its disk is full.
@@ -261,104 +274,106 @@ pub(super) fn access_shared_record(
     address: Option<&str>,
     command: &Command,
 ) -> Result<Output, ExecError> {
-    let name = reach(world, address)?.name;
+    let name = connect_to_address(world, address)?.name;
     if let Some(text) = &command.stdin {
-        return Ok(write(world, &name, SHARED_FILE, text.expose().to_owned()));
+        return Ok(write_file(world, &name, SHARED_FILE, text.expose().to_owned()));
     }
     let host = &world.hosts[&name];
     let installed = host.installed.as_ref().filter(|_| host.os == Running::NixOs);
-    Ok(prints(installed.and_then(|installed| installed.shared_record.as_deref()).unwrap_or_default()))
+    Ok(succeed_with(installed.and_then(|installed| installed.shared_record.as_deref()).unwrap_or_default()))
 }
 
-fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
+fn write_file(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
     let now = world.now;
-    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs {
-        return complained(1, "error: this is not an installed machine");
+        return fail_with(1, "error: this is not an installed machine");
     }
     if now < host.full {
-        return complained(1, format!("error: could not write {path}: No space left on device"));
+        return fail_with(1, format!("error: could not write {path}: No space left on device"));
     }
     match path {
         MEMBERSHIP_FILE => {
             let stayed_out = host.membership.is_none() && !host.kube.active;
-            host.membership = Some(nix8s_core::digest::of(content.as_bytes()));
+            host.membership = Some(nix8s_core::digest::short_sha256(content.as_bytes()));
             if stayed_out && host.kube.role_file.is_some() {
                 world.start_kubernetes(name);
             }
-            prints("")
+            succeed_with("")
         }
         k3s::ROLE_FILE => {
             let runs = host.kube.active;
             host.kube.role_file = Some(content);
-            world.phase_begins("kubernetes", name);
+            world.check_phase_start("kubernetes", name);
             // The path condition of the unit starts k3s. If k3s is already running, it is not restarted.
             if !runs {
                 world.start_kubernetes(name);
             }
-            prints("")
+            succeed_with("")
         }
         SHARED_FILE => {
             host.installed
                 .iter_mut()
                 .for_each(|installed| installed.shared_record = Some(content.as_str().into()));
-            prints("")
+            succeed_with("")
         }
         RECORD_FILE => {
             if let Some(installed) = &mut host.installed {
                 installed.procedure = serde_json::from_str(&content).ok();
             }
-            prints("")
+            succeed_with("")
         }
         kubeadm::NEXT_AUTHORITIES | k0s::NEXT_AUTHORITIES => {
             host.kube.staged = super::authority::parse_staged(&content);
-            prints("")
+            succeed_with("")
         }
-        other => complained(1, format!("error: the simulated world keeps no file {other}")),
+        other => fail_with(1, format!("error: the simulated world keeps no file {other}")),
     }
 }
 
-fn read(world: &World, name: &MachineName, path: &str) -> Output {
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
-    let missing = || complained(1, format!("error: could not read {path}: No such file or directory"));
+fn read_file(world: &World, name: &MachineName, path: &str) -> Output {
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
+    let missing = || fail_with(1, format!("error: could not read {path}: No such file or directory"));
     match path {
         _ if distribution::ROWS.iter().any(|row| row.kubeconfig == path) => {
             let Some(id) = host.kube.datastore else { return missing() };
             let ca = format_authority_line(id);
-            prints(format!(
+            succeed_with(format!(
                 "apiVersion: v1\nkind: Config\nclusters:\n- name: default\n  cluster:\n    {ca}\n    server: https://127.0.0.1:6443\n\
                  contexts:\n- name: default\n  context:\n    cluster: default\n    user: default\ncurrent-context: default\n\
                  users:\n- name: default\n  user:\n    client-certificate-data: c2ltdWxhdGVk\n    client-key-data: c2ltdWxhdGVk\n"
             ))
         }
-        k3s::ROLE_FILE => host.kube.role_file.clone().map_or_else(missing, prints),
+        k3s::ROLE_FILE => host.kube.role_file.clone().map_or_else(missing, succeed_with),
         k3s::SAVED_TOKEN => {
             let etcd = world.common.etcd.as_ref().filter(|etcd| host.kube.datastore == Some(etcd.id));
-            etcd.map_or_else(missing, |etcd| prints(render_value(&Secret::Token, etcd.token)))
+            etcd.map_or_else(missing, |etcd| succeed_with(render_value(&Secret::Token, etcd.token)))
         }
         _ => missing(),
     }
 }
 
 fn adopt(world: &mut World, name: &MachineName, mark: &str) -> Output {
-    let Ok(mark) = serde_json::from_str::<Mark>(mark) else { return complained(64, "error: not a mark") };
-    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    let Ok(mark) = serde_json::from_str::<IdentityMark>(mark) else {
+        return fail_with(64, "error: not a mark");
+    };
+    let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     match (&host.os, &mut host.installed) {
         (Running::NixOs, Some(installed)) => {
             installed.mark = Some(mark);
-            prints("")
+            succeed_with("")
         }
-        _ => complained(1, "error: this is not an installed machine"),
+        _ => fail_with(1, "error: this is not an installed machine"),
     }
 }
 
-fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
-    let Ok(expected) = serde_json::from_str::<Expected>(expected) else {
-        return complained(64, "error: not an expectation");
+fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output {
+    let Ok(expected) = serde_json::from_str::<ExpectedMachine>(expected) else {
+        return fail_with(64, "error: not an expectation");
     };
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
-    let here = hardware(host);
-    let no = |why: String| complained(NOT_CONFIRMED, why);
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
+    let here = describe_hardware(host);
+    let no = |why: String| fail_with(NOT_CONFIRMED, why);
     if here.uuid != expected.hardware.uuid {
         return no(format!("this machine's UUID is {}, not {}", here.uuid, expected.hardware.uuid));
     }
@@ -381,40 +396,40 @@ fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
             return no(format!("{path} contains the partitions of a nix8s installation"));
         }
     }
-    prints("ssh-ed25519 c2ltdWxhdGVk\n")
+    succeed_with("ssh-ed25519 c2ltdWxhdGVk\n")
 }
 
-fn gates(world: &World, name: &MachineName, asked: &str) -> Output {
+fn run_health_checks(world: &World, name: &MachineName, asked: &str) -> Output {
     let Ok(asked) = serde_json::from_str::<serde_json::Value>(asked) else {
-        return complained(64, "error: not a list of gates");
+        return fail_with(64, "error: not a list of gates");
     };
     let Some(running) = world.hosts.get(name).and_then(|m| m.running()).cloned() else {
-        return complained(1, "error: this is not an installed machine");
+        return fail_with(1, "error: this is not an installed machine");
     };
     if world.poison_of(&running) == Some(Poison::FailsUnit) {
         let unit = asked["units"][0].as_str().unwrap_or("systemd");
-        return prints(serde_json::json!({ unit: "failed" }).to_string());
+        return succeed_with(serde_json::json!({ unit: "failed" }).to_string());
     }
-    prints("{}")
+    succeed_with("{}")
 }
 
 /// Keeps k3s from starting again until the machine gets membership data.
-fn stay_out(world: &mut World, name: &MachineName) -> Output {
+fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.membership = None;
         host.kube.start += u32::from(!host.kube.active);
     }
-    prints("")
+    succeed_with("")
 }
 
 fn clean(world: &mut World, name: &MachineName) -> Output {
     if !world.hosts.get(name).is_some_and(|m| m.os == Running::NixOs) {
-        return complained(1, "error: this is not an installed machine");
+        return fail_with(1, "error: this is not an installed machine");
     }
     if world.is_taken_down() {
         world.check_taken_down(name);
     } else {
-        world.check_left(name, "it was cleaned");
+        world.check_has_left_etcd(name, "it was cleaned");
         world.check_pods_left(name, "cleaned");
         world.check_control_plane_down(name, "cleaning");
         world.check_copies(name, "cleaning");
@@ -428,25 +443,25 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
     }
     world.lose_copies(name);
     world.refresh(name);
-    prints("")
+    succeed_with("")
 }
 
 /// Renews k3s's certificates with a restart: k3s generates missing certificates when it starts.
-fn renew(world: &mut World, name: &MachineName) -> Output {
+fn renew_k3s_certificates(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = None;
     }
-    restart(world, name, "k3s.service")
+    restart_unit(world, name, "k3s.service")
 }
 
-fn restart(world: &mut World, name: &MachineName, unit: &str) -> Output {
-    let fits = world.kind_on(name).is_some_and(|k| match k.distribution {
+fn restart_unit(world: &mut World, name: &MachineName, unit: &str) -> Output {
+    let fits = world.running_system(name).is_some_and(|k| match k.distribution {
         Distribution::K3s => unit == "k3s.service",
         Distribution::Kubeadm => unit == "kubelet.service",
         Distribution::K0s => unit == "k0s.service",
     });
     if !fits {
-        return complained(5, format!("Failed to restart {unit}: Unit {unit} not found."));
+        return fail_with(5, format!("Failed to restart {unit}: Unit {unit} not found."));
     }
     if unit != "kubelet.service" {
         // If etcd did not answer a moment ago, it had no vote to lose as far as nix8s could know.
@@ -455,5 +470,5 @@ fn restart(world: &mut World, name: &MachineName, unit: &str) -> Output {
         }
     }
     world.start_kubernetes(name);
-    prints("")
+    succeed_with("")
 }

@@ -13,9 +13,9 @@ use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock;
 use serde_json::json;
 
-use super::complained;
-use super::prints;
+use super::fail_with;
 use super::stdin;
+use super::succeed_with;
 use super::words;
 use crate::world::World;
 use crate::world::host::Stall;
@@ -37,9 +37,11 @@ pub(super) fn run_command(world: &mut World, command: &Command) -> Option<Output
         }
         ["nix8s", "-o", "json", "secrets", "files", _, _, "--unlock"] => {
             let names = [unlock::RECOVERY_KEY.to_owned(), INITRD_KEY.to_owned(), format!("{INITRD_KEY}.pub")];
-            prints(
-                secrets::print_files(&BTreeMap::from(names.map(|name| (name, File::private("simulated\n")))))
-                    .expose(),
+            succeed_with(
+                secrets::render_files(&BTreeMap::from(
+                    names.map(|name| (name, File::private("simulated\n"))),
+                ))
+                .expose(),
             )
         }
         ["ssh", .., "--", address, request] => answer_initrd(world, address, request),
@@ -70,18 +72,18 @@ fn answer_redfish(world: &mut World, request: &str) -> Option<Output> {
     let host = &world.hosts[&name];
     let state = if host.power { "On" } else { "Off" };
     let resource = json!({ "Members": [{ "@odata.id": "/redfish/v1/Systems/1" }], "PowerState": state, "UUID": host.uuid });
-    Some(prints(format!("{resource}\n200 ")))
+    Some(succeed_with(format!("{resource}\n200 ")))
 }
 
 fn answer_ipmi(world: &mut World, name: &MachineName, request: &[&str]) -> Output {
     match request {
         bmc::IPMI_POWER => {
-            prints(if world.hosts[name].power { "Chassis Power is on" } else { "Chassis Power is off" })
+            succeed_with(if world.hosts[name].power { "Chassis Power is on" } else { "Chassis Power is off" })
         }
-        bmc::IPMI_GUID => prints(world.hosts[name].uuid.clone()),
+        bmc::IPMI_GUID => succeed_with(world.hosts[name].uuid.clone()),
         [.., "on"] => switch_on(world, name),
         [.., "cycle"] => cycle_power(world, name),
-        _ => prints(""),
+        _ => succeed_with(""),
     }
 }
 
@@ -89,24 +91,24 @@ fn switch_on(world: &mut World, name: &MachineName) -> Output {
     if !world.hosts[name].power {
         world.reboot(name);
     }
-    prints("")
+    succeed_with("")
 }
 
 fn cycle_power(world: &mut World, name: &MachineName) -> Output {
     world.check_control_plane_down(name, "a power cycle");
     world.reboot(name);
-    prints("")
+    succeed_with("")
 }
 
 fn answer_initrd(world: &mut World, address: &str, request: &str) -> Output {
-    let host = world.at_address(address).and_then(|name| world.hosts.get(name));
+    let host = world.machine_at_address(address).and_then(|name| world.hosts.get(name));
     let host = host.filter(|host| host.power && world.now >= host.up_at && host.stall == Some(Stall::Locked));
     let Some(name) = host.map(|host| host.name.clone()) else {
-        return complained(255, "ssh: Connection refused");
+        return fail_with(255, "ssh: Connection refused");
     };
     if request == "status" {
-        return prints(unlock::LOCKED);
+        return succeed_with(unlock::LOCKED);
     }
     world.unlock(&name);
-    prints("")
+    succeed_with("")
 }

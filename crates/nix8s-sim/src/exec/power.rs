@@ -8,7 +8,7 @@ use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
-use super::prints;
+use super::succeed_with;
 use super::words;
 use crate::world::World;
 
@@ -20,10 +20,12 @@ impl SimExec {
         command: &Command,
     ) -> Option<Result<Output, ExecError>> {
         Some(match words(command).as_slice() {
-            ["nix8s", "on-node", "reboot", boot] => self.effect(to, (0, 1), |w, m| reboot(w, m, boot)).await,
-            ["nix8s", "on-node", "power-off"] => self.effect(to, (5, 30), power_off).await,
+            ["nix8s", "on-node", "reboot", boot] => {
+                self.run_effect(to, (0, 1), |w, m| reboot(w, m, boot)).await
+            }
+            ["nix8s", "on-node", "power-off"] => self.run_effect(to, (5, 30), power_off).await,
             ["sh", "-c", _, script, _, _, marker] if script.ends_with("/enrol-disks") => {
-                self.effect(to, (2, 5), |w, m| enrol_disks(w, m, marker)).await
+                self.run_effect(to, (2, 5), |w, m| enrol_disks(w, m, marker)).await
             }
             _ => return None,
         })
@@ -32,25 +34,25 @@ impl SimExec {
 
 fn reboot(world: &mut World, name: &MachineName, boot: &str) -> Output {
     if world.hosts[name].boots.to_string() != boot {
-        return prints(HAS_REBOOTED);
+        return succeed_with(HAS_REBOOTED);
     }
     world.check_pods_left(name, "rebooted");
     world.check_worker_down(name, "a reboot");
     world.check_copies(name, "a reboot");
     world.check_control_plane_down(name, "a reboot");
     world.reboot(name);
-    prints("")
+    succeed_with("")
 }
 
 fn power_off(world: &mut World, name: &MachineName) -> Output {
     world.check_power_off(name);
     world.power_off(name);
-    prints("")
+    succeed_with("")
 }
 
 fn enrol_disks(world: &mut World, name: &MachineName, marker: &str) -> Output {
     if let Some(host) = world.host_mut(name).filter(|_| !marker.is_empty()) {
         host.disk_marker = Some(marker.to_owned());
     }
-    prints("")
+    succeed_with("")
 }

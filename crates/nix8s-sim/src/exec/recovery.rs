@@ -10,8 +10,8 @@ use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
-use super::prints;
+use super::fail_with;
+use super::succeed_with;
 use super::words;
 use crate::world::World;
 use crate::world::backup::Backup;
@@ -25,17 +25,19 @@ impl SimExec {
         command: &Command,
     ) -> Option<Result<Output, ExecError>> {
         Some(match words(command).as_slice() {
-            ["nix8s", "on-node", "etcd-end"] => self.effect(to, (0, 2), print_log_end).await,
-            ["nix8s", "on-node", "stop", _] => self.effect(to, (1, 5), stop_etcd).await,
-            ["nix8s", "on-node", "clean", "--keep-data", _] => self.effect(to, (5, 20), set_aside).await,
+            ["nix8s", "on-node", "etcd-end"] => self.run_effect(to, (0, 2), print_log_end).await,
+            ["nix8s", "on-node", "stop", _] => self.run_effect(to, (1, 5), stop_etcd).await,
+            ["nix8s", "on-node", "clean", "--keep-data", _] => {
+                self.run_effect(to, (5, 20), clean_keeping_data).await
+            }
             ["nix8s", "on-node", "go-on-alone", ..] => self.start_and_wait_for_api(to, reset_etcd).await,
             ["upload", _] => {
-                self.effect(to, (1, 5), |w, m| receive_archive(w, m, command.upload.as_ref())).await
+                self.run_effect(to, (1, 5), |w, m| receive_archive(w, m, command.upload.as_ref())).await
             }
-            ["nix8s", "on-node", "check-backup"] => self.effect(to, (2, 6), test_archive).await,
+            ["nix8s", "on-node", "check-backup"] => self.run_effect(to, (2, 6), test_archive).await,
             ["nix8s", "on-node", "restore", ..] => self.start_and_wait_for_api(to, restore_archive).await,
             ["sh", "-c", _, "kubectl", _, "get", kind, ..] => {
-                self.effect(to, (0, 2), |w, m| list_objects(w, m, kind)).await
+                self.run_effect(to, (0, 2), |w, m| list_objects(w, m, kind)).await
             }
             [
                 "sh",
@@ -48,10 +50,10 @@ impl SimExec {
                 "--ignore-not-found",
                 "--wait=false",
                 nodes @ ..,
-            ] => self.effect(to, (0, 2), |world, _| delete_nodes(world, nodes)).await,
+            ] => self.run_effect(to, (0, 2), |world, _| delete_nodes(world, nodes)).await,
             // A simulated machine has no other address than its own.
             ["ip", "-oneline", "address", "show", "to", _] => {
-                self.effect(to, (0, 1), |_, _| prints("")).await
+                self.run_effect(to, (0, 1), |_, _| succeed_with("")).await
             }
             _ => return None,
         })
@@ -63,37 +65,39 @@ impl SimExec {
         to: &Connection,
         start: fn(&mut World, &MachineName) -> Output,
     ) -> Result<Output, ExecError> {
-        match self.effect(to, (5, 15), start).await {
-            Ok(output) if output.status == 0 => self.effect(to, (25, 40), |world, _| ask_api(world)).await,
+        match self.run_effect(to, (5, 15), start).await {
+            Ok(output) if output.status == 0 => {
+                self.run_effect(to, (25, 40), |world, _| ask_api(world)).await
+            }
             failed => failed,
         }
     }
 }
 
 fn print_log_end(world: &mut World, name: &MachineName) -> Output {
-    prints(serde_json::to_string(&world.find_log_end(name)).expect("plain data"))
+    succeed_with(serde_json::to_string(&world.find_log_end(name)).expect("plain data"))
 }
 
 fn stop_etcd(world: &mut World, name: &MachineName) -> Output {
     world.check_quorum_is_lost(name, "etcd was stopped for a recovery");
     world.stop_kubernetes(name);
-    prints("")
+    succeed_with("")
 }
 
 fn reset_etcd(world: &mut World, name: &MachineName) -> Output {
     if world.find_log_end(name).is_none() {
-        return complained(1, "error: etcd did not start again");
+        return fail_with(1, "error: etcd did not start again");
     }
     world.check_quorum_is_lost(name, "a second cluster was started");
     world.make_only_member(name);
     world.start_kubernetes(name);
-    prints("")
+    succeed_with("")
 }
 
-fn set_aside(world: &mut World, name: &MachineName) -> Output {
+fn clean_keeping_data(world: &mut World, name: &MachineName) -> Output {
     world.check_replacement(name);
     world.delete_kubernetes(name);
-    prints("")
+    succeed_with("")
 }
 
 /// Stores an uploaded backup on a machine. The archive of a simulated backup contains only the backup's name.
@@ -102,21 +106,21 @@ fn receive_archive(world: &mut World, name: &MachineName, upload: Option<&Upload
     let installed =
         world.host_mut(name).filter(|host| now >= host.full).and_then(|host| host.installed.as_mut());
     let Some(installed) = installed else {
-        return complained(1, "cat: write error: No space left on device");
+        return fail_with(1, "cat: write error: No space left on device");
     };
     installed.archive = upload.map(|upload| String::from_utf8_lossy(&upload.content).into_owned());
-    prints("")
+    succeed_with("")
 }
 
 fn unpack_archive(world: &mut World, name: &MachineName) -> Result<Backup, Output> {
     let archive = world.host_mut(name).and_then(|host| host.installed.as_mut()?.archive.take());
     let backup = archive.and_then(|archive| world.find_backup(&archive)).filter(|backup| !backup.is_damaged);
-    backup.cloned().ok_or_else(|| complained(1, "error: etcdutl could not read etcd's data in the backup"))
+    backup.cloned().ok_or_else(|| fail_with(1, "error: etcdutl could not read etcd's data in the backup"))
 }
 
 fn test_archive(world: &mut World, name: &MachineName) -> Output {
     unpack_archive(world, name)
-        .map_or_else(|failure| failure, |_| prints(format!(r#"{{"totalKey":{KEYS}}}"#)))
+        .map_or_else(|failure| failure, |_| succeed_with(format!(r#"{{"totalKey":{KEYS}}}"#)))
 }
 
 fn restore_archive(world: &mut World, name: &MachineName) -> Output {
@@ -127,7 +131,7 @@ fn restore_archive(world: &mut World, name: &MachineName) -> Output {
     };
     world.check_single_cluster(name);
     world.restore_backup(name, backup);
-    prints("")
+    succeed_with("")
 }
 
 /// Answers `kubectl get`. Only Nodes are listed, because the world does not know when other objects were created.
@@ -139,7 +143,7 @@ fn list_objects(world: &World, via: &MachineName, kind: &str) -> Output {
         }
         "nodes" => {
             for (name, node) in &world.nodes {
-                let paused = if node.seen().is_paused() { "true" } else { "<none>" };
+                let paused = if node.to_node_seen().is_paused() { "true" } else { "<none>" };
                 let _ = writeln!(output.stdout, "{name} {paused} {paused}");
             }
         }
@@ -149,19 +153,19 @@ fn list_objects(world: &World, via: &MachineName, kind: &str) -> Output {
 }
 
 fn ask_api(world: &World) -> Output {
-    if world.api_up() { prints("") } else { complained(1, "error: the API server does not answer") }
+    if world.is_api_up() { succeed_with("") } else { fail_with(1, "error: the API server does not answer") }
 }
 
 fn delete_nodes(world: &mut World, nodes: &[&str]) -> Output {
-    if world.api_up() {
+    if world.is_api_up() {
         for node in nodes.iter().filter_map(|node| node.parse::<MachineName>().ok()) {
-            world.check_left(&node, "its Node was deleted");
+            world.check_has_left_etcd(&node, "its Node was deleted");
             if world.nodes.contains_key(&node) {
                 world.remove_node(&node);
                 world.lose_pods(&node);
             }
         }
-        world.schedule();
+        world.schedule_pods();
     }
     ask_api(world)
 }

@@ -7,8 +7,8 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::nix::Derivation;
 use serde_json::json;
 
-use super::complained;
-use super::prints;
+use super::fail_with;
+use super::succeed_with;
 use crate::world::World;
 use crate::world::host::Running;
 use crate::world::system::BuiltSystem;
@@ -18,7 +18,7 @@ const ARCHITECTURE: Architecture = Architecture::X86_64;
 
 /// The output of `nix config show --json`.
 pub(super) fn show_settings() -> Output {
-    prints(json!({ "system": { "value": ARCHITECTURE.nix_system() } }).to_string())
+    succeed_with(json!({ "system": { "value": ARCHITECTURE.nix_system() } }).to_string())
 }
 
 /// The error of `nix build` if the attribute belongs to a machine whose architecture differs from the simulated computer's.
@@ -27,7 +27,7 @@ pub(super) fn refuse_architecture(world: &World, attribute: &str) -> Option<Outp
         attribute.split('.').find_map(|word| world.fleet.machines.get(&word.parse::<MachineName>().ok()?))?;
     let (needed, here) = (machine.architecture.nix_system(), ARCHITECTURE.nix_system());
     (needed != here).then(|| {
-        complained(1, format!("error: a '{needed}' with features {{}} is required to build 'system.drv', but I am a '{here}'"))
+        fail_with(1, format!("error: a '{needed}' with features {{}} is required to build 'system.drv', but I am a '{here}'"))
     })
 }
 
@@ -35,23 +35,23 @@ pub(super) fn refuse_architecture(world: &World, attribute: &str) -> Option<Outp
 pub(super) fn instantiate_system(world: &mut World, system: BuiltSystem) -> Output {
     let path = system.system.path.clone();
     let derivation = Derivation { file: StorePath::new(&format!("{path}.drv")), system: path };
-    world.know_system(system);
+    world.record_system(system);
     world.add_built(derivation.file.clone());
-    prints(serde_json::to_string(&derivation).expect("two strings"))
+    succeed_with(serde_json::to_string(&derivation).expect("two strings"))
 }
 
 /// `nix-store --realise` on a machine, which must have the derivation.
 pub(super) fn realise_derivation(world: &mut World, name: &MachineName, derivation: &str) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name).filter(|host| host.os == Running::NixOs) else {
-        return complained(127, "nix-store: command not found");
+        return fail_with(127, "nix-store: command not found");
     };
     if now < host.full {
-        return complained(1, "error: writing to file: No space left on device");
+        return fail_with(1, "error: writing to file: No space left on device");
     }
     if host.store.remove(&StorePath::new(derivation)).is_none() {
-        return complained(1, format!("error: path '{derivation}' is not valid"));
+        return fail_with(1, format!("error: path '{derivation}' is not valid"));
     }
     host.store.entry(StorePath::new(derivation.trim_end_matches(".drv"))).or_insert(now);
-    prints("")
+    succeed_with("")
 }

@@ -12,9 +12,9 @@ use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
-use super::prints;
-use super::unknown;
+use super::fail_with;
+use super::reject_unknown_command;
+use super::succeed_with;
 use crate::world::SECOND;
 use crate::world::World;
 use crate::world::host::Host;
@@ -38,41 +38,42 @@ impl SimExec {
         match rest {
             ["--boot-only", path] => {
                 let path = StorePath::new(path);
-                self.effect(to, (2, 8), |w, m| set_boot(w, m, &path)).await
+                self.run_effect(to, (2, 8), |w, m| set_boot_default(w, m, &path)).await
             }
             ["--reboot", reboot, "--nonce", nonce, path] => {
                 let reboot = match *reboot {
                     "auto" => Reboot::Auto,
                     "never" => Reboot::Never,
                     "always" => Reboot::Always,
-                    _ => return Ok(unknown(command)),
+                    _ => return Ok(reject_unknown_command(command)),
                 };
                 let path = StorePath::new(path);
-                let begun =
-                    self.effect(to, (1, 2), |w, m| begin(w, m, &path, nonce, (reboot, action))).await?;
-                if begun.status != 0 || begun.stdout == REBOOTS {
+                let begun = self
+                    .run_effect(to, (1, 2), |w, m| begin_switch(w, m, &path, nonce, (reboot, action)))
+                    .await?;
+                if begun.status != 0 || begun.stdout == REBOOT_MESSAGE {
                     return Ok(begun);
                 }
-                self.activated(to, &path).await
+                self.wait_for_activation(to, &path).await
             }
             ["--reboot", "auto", "--unarmed", path] => {
                 let path = StorePath::new(path);
-                self.effect(to, (8, 25), |w, m| without_rollback(w, m, &path)).await
+                self.run_effect(to, (8, 25), |w, m| switch_without_rollback(w, m, &path)).await
             }
-            _ => Ok(unknown(command)),
+            _ => Ok(reject_unknown_command(command)),
         }
     }
 
     /// Waits for the running activation.
-    async fn activated(&self, to: &Connection, path: &StorePath) -> Result<Output, ExecError> {
+    async fn wait_for_activation(&self, to: &Connection, path: &StorePath) -> Result<Output, ExecError> {
         for _ in 0..60 {
-            self.shared.pass(SECOND).await;
-            let ended = self.shared.with(|w| {
+            self.shared.sleep_ms(SECOND).await;
+            let ended = self.shared.with_world(|w| {
                 let host = w.hosts.get(&to.name)?;
-                if host.boots != to.boots || !host.answers(w.now) {
+                if host.boots != to.boots || !host.is_reachable(w.now) {
                     return Some(Err(ExecError::Lost));
                 }
-                (host.running() == Some(path)).then(|| Ok(prints("")))
+                (host.running() == Some(path)).then(|| Ok(succeed_with("")))
             });
             if let Some(ended) = ended {
                 return ended;
@@ -84,7 +85,7 @@ impl SimExec {
     pub(super) async fn confirm_switch(&self, to: &Connection, nonce: &str) -> Result<Output, ExecError> {
         // Waits for a running activation.
         for _ in 0..60 {
-            let pending = self.shared.with(|w| {
+            let pending = self.shared.with_world(|w| {
                 let host = w.hosts.get(&to.name)?;
                 let switch = host.switch.as_ref()?;
                 let waits = switch.nonce == nonce && switch.state == SwitchState::Unconfirmed;
@@ -93,62 +94,62 @@ impl SimExec {
             if pending != Some(true) {
                 break;
             }
-            self.shared.pass(SECOND).await;
+            self.shared.sleep_ms(SECOND).await;
         }
-        self.effect(to, (0, 2), |w, m| confirm(w, m, nonce)).await
+        self.run_effect(to, (0, 2), |w, m| confirm_nonce(w, m, nonce)).await
     }
 }
 
 /// The message of a switch that reboots the machine.
-const REBOOTS: &str = "restarting\n";
+const REBOOT_MESSAGE: &str = "restarting\n";
 
-fn begin(
+fn begin_switch(
     world: &mut World,
     name: &MachineName,
     path: &StorePath,
     nonce: &str,
     (reboot, action): (Reboot, Action),
 ) -> Output {
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs {
-        return complained(1, "error: this is not an installed machine");
+        return fail_with(1, "error: this is not an installed machine");
     }
     if !host.store.contains_key(path) {
-        return complained(1, format!("error: {path} is not on this machine"));
+        return fail_with(1, format!("error: {path} is not on this machine"));
     }
     if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
-        return complained(1, "error: another switch is not confirmed yet");
+        return fail_with(1, "error: another switch is not confirmed yet");
     }
     let reboots = world.needs_reboot(name, path, reboot);
     let parts = |p: &StorePath| world.systems.get(p).map(|k| k.system.parts.kubernetes.clone());
     let restarts = world.hosts.get(name).and_then(|m| m.running()).and_then(parts) != parts(path);
     world.check_switch(name, path, reboots || restarts);
-    world.arm(name, path, nonce, reboot, action);
-    prints(if reboots { REBOOTS } else { "" })
+    world.start_switch(name, path, nonce, reboot, action);
+    succeed_with(if reboots { REBOOT_MESSAGE } else { "" })
 }
 
 /// Changes the default for reboots, not the running system.
-fn set_boot(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+fn set_boot_default(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs || !host.store.contains_key(path) {
-        return complained(1, format!("error: {path} is not on this machine"));
+        return fail_with(1, format!("error: {path} is not on this machine"));
     }
     if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
-        return complained(1, "error: another switch is not confirmed yet");
+        return fail_with(1, "error: another switch is not confirmed yet");
     }
     world.check_switch(name, path, false);
-    world.set_boot(name, path);
+    world.set_boot_default(name, path);
     if let Some(host) = world.host_mut(name) {
         host.held = Some(path.clone());
     }
-    prints("")
+    succeed_with("")
 }
 
 /// Activates a system without automatic rollback, as nix8s does for a requested rollback.
-fn without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
-    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+fn switch_without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs || !host.store.contains_key(path) {
-        return complained(1, format!("error: {path} is not on this machine"));
+        return fail_with(1, format!("error: {path} is not on this machine"));
     }
     let reboots = world.needs_reboot(name, path, Reboot::Auto);
     if let Some(host) = world.host_mut(name) {
@@ -162,7 +163,7 @@ fn without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> 
     } else {
         world.activate(name, path);
     }
-    prints("")
+    succeed_with("")
 }
 
 /// The switch whose system is running and that only needs its confirmation.
@@ -175,24 +176,24 @@ pub(super) fn find_unconfirmed_switch(host: &Host) -> Option<&Switch> {
 pub(super) fn confirm_boot(world: &mut World, name: &MachineName, system: &StorePath) -> Output {
     let waits = world.hosts.get(name).and_then(find_unconfirmed_switch).filter(|switch| switch.to == *system);
     match waits.map(|switch| switch.nonce.clone()) {
-        Some(nonce) => confirm(world, name, &nonce),
-        None => complained(NO_SUCH_SWITCH, format!("error: {system} does not wait for a confirmation")),
+        Some(nonce) => confirm_nonce(world, name, &nonce),
+        None => fail_with(NO_SUCH_SWITCH, format!("error: {system} does not wait for a confirmation")),
     }
 }
 
-fn confirm(world: &mut World, name: &MachineName, nonce: &str) -> Output {
-    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+fn confirm_nonce(world: &mut World, name: &MachineName, nonce: &str) -> Output {
+    let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     let running = host.running().cloned();
     let Some(switch) = host.switch.as_mut().filter(|s| s.nonce == nonce) else {
-        return complained(NO_SUCH_SWITCH, "error: no switch waits for this confirmation");
+        return fail_with(NO_SUCH_SWITCH, "error: no switch waits for this confirmation");
     };
     match switch.state {
-        SwitchState::Confirmed => prints(""),
+        SwitchState::Confirmed => succeed_with(""),
         SwitchState::RolledBack => {
-            complained(ROLLED_BACK, "error[N8S-0217]: it was not confirmed over a new connection")
+            fail_with(ROLLED_BACK, "error[N8S-0217]: it was not confirmed over a new connection")
         }
         SwitchState::Unconfirmed if running.as_ref() != Some(&switch.to) => {
-            complained(1, "error: the system is not active yet")
+            fail_with(1, "error: the system is not active yet")
         }
         SwitchState::Unconfirmed => {
             switch.state = SwitchState::Confirmed;
@@ -201,7 +202,7 @@ fn confirm(world: &mut World, name: &MachineName, nonce: &str) -> Output {
             if let Some(installed) = host.installed.as_mut().filter(|_| !test) {
                 installed.default = to;
             }
-            prints("")
+            succeed_with("")
         }
     }
 }

@@ -11,9 +11,9 @@ use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
-use super::complained;
-use super::prints;
+use super::fail_with;
 use super::stdin;
+use super::succeed_with;
 use super::words;
 use crate::world::World;
 
@@ -30,12 +30,12 @@ impl SimExec {
         let order = stdin(command);
         Some(match words(command).as_slice() {
             ["nix8s", "on-node", "missing-paths"] => {
-                self.effect(to, (0, 1), |w, m| list_missing(w, m, order)).await
+                self.run_effect(to, (0, 1), |w, m| list_missing(w, m, order)).await
             }
             // The receiver checks that the sender is still there.
-            ["nix8s", "on-node", "send-paths"] => self.effect(to, (1, 2), |_, _| prints("")).await,
+            ["nix8s", "on-node", "send-paths"] => self.run_effect(to, (1, 2), |_, _| succeed_with("")).await,
             ["nix8s", "on-node", "receive-paths"] => {
-                self.effect(to, (3, 8), |w, m| receive(w, m, order)).await
+                self.run_effect(to, (3, 8), |w, m| receive_paths(w, m, order)).await
             }
             _ => return None,
         })
@@ -47,7 +47,7 @@ pub(super) fn describe_closure(world: &World, system: &str) -> Output {
     let system = StorePath::new(system);
     let Some(shared) = find_shared_path(world, &system).filter(|_| world.common.built.contains(&system))
     else {
-        return complained(1, format!("error: path '{system}' is not valid"));
+        return fail_with(1, format!("error: path '{system}' is not valid"));
     };
     let describe = |nar_size, references| PathInfo {
         nar_hash: "sha256-simulated".to_owned(),
@@ -60,7 +60,7 @@ pub(super) fn describe_closure(world: &World, system: &str) -> Output {
         (system, describe(1 << 16, vec![shared.clone()])),
         (shared, describe(SHARED_BYTES, Vec::new())),
     ]);
-    prints(serde_json::to_string(&closure).expect("plain data"))
+    succeed_with(serde_json::to_string(&closure).expect("plain data"))
 }
 
 /// The path with the files that a system shares with all systems that have its kernel and its Kubernetes version.
@@ -77,32 +77,32 @@ fn has_path(world: &World, name: &MachineName, path: &StorePath) -> bool {
 
 fn list_missing(world: &World, name: &MachineName, order: &str) -> Output {
     let Ok(paths) = serde_json::from_str::<Vec<StorePath>>(order) else {
-        return complained(64, "error: stdin is not a list of paths");
+        return fail_with(64, "error: stdin is not a list of paths");
     };
     let missing = paths.iter().filter(|path| !has_path(world, name, path));
-    prints(missing.map(StorePath::as_str).collect::<Vec<_>>().join("\n"))
+    succeed_with(missing.map(StorePath::as_str).collect::<Vec<_>>().join("\n"))
 }
 
-fn receive(world: &mut World, name: &MachineName, order: &str) -> Output {
+fn receive_paths(world: &mut World, name: &MachineName, order: &str) -> Output {
     let Ok((transfer, _)) = serde_json::from_str::<(Transfer, String)>(order) else {
-        return complained(64, "error: stdin is not a transfer request");
+        return fail_with(64, "error: stdin is not a transfer request");
     };
     let now = world.now;
     let is_connected =
         |name: &MachineName| world.hosts.get(name).is_some_and(|it| it.is_up(now) && now >= it.peers_cut);
-    let sender = world.at_address(&transfer.peer.ip().to_string());
+    let sender = world.machine_at_address(&transfer.peer.ip().to_string());
     let Some(sender) = sender.filter(|sender| is_connected(sender) && is_connected(name)) else {
-        return complained(
+        return fail_with(
             1,
             format!("error: could not connect {} to {}: timed out", transfer.own, transfer.peer),
         );
     };
     if let Some((path, _)) = transfer.paths.iter().find(|(path, _)| !has_path(world, sender, path)) {
-        return complained(1, format!("error: could not receive {path}: unexpected end of file"));
+        return fail_with(1, format!("error: could not receive {path}: unexpected end of file"));
     }
     let Some(host) = world.host_mut(name).filter(|host| now >= host.full) else {
-        return complained(1, "error: could not receive: No space left on device");
+        return fail_with(1, "error: could not receive: No space left on device");
     };
     host.store.extend(transfer.paths.into_iter().map(|(path, _)| (path, now)));
-    prints("")
+    succeed_with("")
 }

@@ -20,54 +20,54 @@ use crate::world::host::Running;
 use crate::world::pod::Workload;
 
 /// Damages some machines before the first run, so that not every machine is blank and reachable.
-pub(super) fn first_damage(life: &mut Life) {
+pub(super) fn inject_initial_damage(life: &mut Life) {
     let fleet = Arc::clone(&life.fleet);
     for machine in fleet.machines.values() {
-        life.begin(|| format!("begins {}", machine.name));
+        life.begin_part(|| format!("begins {}", machine.name));
         let draw = life.random.between(0, 99);
         if draw <= 10 && !life.happens(|| format!("begins {}", machine.name)) {
             continue;
         }
-        life.sim.with(|w| match draw {
-            0..=3 => alter::foreign_os(w, &machine.name, "Debian GNU/Linux 13"),
-            4..=7 => alter::half_install(w, &machine.name),
+        life.sim.with_world(|w| match draw {
+            0..=3 => alter::install_foreign_os(w, &machine.name, "Debian GNU/Linux 13"),
+            4..=7 => alter::interrupt_installation(w, &machine.name),
             8 => alter::power_off(w, &machine.name),
             9 | 10 => {
                 let quirk =
                     Random::new(w.seed, &format!("quirk {}", machine.name)).pick(&Quirk::ALL).copied();
                 alter::set_quirks(w, &machine.name, quirk);
-                if draw == 10 && machine.provisioner.is_by_anywhere() {
-                    alter::foreign_os(w, &machine.name, "Debian GNU/Linux 13");
+                if draw == 10 && machine.provisioner.uses_nixos_anywhere() {
+                    alter::install_foreign_os(w, &machine.name, "Debian GNU/Linux 13");
                 }
             }
             _ => {}
         });
     }
-    life.begin(|| "beginning".to_owned());
+    life.begin_part(|| "beginning".to_owned());
     if life.random.chance(100) && life.happens(|| "erase all new".to_owned()) {
         life.approval.erase_all_new = true;
     }
     if life.random.chance(100) && life.happens(|| "bare pod".to_owned()) {
         let bare = Workload { name: "lonely".to_owned(), replicas: 0, min_available: None, empty_dir: false };
-        life.sim.with(|w| w.common_mut().workloads.push(bare));
+        life.sim.with_world(|w| w.common_mut().workloads.push(bare));
     }
 }
 
 /// Changes the configuration in one or two ways.
 pub(super) fn change_configuration(life: &mut Life, phase: u32) {
-    life.begin(|| format!("change {phase}"));
+    life.begin_part(|| format!("change {phase}"));
     let permille = *life.random.pick(&[0, 0, 0, 30, 200]).expect("not empty");
     let permille = if life.happens(|| format!("bad systems {phase}")) { permille } else { 0 };
-    life.sim.with(|w| w.common_mut().poison_permille = permille);
+    life.sim.with_world(|w| w.common_mut().poison_permille = permille);
     let mut fleet = (*life.fleet).clone();
     for at in 0..life.random.between(1, 2) {
-        life.begin(|| format!("change {phase}.{at}"));
+        life.begin_part(|| format!("change {phase}.{at}"));
         if !life.happens(|| format!("change {phase}.{at}")) {
             continue;
         }
-        one_change(life, &mut fleet, &format!("{phase}.{at}"));
+        apply_random_change(life, &mut fleet, &format!("{phase}.{at}"));
     }
-    settle_first_server(&mut fleet);
+    fix_first_server(&mut fleet);
     life.known.extend(fleet.machines.iter().map(|(n, m)| (n.clone(), Arc::clone(m))));
     life.away.retain(|name| fleet.machines.contains_key(name));
     if let Some(nodes) = &mut life.approval.nodes {
@@ -75,36 +75,36 @@ pub(super) fn change_configuration(life: &mut Life, phase: u32) {
     }
     life.fleet = Arc::new(fleet);
     let fleet = Arc::clone(&life.fleet);
-    life.sim.with(|w| {
+    life.sim.with_world(|w| {
         w.set_fleet(fleet);
         make::add_missing_hosts(w);
     });
 }
 
-fn one_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
+fn apply_random_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
     let draw = life.random.between(0, 19);
-    life.say(|| format!("change {draw}"));
+    life.print_trace(|| format!("change {draw}"));
     match draw {
         0..=2 => {
             let minor = fleet.version.minor + life.random.between(1, 2) as u32;
             fleet.version = fleet::minor_version(minor.min(38));
         }
-        3 => parts(fleet, |p| p.kernel = format!("kernel {tag}")),
-        4 => parts(fleet, |p| p.rest = format!("rest {tag}")),
-        5 => parts(fleet, |p| p.kubernetes = format!("kubernetes {tag}")),
-        6 => one_part(life, fleet, tag),
-        7 => add(life, fleet, Role::Worker),
-        8 => add(life, fleet, Role::ControlPlane),
-        9 => remove(life, fleet, Role::Worker),
-        10 => remove(life, fleet, Role::ControlPlane),
-        11 => metadata(life, fleet),
+        3 => change_all_systems(fleet, |p| p.kernel = format!("kernel {tag}")),
+        4 => change_all_systems(fleet, |p| p.rest = format!("rest {tag}")),
+        5 => change_all_systems(fleet, |p| p.kubernetes = format!("kubernetes {tag}")),
+        6 => change_one_system(life, fleet, tag),
+        7 => add_machines(life, fleet, Role::Worker),
+        8 => add_machines(life, fleet, Role::ControlPlane),
+        9 => remove_machine(life, fleet, Role::Worker),
+        10 => remove_machine(life, fleet, Role::ControlPlane),
+        11 => change_node_metadata(life, fleet),
         12 => mark_delete(life),
-        13 => lose(life, fleet),
+        13 => lose_machine(life, fleet),
         14 => undelete(life),
-        15 => skip(life, fleet),
+        15 => toggle_skip(life, fleet),
         16 | 17 => fleet.bootstrap.scripts = fleet::generate_scripts(&mut life.random, tag),
         _ => {
-            if let Some(name) = pick(life, fleet, Role::Worker) {
+            if let Some(name) = pick_machine(life, fleet, Role::Worker) {
                 let machine = Arc::make_mut(fleet.machines.get_mut(&name).expect("just picked"));
                 machine.role = Role::None;
             }
@@ -112,20 +112,20 @@ fn one_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
     }
 }
 
-fn parts(fleet: &mut Cluster, change: impl Fn(&mut Parts)) {
+fn change_all_systems(fleet: &mut Cluster, change: impl Fn(&mut Parts)) {
     for machine in fleet.machines.values_mut() {
         change(Arc::make_mut(&mut Arc::make_mut(machine).parts));
     }
 }
 
-fn one_part(life: &mut Life, fleet: &mut Cluster, tag: &str) {
+fn change_one_system(life: &mut Life, fleet: &mut Cluster, tag: &str) {
     let names: Vec<MachineName> = fleet.machines.keys().cloned().collect();
     let Some(name) = life.random.pick(&names).cloned() else { return };
     let machine = Arc::make_mut(fleet.machines.get_mut(&name).expect("just picked"));
     Arc::make_mut(&mut machine.parts).network = format!("network {tag}");
 }
 
-fn add(life: &mut Life, fleet: &mut Cluster, role: Role) {
+fn add_machines(life: &mut Life, fleet: &mut Cluster, role: Role) {
     for _ in 0..life.random.between(1, 3) {
         let at = 1
             + (1..).find(|at| !life.known.contains_key(&fleet::build_machine(role, *at).name)).unwrap_or(999);
@@ -142,7 +142,7 @@ fn add(life: &mut Life, fleet: &mut Cluster, role: Role) {
     }
 }
 
-fn pick(life: &mut Life, fleet: &Cluster, role: Role) -> Option<MachineName> {
+fn pick_machine(life: &mut Life, fleet: &Cluster, role: Role) -> Option<MachineName> {
     let names: Vec<MachineName> = fleet
         .machines
         .values()
@@ -152,17 +152,17 @@ fn pick(life: &mut Life, fleet: &Cluster, role: Role) -> Option<MachineName> {
     life.random.pick(&names).cloned()
 }
 
-fn remove(life: &mut Life, fleet: &mut Cluster, role: Role) {
+fn remove_machine(life: &mut Life, fleet: &mut Cluster, role: Role) {
     let left = fleet.machines.values().filter(|m| m.role == role).count();
     if role == Role::ControlPlane && left < 2 {
         return;
     }
-    if let Some(name) = pick(life, fleet, role) {
+    if let Some(name) = pick_machine(life, fleet, role) {
         fleet.machines.remove(&name);
     }
 }
 
-fn metadata(life: &mut Life, fleet: &mut Cluster) {
+fn change_node_metadata(life: &mut Life, fleet: &mut Cluster) {
     let names: Vec<MachineName> = fleet.machines.keys().cloned().collect();
     for name in names {
         if life.random.chance(500) {
@@ -174,28 +174,33 @@ fn metadata(life: &mut Life, fleet: &mut Cluster) {
 
 fn mark_delete(life: &mut Life) {
     let fleet = Arc::clone(&life.fleet);
-    let Some(name) = pick(life, &fleet, Role::Worker) else { return };
+    let Some(name) = pick_machine(life, &fleet, Role::Worker) else { return };
     if life.away.insert(name.clone()) {
         // An event log that cannot be read is noticed in the next run.
-        let _ = life.record(vec![What::MarkedDelete { machine: name.clone(), lost: false, replace: false }]);
-        life.sim.with(|w| w.check.leaving.insert(name));
+        let _ = life.record_events(vec![What::MarkedDelete {
+            machine: name.clone(),
+            lost: false,
+            replace: false,
+        }]);
+        life.sim.with_world(|w| w.check.leaving.insert(name));
     }
 }
 
 /// Powers a machine off and declares it lost. Half of the time, the machine is also removed from the configuration.
-fn lose(life: &mut Life, fleet: &mut Cluster) {
+fn lose_machine(life: &mut Life, fleet: &mut Cluster) {
     let control_planes = fleet.machines.values().filter(|m| m.role == Role::ControlPlane).count();
     let role = if control_planes >= 3 && life.random.chance(300) { Role::ControlPlane } else { Role::Worker };
-    let Some(name) = pick(life, fleet, role) else { return };
+    let Some(name) = pick_machine(life, fleet, role) else { return };
     if !life.away.insert(name.clone()) {
         return;
     }
-    life.sim.with(|w| {
+    life.sim.with_world(|w| {
         alter::power_off(w, &name);
         w.check.leaving.insert(name.clone());
         w.check.lost.insert(name.clone());
     });
-    let _ = life.record(vec![What::MarkedDelete { machine: name.clone(), lost: true, replace: false }]);
+    let _ =
+        life.record_events(vec![What::MarkedDelete { machine: name.clone(), lost: true, replace: false }]);
     if life.random.chance(500) {
         fleet.machines.remove(&name);
     }
@@ -207,17 +212,17 @@ fn undelete(life: &mut Life) {
     let Some(name) = life.random.pick(&away).cloned() else { return };
     let Some(machine) = life.fleet.machines.get(&name).cloned() else { return };
     life.away.remove(&name);
-    let _ = life.record(vec![What::Undeleted { machine: name.clone() }]);
-    life.sim.with(|w| {
+    let _ = life.record_events(vec![What::Undeleted { machine: name.clone() }]);
+    life.sim.with_world(|w| {
         w.check.leaving.remove(&name);
         if w.check.lost.remove(&name) {
-            alter::replace_blank(w, &machine);
+            alter::replace_with_blank_machine(w, &machine);
         }
     });
 }
 
 /// Starts or stops skipping a machine.
-fn skip(life: &mut Life, fleet: &mut Cluster) {
+fn toggle_skip(life: &mut Life, fleet: &mut Cluster) {
     let names: Vec<MachineName> = fleet.machines.keys().cloned().collect();
     let Some(name) = life.random.pick(&names) else { return };
     let machine = Arc::make_mut(fleet.machines.get_mut(name).expect("just picked"));
@@ -225,7 +230,7 @@ fn skip(life: &mut Life, fleet: &mut Cluster) {
 }
 
 /// Chooses another first server if the configured first server is no longer a control plane.
-pub(super) fn settle_first_server(fleet: &mut Cluster) {
+pub(super) fn fix_first_server(fleet: &mut Cluster) {
     let is_control_plane = |fleet: &Cluster| {
         fleet.machines.get(&fleet.ha.first_server).is_some_and(|m| m.role == Role::ControlPlane)
     };
@@ -237,8 +242,8 @@ pub(super) fn settle_first_server(fleet: &mut Cluster) {
 
 /// Injects a random machine failure or user interference.
 pub(super) fn inject_damage(life: &mut Life, phase: u32) {
-    life.sim.with(heal_some);
-    life.begin(|| format!("damage {phase}"));
+    life.sim.with_world(heal_some);
+    life.begin_part(|| format!("damage {phase}"));
     if life.random.chance(400) {
         return;
     }
@@ -246,22 +251,22 @@ pub(super) fn inject_damage(life: &mut Life, phase: u32) {
         return;
     }
     let names: Vec<MachineName> =
-        life.sim.with(|w| w.hosts.keys().filter(|n| !w.check.lost.contains(*n)).cloned().collect());
+        life.sim.with_world(|w| w.hosts.keys().filter(|n| !w.check.lost.contains(*n)).cloned().collect());
     let Some(name) = life.random.pick(&names).cloned() else { return };
     let control_plane = life.fleet.machines.get(&name).is_none_or(|m| m.role == Role::ControlPlane);
     // A user only boots a member from an installer in lives that run with a disabled rule.
     let draw = life.random.between(0, if cfg!(feature = "mutation") { 9 } else { 8 });
-    life.say(|| format!("damage {draw} to {name}"));
-    life.sim.with(|w| match draw {
+    life.print_trace(|| format!("damage {draw} to {name}"));
+    life.sim.with_world(|w| match draw {
         0 => alter::power_off(w, &name),
         1 => alter::cordon_node(w, &name),
         2 if !control_plane => alter::delete_node(w, &name),
-        3 if !control_plane => alter::foreign_os(w, &name, "Debian GNU/Linux 13"),
+        3 if !control_plane => alter::install_foreign_os(w, &name, "Debian GNU/Linux 13"),
         4 if !control_plane => alter::replace_machine(w, &name),
-        5 => alter::foreign_node(w, &"stranger".parse().expect("a label"), &name),
+        5 => alter::add_foreign_node(w, &"stranger".parse().expect("a label"), &name),
         6 => w.reboot(&name),
-        7 => w.cut(&name, 0, 120_000),
-        8 if control_plane && has_spare_vote(w) => alter::lose_data(w, &name),
+        7 => w.disconnect(&name, 0, 120_000),
+        8 if control_plane && has_spare_vote(w) => alter::lose_etcd_data(w, &name),
         9 if !control_plane => alter::boot_installer(w, &name),
         _ => {}
     });

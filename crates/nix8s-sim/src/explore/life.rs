@@ -75,15 +75,19 @@ const RETRIES_MAX: u32 = 6;
 
 /// The parameters of a life.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Script {
+pub(super) struct LifeParameters {
     /// The tape that selects which optional events happen. With `None`, all of them happen.
     pub(super) tape: Option<Arc<Tape>>,
     /// A salt for the world's seed. If it is not 0, the world draws other random values, for example for durations.
     pub(super) salt: u64,
 }
 
-pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> Result<Report, Box<Finding>> {
-    let Script { tape, salt } = script;
+pub(super) async fn run_life(
+    seed: u64,
+    settings: Settings,
+    script: LifeParameters,
+) -> Result<Report, Box<Finding>> {
+    let LifeParameters { tape, salt } = script;
     let mut random = Random::new(seed, "life");
     let mut fleet = match settings.scope {
         Scope::WholeLife | Scope::Team => fleet::generate_cluster(&mut random),
@@ -96,7 +100,7 @@ pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> R
     let drawn = *random.pick(&[Level::None, Level::Some, Level::Some, Level::Many]).expect("not empty");
     let level = settings.faults.unwrap_or(drawn);
     let mut world =
-        make::world(&fleet, if salt == 0 { seed } else { mix_bits(seed ^ mix_bits(salt)) }, BEGINNING);
+        make::create_world(&fleet, if salt == 0 { seed } else { mix_bits(seed ^ mix_bits(salt)) }, BEGINNING);
     if Random::new(seed, "volumes").chance(300) {
         world.common_mut().volumes =
             ["pvc-1", "pvc-2", "pvc-3"].map(|name| (name.to_owned(), BTreeMap::new())).into();
@@ -130,13 +134,13 @@ pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> R
         }
         Scope::Procedures => {
             life.end_faults();
-            life.run(Death::Never).await.map_err(|problem| found(1, problem))?;
+            life.run_apply(Death::Never).await.map_err(|problem| found(1, problem))?;
         }
     }
     if settings.scope != Scope::Team {
         procedure::live_through_procedures(&mut life).await.map_err(|problem| found(phases + 1, problem))?;
     }
-    let now = life.sim.with(|w| w.now);
+    let now = life.sim.with_world(|w| w.now);
     life.report.took = Duration::from_millis((now - BEGINNING) as u64);
     life.report.machines = life.fleet.machines.len();
     Ok(life.report)
@@ -145,7 +149,7 @@ pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> R
 /// Runs the phases of change and damage. Fails with the number of the failed phase and its problem.
 async fn live_through_changes(life: &mut Life, phases: u32) -> Result<(), (u32, Problem)> {
     let level = life.level;
-    change::first_damage(life);
+    change::inject_initial_damage(life);
     for phase in 1..=phases {
         if phase > 1 && !life.happens(|| format!("phase {phase}")) {
             continue;
@@ -154,10 +158,10 @@ async fn live_through_changes(life: &mut Life, phases: u32) -> Result<(), (u32, 
             life.approval.nodes = None;
             change::change_configuration(life, phase);
             change::inject_damage(life, phase);
-            life.sim.with(|w| w.begin_faults(level, HORIZON));
+            life.sim.with_world(|w| w.begin_faults(level, HORIZON));
         }
-        life.say(|| format!("--- phase {phase}, faults {level:?}"));
-        let settled = life.settle(phase).await;
+        life.print_trace(|| format!("--- phase {phase}, faults {level:?}"));
+        let settled = life.run_until_converged(phase).await;
         settled.map_err(|problem| (phase, problem))?;
         life.report.phases = phase;
     }
@@ -184,7 +188,7 @@ fn leave_machines_out(fleet: &mut Cluster, tape: &Tape) {
         kept.insert(first.clone(), Arc::clone(&fleet.machines[&first]));
     }
     fleet.machines = kept;
-    change::settle_first_server(fleet);
+    change::fix_first_server(fleet);
 }
 
 impl Life {
@@ -194,29 +198,29 @@ impl Life {
     }
 
     /// Starts a named part of the life, which draws the same random numbers in every replay.
-    pub(super) fn begin(&mut self, part: impl FnOnce() -> String) {
+    pub(super) fn begin_part(&mut self, part: impl FnOnce() -> String) {
         if let Some(tape) = &self.tape {
-            tape.begin(&part(), &mut self.random);
+            tape.begin_part(&part(), &mut self.random);
         }
     }
 
-    pub(super) fn say(&self, text: impl FnOnce() -> String) {
+    pub(super) fn print_trace(&self, text: impl FnOnce() -> String) {
         if self.trace == Trace::Print {
-            let at = self.sim.with(|w| w.now - BEGINNING) / 1000;
+            let at = self.sim.with_world(|w| w.now - BEGINNING) / 1000;
             println!("{at:>7} {}", text());
         }
     }
 
     /// Runs nix8s repeatedly until it has converged to the configuration and has nothing left to do.
-    pub(super) async fn settle(&mut self, phase: u32) -> Result<(), Problem> {
-        self.begin(|| format!("settling {phase}"));
+    pub(super) async fn run_until_converged(&mut self, phase: u32) -> Result<(), Problem> {
+        self.begin_part(|| format!("settling {phase}"));
         let mut kills = if self.level == Level::None { 0 } else { self.random.between(0, 4) };
         let (mut retries, mut calm) = (0, 0);
         for number in 1..=RUNS_MAX {
-            let death = self.death(kills, || format!("{phase}.{number}"));
+            let death = self.choose_death(kills, || format!("{phase}.{number}"));
             team::change_computer(self);
             let steps = self.report.steps;
-            let run = self.run(death).await?;
+            let run = self.run_apply(death).await?;
             let ending = match run {
                 Run::Died => {
                     kills = kills.saturating_sub(1);
@@ -224,22 +228,22 @@ impl Life {
                 }
                 Run::Ended(ending) => ending,
             };
-            self.say(|| format!("ended: {ending:?}"));
+            self.print_trace(|| format!("ended: {ending:?}"));
             if let Ending::Bug { violations } = &ending {
                 return Err(Problem::OwnCheck(format!("{violations:?}")));
             }
-            if self.sim.with(|w| w.now < w.common.faults_until) {
+            if self.sim.with_world(|w| w.now < w.common.faults_until) {
                 self.wait_for_calm(|| format!("calm {phase}.{number}")).await;
                 continue;
             }
-            let waits = waits_of(&ending);
-            if retries < RETRIES_MAX && self.help(&waits)? {
+            let waits = list_waits(&ending);
+            if retries < RETRIES_MAX && self.resolve_waits(&waits)? {
                 retries += 1;
                 continue;
             }
             calm += 1;
             if calm >= 2 {
-                let wrong = self.sim.with(|w| find_false_waits(w, &waits, &self.away));
+                let wrong = self.sim.with_world(|w| find_false_waits(w, &waits, &self.away));
                 if wrong.is_empty() {
                     return Ok(());
                 }
@@ -249,13 +253,13 @@ impl Life {
                     return Err(Problem::NotConverged(wrong));
                 }
             }
-            self.sim.shared().pass(1_800_000).await;
+            self.sim.shared().sleep_ms(1_800_000).await;
         }
         Err(Problem::NotConverged(vec![format!("the cluster did not converge in {RUNS_MAX} runs")]))
     }
 
     /// Chooses whether and when a run is killed.
-    fn death(&mut self, kills: u64, run: impl FnOnce() -> String) -> Death {
+    fn choose_death(&mut self, kills: u64, run: impl FnOnce() -> String) -> Death {
         let random = &mut self.random;
         let mut draw = || {
             let reach = *random.pick(&[20, 100, 500, 2000]).expect("not empty");
@@ -265,14 +269,14 @@ impl Life {
             return if kills > 0 { Death::Silent(draw()) } else { Death::Never };
         };
         let run = run();
-        match tape.drawn(format!("death {run}"), || if kills > 0 { draw() } else { 0 }) {
+        match tape.draw_or_replay(format!("death {run}"), || if kills > 0 { draw() } else { 0 }) {
             Some(at @ 1..) if tape.happens(&format!("kill {run}")) => Death::Silent(at),
             Some(_) | None => Death::Never,
         }
     }
 
     pub(super) fn end_faults(&self) {
-        self.sim.with(|w| w.common_mut().faults_until = w.now);
+        self.sim.with_world(|w| w.common_mut().faults_until = w.now);
     }
 
     /// An observer that prints the progress of a run, if the life is traced.
@@ -280,7 +284,7 @@ impl Life {
         let (print, clock) = (self.trace == Trace::Print, Arc::clone(&self.sim.shared().clock));
         move |progress: &Progress| {
             if print {
-                show(clock.ms() - BEGINNING, progress);
+                print_progress(clock.now_ms() - BEGINNING, progress);
             }
         }
     }
@@ -291,20 +295,20 @@ impl Life {
         let mut draw = || random.chance(500);
         let ends = match &self.tape {
             None => draw(),
-            Some(tape) => tape.drawn(which(), || u64::from(draw())) != Some(0),
+            Some(tape) => tape.draw_or_replay(which(), || u64::from(draw())) != Some(0),
         };
         if ends {
             self.end_faults();
         } else {
-            self.sim.shared().pass(1_200_000).await;
+            self.sim.shared().sleep_ms(1_200_000).await;
         }
     }
 
-    pub(super) async fn run(&mut self, death: Death) -> Result<Run, Problem> {
+    pub(super) async fn run_apply(&mut self, death: Death) -> Result<Run, Problem> {
         self.report.runs += 1;
         let shared = Arc::clone(self.sim.shared());
         shared.revive(death);
-        self.sim.new_run(&self.approval);
+        self.sim.start_run(&self.approval);
         let ports = self.sim.ports(Arc::clone(&self.store) as _);
         let world = nix8s_engine::world::World::new(
             Arc::clone(&self.fleet),
@@ -325,7 +329,7 @@ impl Life {
         let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
         let ended = tokio::select! {
             biased;
-            () = shared.death() => None,
+            () = shared.wait_for_death() => None,
             ended = converge(&world, &settings, &mut approver, &mut stop, &mut hear) => Some(ended),
         };
         let dead = shared.is_dead();
@@ -340,23 +344,25 @@ impl Life {
                 Run::Ended(report.ending)
             }
             Some(Ok(_) | Err(_)) | None => {
-                self.say(|| format!("killed, or stopped by its state: {:?}", ended.map(|e| e.map(|_| ()))));
+                self.print_trace(|| {
+                    format!("killed, or stopped by its state: {:?}", ended.map(|e| e.map(|_| ())))
+                });
                 self.report.kills += 1;
-                self.sim.with(crate::world::World::forget_heard);
+                self.sim.with_world(crate::world::World::forget_unrecorded_results);
                 Run::Died
             }
         })
     }
 
     /// Takes the user actions that the waits ask for, and returns whether there was anything to do.
-    fn help(&mut self, waits: &[Wait]) -> Result<bool, Problem> {
+    fn resolve_waits(&mut self, waits: &[Wait]) -> Result<bool, Problem> {
         let mut helped = false;
         let mut requests = Vec::new();
         for wait in waits {
             match (wait.cause, &wait.machine) {
                 (Cause::GivenUp, Some(machine)) => {
                     let failed =
-                        self.sim.with(|w| w.hosts.get(machine).is_some_and(|m| !m.failed.is_empty()));
+                        self.sim.with_world(|w| w.hosts.get(machine).is_some_and(|m| !m.failed.is_empty()));
                     if !failed {
                         requests.push(What::Retry { machine: machine.clone() });
                     }
@@ -380,7 +386,7 @@ impl Life {
                     helped = true;
                 }
                 (Cause::WrongHardware, Some(machine)) => {
-                    self.sim.with(|w| alter::set_quirks(w, machine, []));
+                    self.sim.with_world(|w| alter::set_quirks(w, machine, []));
                     helped = true;
                 }
                 (Cause::NeedsApproval, None) => {
@@ -391,19 +397,19 @@ impl Life {
             }
         }
         helped |= !requests.is_empty();
-        self.record(requests)?;
+        self.record_events(requests)?;
         Ok(helped)
     }
 
     /// Records events, like a command that runs at the same time as `apply`.
-    pub(super) fn record(&mut self, whats: Vec<What>) -> Result<(), Problem> {
+    pub(super) fn record_events(&mut self, whats: Vec<What>) -> Result<(), Problem> {
         if whats.is_empty() {
             return Ok(());
         }
         for what in &whats {
-            self.say(|| format!("a person: {what:?}"));
+            self.print_trace(|| format!("a person: {what:?}"));
             if let What::Retry { machine } = what {
-                self.sim.with(|w| w.retry(machine));
+                self.sim.with_world(|w| w.clear_failures(machine));
             }
         }
         team::exchange_record(self);
@@ -418,7 +424,7 @@ impl Life {
     }
 }
 
-fn waits_of(ending: &Ending) -> Vec<Wait> {
+fn list_waits(ending: &Ending) -> Vec<Wait> {
     match ending {
         Ending::NeedsApproval { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
             waits.clone()
@@ -432,7 +438,7 @@ fn waits_of(ending: &Ending) -> Vec<Wait> {
     }
 }
 
-fn show(at: i64, progress: &Progress) {
+fn print_progress(at: i64, progress: &Progress) {
     let at = at / 1000;
     match progress {
         Progress::CycleBegan { cycle, plan } => {

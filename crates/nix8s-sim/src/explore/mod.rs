@@ -11,7 +11,7 @@ mod team;
 
 use std::time::Duration;
 
-use life::Script;
+use life::LifeParameters;
 
 use crate::check::Violation;
 use crate::fault::Level;
@@ -135,7 +135,7 @@ impl std::fmt::Display for Problem {
 /// # Errors
 /// If a rule was broken, or the cluster did not converge.
 pub fn run(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
-    build_paused_runtime().block_on(life::run_life(seed, settings, Script::default()))
+    build_paused_runtime().block_on(life::run_life(seed, settings, LifeParameters::default()))
 }
 
 /// A runtime whose clock jumps ahead whenever nothing runs.

@@ -38,7 +38,7 @@ const ATTEMPTS_WITH_FAULTS: u32 = 4;
 const ATTEMPTS_MAX: u32 = 7;
 
 /// A pause that is longer than any fault of the world lasts.
-const CALM: Ms = 700 * SECOND;
+const FAULT_COOLDOWN: Ms = 700 * SECOND;
 
 pub(super) fn generate_small_fleet(random: &mut Random) -> Cluster {
     fleet::build_cluster(&Shape {
@@ -61,15 +61,15 @@ pub(super) fn generate_small_fleet(random: &mut Random) -> Cluster {
 /// Takes a healthy cluster through one or two procedures.
 pub(super) async fn live_through_procedures(life: &mut Life) -> Result<(), Problem> {
     let is_complete = life.away.is_empty() && life.fleet.machines.values().all(|machine| !machine.skip);
-    if !is_complete || !life.sim.with(|world| is_healthy(world)) {
+    if !is_complete || !life.sim.with_world(|world| is_healthy(world)) {
         return Ok(());
     }
     life.approval.nodes = None;
     let first = life.fleet.ha.first_server.clone();
-    let backup = life.sim.with(|world| world.make_backup(&first).map(|backup| backup.name.clone()));
-    life.begin(|| "procedures".to_owned());
+    let backup = life.sim.with_world(|world| world.make_backup(&first).map(|backup| backup.name.clone()));
+    life.begin_part(|| "procedures".to_owned());
     for number in 0..life.random.between(1, 2) {
-        life.begin(|| format!("procedure {number}"));
+        life.begin_part(|| format!("procedure {number}"));
         if !life.happens(|| format!("procedure {number}")) {
             continue;
         }
@@ -90,7 +90,7 @@ fn is_healthy(world: &World) -> bool {
         world
             .hosts
             .get(name)
-            .is_some_and(|host| host.key_known && host.answers(world.now) && host.failed.is_empty())
+            .is_some_and(|host| host.key_known && host.is_reachable(world.now) && host.failed.is_empty())
     };
     world.common.poison.is_empty()
         && world.fleet.machines.keys().all(is_well)
@@ -99,11 +99,11 @@ fn is_healthy(world: &World) -> bool {
 
 async fn converge_again(life: &mut Life) -> Result<(), Problem> {
     life.end_faults();
-    life.sim.shared().pass(CALM).await;
-    if !matches!(life.run(Death::Never).await?, Run::Ended(Ending::Converged)) {
-        life.settle(0).await?;
+    life.sim.shared().sleep_ms(FAULT_COOLDOWN).await;
+    if !matches!(life.run_apply(Death::Never).await?, Run::Ended(Ending::Converged)) {
+        life.run_until_converged(0).await?;
     }
-    let wrong = life.sim.with(|world| {
+    let wrong = life.sim.with_world(|world| {
         [find_false_waits(world, &[], &BTreeSet::new()), world.list_stale_credentials()].concat()
     });
     if wrong.is_empty() { Ok(()) } else { Err(Problem::NotConverged(wrong)) }
@@ -122,11 +122,11 @@ fn list_machines(life: &Life, role: Role) -> Vec<MachineName> {
 async fn try_without_a_worker(life: &mut Life, requests: &[Request]) -> Result<(), Problem> {
     let workers = list_machines(life, Role::Worker);
     let Some(worker) = life.random.pick(&workers).filter(|_| life.random.chance(250)) else { return Ok(()) };
-    life.sim.with(|world| world.power_off(worker));
+    life.sim.with_world(|world| world.power_off(worker));
     for request in requests {
         attempt_once(life, request, None, Death::Never).await?;
     }
-    life.sim.with(|world| world.reboot(worker));
+    life.sim.with_world(|world| world.reboot(worker));
     Ok(())
 }
 
@@ -136,8 +136,9 @@ async fn rotate_authorities(life: &mut Life) -> Result<(), Problem> {
     for request in &requests[..life.random.between(1, 2) as usize] {
         repeat_until_finished(life, request, None).await?;
     }
-    let is_rotated =
-        life.sim.with(|world| world.common.etcd.as_ref().is_some_and(|etcd| !etcd.authority.is_original()));
+    let is_rotated = life
+        .sim
+        .with_world(|world| world.common.etcd.as_ref().is_some_and(|etcd| !etcd.authority.is_original()));
     if is_rotated {
         Ok(())
     } else {
@@ -148,7 +149,7 @@ async fn rotate_authorities(life: &mut Life) -> Result<(), Problem> {
 async fn deliver_secrets(life: &mut Life) -> Result<(), Problem> {
     for secret in nix8s_core::secret::list_wanted(&life.fleet).iter().filter(|_| life.random.chance(600)) {
         life.sim
-            .with(|world| world.rotate_secret(secret))
+            .with_world(|world| world.rotate_secret(secret))
             .map_err(|why| Problem::NotConverged(vec![format!("{secret} {why}")]))?;
     }
     try_without_a_worker(life, &[Request::DeliverSecrets]).await?;
@@ -159,14 +160,14 @@ fn switch_off_control_planes(life: &mut Life, count: usize) -> BTreeSet<MachineN
     let all = list_machines(life, Role::ControlPlane);
     let lost: BTreeSet<MachineName> =
         all.iter().cycle().skip(life.random.between(0, 4) as usize).take(count).cloned().collect();
-    life.sim.with(|world| lost.iter().for_each(|name| world.power_off(name)));
+    life.sim.with_world(|world| lost.iter().for_each(|name| world.power_off(name)));
     lost
 }
 
 async fn recover_quorum(life: &mut Life) -> Result<(), Problem> {
     let lost = switch_off_control_planes(life, life.fleet.control_planes().count().div_ceil(2));
     repeat_until_finished(life, &Request::Recover(Restart { lost: lost.clone(), on: None }), None).await?;
-    life.sim.with(|world| lost.iter().for_each(|name| world.reboot(name)));
+    life.sim.with_world(|world| lost.iter().for_each(|name| world.reboot(name)));
     Ok(())
 }
 
@@ -177,24 +178,28 @@ async fn restore_cluster(life: &mut Life, backup: Option<&str>) -> Result<(), Pr
     match life.random.between(0, 5) {
         0 if control_planes.len() > 1 => {
             // The other control planes work, and only the user's computer cannot reach them.
-            life.sim.with(|world| control_planes[1..].iter().for_each(|name| world.cut(name, CALM, 0)));
+            life.sim.with_world(|world| {
+                control_planes[1..].iter().for_each(|name| world.disconnect(name, FAULT_COOLDOWN, 0))
+            });
             attempt_once(life, &request(BTreeSet::new()), backup, Death::Never).await?;
-            life.sim.shared().pass(CALM).await;
+            life.sim.shared().sleep_ms(FAULT_COOLDOWN).await;
         }
         1 => {
             let set_damaged = |world: &mut World, is_damaged| {
                 world.common_mut().backups.iter_mut().for_each(|backup| backup.is_damaged = is_damaged);
             };
-            life.sim.with(|world| set_damaged(world, true));
+            life.sim.with_world(|world| set_damaged(world, true));
             attempt_once(life, &request(BTreeSet::new()), backup, Death::Never).await?;
-            life.sim.with(|world| set_damaged(world, false));
+            life.sim.with_world(|world| set_damaged(world, false));
         }
         2 => lost = switch_off_control_planes(life, control_planes.len() / 2),
-        3 => life.sim.with(|world| control_planes.iter().for_each(|name| world.delete_kubernetes(name))),
+        3 => {
+            life.sim.with_world(|world| control_planes.iter().for_each(|name| world.delete_kubernetes(name)))
+        }
         _ => {}
     }
     repeat_until_finished(life, &request(lost.clone()), backup).await?;
-    life.sim.with(|world| lost.iter().for_each(|name| world.reboot(name)));
+    life.sim.with_world(|world| lost.iter().for_each(|name| world.reboot(name)));
     Ok(())
 }
 
@@ -209,12 +214,12 @@ async fn repeat_until_finished(
     request: &Request,
     backup: Option<&str>,
 ) -> Result<(), Problem> {
-    let (level, (earlier, _)) = (life.level, life.sim.with(|world| read_records(world)));
-    life.sim.with(|world| world.begin_faults(level, HORIZON));
+    let (level, (earlier, _)) = (life.level, life.sim.with_world(|world| read_records(world)));
+    life.sim.with_world(|world| world.begin_faults(level, HORIZON));
     for attempt in 1..=ATTEMPTS_MAX {
         if attempt > ATTEMPTS_WITH_FAULTS {
             life.end_faults();
-            life.sim.shared().pass(CALM).await;
+            life.sim.shared().sleep_ms(FAULT_COOLDOWN).await;
         }
         let is_killed = attempt <= ATTEMPTS_WITH_FAULTS && level != Level::None && life.random.chance(600);
         let death = if is_killed {
@@ -223,22 +228,22 @@ async fn repeat_until_finished(
             Death::Never
         };
         let has_succeeded = attempt_once(life, request, backup, death).await?;
-        let (latest, is_unfinished) = life.sim.with(|world| read_records(world));
+        let (latest, is_unfinished) = life.sim.with_world(|world| read_records(world));
         // After a kill during the last step, no command asks the user to restore or recover again.
         if has_succeeded || (request.restart().is_some() && latest > earlier && !is_unfinished) {
             life.report.procedures += 1;
             return Ok(());
         }
         if is_unfinished && life.random.chance(100) {
-            life.say(|| "a person: runs apply instead".to_owned());
-            life.run(Death::Silent(200)).await?;
+            life.print_trace(|| "a person: runs apply instead".to_owned());
+            life.run_apply(Death::Silent(200)).await?;
         }
         // Scripts that run once would run again without the event log.
         if is_unfinished && life.random.chance(200) && life.fleet.bootstrap.scripts.is_empty() {
-            life.say(|| "a person: continues on another computer".to_owned());
+            life.print_trace(|| "a person: continues on another computer".to_owned());
             life.store = Arc::new(Memory::new());
         }
-        life.sim.shared().pass(life.random.between(0, 180) as Ms * SECOND).await;
+        life.sim.shared().sleep_ms(life.random.between(0, 180) as Ms * SECOND).await;
     }
     Err(Problem::NotConverged(vec![format!("{request:?} did not finish in {ATTEMPTS_MAX} attempts")]))
 }
@@ -250,10 +255,10 @@ async fn attempt_once(
     backup: Option<&str>,
     death: Death,
 ) -> Result<bool, Problem> {
-    life.say(|| format!("a person: {request:?}"));
+    life.print_trace(|| format!("a person: {request:?}"));
     let (shared, mut observer) = (Arc::clone(life.sim.shared()), life.make_observer());
     shared.revive(death);
-    life.sim.new_run(&life.approval);
+    life.sim.start_run(&life.approval);
     let command = async {
         let ports = life.sim.ports(Arc::clone(&life.store) as _);
         let mut world = nix8s_engine::world::World::new(
@@ -268,13 +273,13 @@ async fn attempt_once(
     };
     let result = tokio::select! {
         biased;
-        () = shared.death() => Err(ProcedureError::Interrupted),
+        () = shared.wait_for_death() => Err(ProcedureError::Interrupted),
         result = command => result,
     };
     life.report.runs += 1;
     life.report.kills += u32::from(shared.is_dead());
     shared.revive(Death::Never);
-    life.say(|| format!("ended: {:?}", result.as_ref().map(|done| &done.postponed)));
+    life.print_trace(|| format!("ended: {:?}", result.as_ref().map(|done| &done.postponed)));
     match (life.sim.violations().into_iter().next(), result) {
         (Some(violation), _) => Err(Problem::Rule(violation)),
         (None, Err(bug @ ProcedureError::Bug(_))) => Err(Problem::OwnCheck(bug.to_string())),

@@ -15,7 +15,7 @@ use nix8s_engine::converge::Report;
 use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::observe::observe;
-use nix8s_engine::progress::Silent;
+use nix8s_engine::progress::SilentObserver;
 use nix8s_engine::sharing::Direction;
 use nix8s_engine::sharing::Sharing;
 use nix8s_engine::state::journal::Journal;
@@ -32,7 +32,7 @@ use crate::make;
 
 /// The result of a measurement.
 #[derive(Debug)]
-pub struct Took {
+pub struct ConvergenceTimes {
     /// The report of nix8s.
     pub report: Report,
     /// The wall time.
@@ -42,20 +42,20 @@ pub struct Took {
 }
 
 /// Converges a cluster with this number of blank machines, three of them control planes.
-pub fn converge_blank(machines: u32) -> std::io::Result<Took> {
-    runtime()?.block_on(async {
+pub fn converge_blank(machines: u32) -> std::io::Result<ConvergenceTimes> {
+    build_runtime()?.block_on(async {
         let began = Instant::now();
-        let (sim, world) = blank(machines)?;
-        let report = settle(&world).await?;
-        let now = sim.with(|w| w.now);
+        let (sim, world) = create_blank_cluster(machines)?;
+        let report = run_apply(&world).await?;
+        let now = sim.with_world(|w| w.now);
         let world = Duration::from_millis(u64::try_from(now - BEGINNING).unwrap_or(0));
-        Ok(Took { report, wall: began.elapsed(), world })
+        Ok(ConvergenceTimes { report, wall: began.elapsed(), world })
     })
 }
 
 /// The time for planning again when nothing has changed.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Replanned {
+pub struct ReplanningTimes {
     /// The time for the plan and its check, from an existing observation.
     pub plan: Duration,
     /// The time for a whole run that finds nothing to do: it reads the history, probes every simulated
@@ -64,20 +64,20 @@ pub struct Replanned {
 }
 
 /// Converges this number of clusters, and then plans each of them again in the same process.
-pub fn measure_replanning(clusters: u32, machines: u32) -> std::io::Result<Replanned> {
-    let mut took = Replanned::default();
+pub fn measure_replanning(clusters: u32, machines: u32) -> std::io::Result<ReplanningTimes> {
+    let mut took = ReplanningTimes::default();
     for _ in 0..clusters {
-        runtime()?.block_on(async {
-            let (_sim, world) = blank(machines)?;
-            settle(&world).await?;
+        build_runtime()?.block_on(async {
+            let (_sim, world) = create_blank_cluster(machines)?;
+            run_apply(&world).await?;
             let began = Instant::now();
-            let report = settle(&world).await?;
+            let report = run_apply(&world).await?;
             took.run += began.elapsed();
             assert_eq!((report.ending, report.done), (Ending::Converged, 0), "nothing was left to do");
             let ports = &world.ports;
             let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone())?;
             let mut sharing = Sharing::open(&world, &journal, Direction::Import)?;
-            let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut Silent).await?;
+            let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut SilentObserver).await?;
             let began = Instant::now();
             let plan = reconcile::plan(&world.cluster, &seen, ports.clock.now(), &world.approval);
             let broken = list_violations(&world.cluster, &seen, &plan, &world.approval);
@@ -89,12 +89,12 @@ pub fn measure_replanning(clusters: u32, machines: u32) -> std::io::Result<Repla
     Ok(took)
 }
 
-fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()
 }
 
 /// A cluster of blank machines, with its ports. Must be called inside the runtime.
-fn blank(machines: u32) -> std::io::Result<(Simulation, World)> {
+fn create_blank_cluster(machines: u32) -> std::io::Result<(Simulation, World)> {
     let shape = fleet::Shape {
         control_planes: 3,
         workers: machines.saturating_sub(3),
@@ -103,7 +103,7 @@ fn blank(machines: u32) -> std::io::Result<(Simulation, World)> {
         minor: 34,
     };
     let cluster = Arc::new(fleet::build_cluster(&shape));
-    let world = make::world(&cluster, 1, BEGINNING);
+    let world = make::create_world(&cluster, 1, BEGINNING);
     let sim = Simulation::new(world, Options { seed: 1, faults: Level::None, pace: None, not_before: None });
     let ports = sim.ports(Arc::new(Memory::new()));
     let approval = Approval::default();
@@ -111,11 +111,11 @@ fn blank(machines: u32) -> std::io::Result<(Simulation, World)> {
     Ok((sim, world))
 }
 
-async fn settle(world: &World) -> std::io::Result<Report> {
+async fn run_apply(world: &World) -> std::io::Result<Report> {
     let settings = nix8s_engine::converge::Settings {
         command: "apply".to_owned(),
         covered: Some(Risk::None),
         patience: PATIENCE,
     };
-    converge(world, &settings, &mut PreApproved(Risk::None), &mut Stop::never(), &mut Silent).await
+    converge(world, &settings, &mut PreApproved(Risk::None), &mut Stop::never(), &mut SilentObserver).await
 }

@@ -18,7 +18,7 @@ use super::Report;
 use super::Settings;
 use super::Trace;
 use super::life;
-use super::life::Script;
+use super::life::LifeParameters;
 use super::tape::Recording;
 use super::tape::Tape;
 
@@ -77,7 +77,7 @@ fn first_words(text: &str) -> String {
 /// # Errors
 /// If a rule was broken, the cluster did not converge, or something panicked.
 pub fn explore_seed(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
-    lived(seed, settings, Script::default())
+    run_catching_panics(seed, settings, LifeParameters::default())
 }
 
 /// Runs a reduced life.
@@ -86,15 +86,15 @@ pub fn explore_seed(seed: u64, settings: Settings) -> Result<Report, Box<Finding
 /// If a rule was broken, the cluster did not converge, or something panicked.
 pub fn replay_shrunk(seed: u64, settings: Settings, kept: &Replay) -> Result<Report, Box<Finding>> {
     let silent = Settings { trace: Trace::Off, ..settings };
-    let (recording, _) = record(seed, silent);
-    let (_, ended) = once_more(seed, settings, recording, kept);
+    let (recording, _) = record_life(seed, silent);
+    let (_, ended) = replay_life(seed, settings, recording, kept);
     ended
 }
 
 /// Reduces a finding, running at most `tries_max` lives. Returns `None` if the seed does not reproduce the finding.
 pub fn shrink_finding(finding: &Finding, settings: Settings, tries_max: u32) -> Option<Shrunk> {
     let settings = Settings { trace: Trace::Off, ..settings };
-    let (recording, ended) = record(finding.seed, settings);
+    let (recording, ended) = record_life(finding.seed, settings);
     let found = ended.err()?;
     let wanted = classify_problem(&finding.problem);
     if classify_problem(&found.problem) != wanted {
@@ -104,8 +104,8 @@ pub fn shrink_finding(finding: &Finding, settings: Settings, tries_max: u32) -> 
     let life = Replay { decisions: recording.decisions.clone(), salt: 0 };
     let best = Shrunk { finding: found, life, before, tried: 0 };
     let mut search = Search { settings, wanted, recording, tries_max, best };
-    search.whole_kinds();
-    search.parts();
+    search.remove_whole_kinds();
+    search.remove_chunks();
     Some(search.best)
 }
 
@@ -118,16 +118,16 @@ struct Search {
 }
 
 impl Search {
-    fn whole_kinds(&mut self) {
+    fn remove_whole_kinds(&mut self) {
         for kind in KINDS {
             let rest = |decision: &&String| !decision.starts_with(kind);
             let rest: Vec<String> = self.best.life.decisions.iter().filter(rest).cloned().collect();
-            self.tries(&rest);
+            self.try_decisions(&rest);
         }
     }
 
     /// Removes smaller and smaller parts, until no single decision can be removed.
-    fn parts(&mut self) {
+    fn remove_chunks(&mut self) {
         let mut size = self.best.life.decisions.len().div_ceil(2).max(1);
         loop {
             let mut at = 0;
@@ -135,7 +135,7 @@ impl Search {
             while at < self.best.life.decisions.len() && self.best.tried < self.tries_max {
                 let all = &self.best.life.decisions;
                 let rest: Vec<String> = all[..at].iter().chain(all.iter().skip(at + size)).cloned().collect();
-                if self.tries(&rest) {
+                if self.try_decisions(&rest) {
                     any = true;
                 } else {
                     at += size;
@@ -150,7 +150,7 @@ impl Search {
 
     /// Whether the problem remains with these decisions, in any of several worlds; if so, they become the
     /// best result.
-    fn tries(&mut self, decisions: &[String]) -> bool {
+    fn try_decisions(&mut self, decisions: &[String]) -> bool {
         if decisions.len() >= self.best.life.decisions.len() {
             return false;
         }
@@ -159,7 +159,7 @@ impl Search {
             let kept = Replay { decisions: decisions.to_vec(), salt };
             self.best.tried += 1;
             let (asked, ended) =
-                once_more(self.best.finding.seed, self.settings, self.recording.clone(), &kept);
+                replay_life(self.best.finding.seed, self.settings, self.recording.clone(), &kept);
             if let Err(finding) = ended
                 && classify_problem(&finding.problem) == self.wanted
             {
@@ -176,32 +176,32 @@ impl Search {
     }
 }
 
-type Ended = Result<Report, Box<Finding>>;
+type LifeResult = Result<Report, Box<Finding>>;
 
-fn record(seed: u64, settings: Settings) -> (Recording, Ended) {
-    taped(seed, settings, Tape::default(), 0)
+fn record_life(seed: u64, settings: Settings) -> (Recording, LifeResult) {
+    run_with_tape(seed, settings, Tape::default(), 0)
 }
 
-fn once_more(seed: u64, settings: Settings, before: Recording, kept: &Replay) -> (Recording, Ended) {
+fn replay_life(seed: u64, settings: Settings, before: Recording, kept: &Replay) -> (Recording, LifeResult) {
     let decisions: BTreeSet<String> = kept.decisions.iter().cloned().collect();
-    taped(seed, settings, Tape::again(before, decisions), kept.salt)
+    run_with_tape(seed, settings, Tape::for_replay(before, decisions), kept.salt)
 }
 
-fn taped(seed: u64, settings: Settings, tape: Tape, salt: u64) -> (Recording, Ended) {
+fn run_with_tape(seed: u64, settings: Settings, tape: Tape, salt: u64) -> (Recording, LifeResult) {
     let tape = Arc::new(tape);
-    let ended = lived(seed, settings, Script { tape: Some(Arc::clone(&tape)), salt });
+    let ended = run_catching_panics(seed, settings, LifeParameters { tape: Some(Arc::clone(&tape)), salt });
     (tape.recording(), ended)
 }
 
-fn lived(seed: u64, settings: Settings, script: Script) -> Ended {
+fn run_catching_panics(seed: u64, settings: Settings, script: LifeParameters) -> LifeResult {
     let life = || super::build_paused_runtime().block_on(life::run_life(seed, settings, script));
     catch_unwind(AssertUnwindSafe(life)).unwrap_or_else(|panic| {
-        let problem = Problem::Panicked(text_of(&*panic));
+        let problem = Problem::Panicked(extract_panic_message(&*panic));
         Err(Box::new(Finding { seed, scope: settings.scope, phase: 0, problem }))
     })
 }
 
-fn text_of(panic: &(dyn Any + Send)) -> String {
+fn extract_panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("without a word").to_owned()
 }
@@ -218,10 +218,10 @@ mod tests {
         for seed in 0..SEEDS {
             let without =
                 super::super::run(seed, Settings::default()).map_err(|f| classify_problem(&f.problem));
-            let (recording, ended) = record(seed, Settings::default());
+            let (recording, ended) = record_life(seed, Settings::default());
             assert_eq!(ended.map_err(|f| classify_problem(&f.problem)), without, "seed {seed}");
             let all = Replay { decisions: recording.decisions.clone(), salt: 0 };
-            let (asked, ended) = once_more(seed, Settings::default(), recording, &all);
+            let (asked, ended) = replay_life(seed, Settings::default(), recording, &all);
             assert_eq!(ended.map_err(|f| classify_problem(&f.problem)), without, "seed {seed} once more");
             assert_eq!(asked.decisions, all.decisions, "seed {seed}");
         }

@@ -36,23 +36,23 @@ pub struct Tape {
 
 impl Tape {
     /// A tape for repeating a life with only these decisions.
-    pub fn again(before: Recording, kept: BTreeSet<String>) -> Self {
+    pub fn for_replay(before: Recording, kept: BTreeSet<String>) -> Self {
         Self { kept: Some(kept), before: Some(before), now: Mutex::default() }
     }
 
-    fn now(&self) -> MutexGuard<'_, Recording> {
+    fn lock_recording(&self) -> MutexGuard<'_, Recording> {
         self.now.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The recording so far.
     pub fn recording(&self) -> Recording {
-        self.now().clone()
+        self.lock_recording().clone()
     }
 
     /// Whether this event happens.
     pub fn happens(&self, decision: &str) -> bool {
         let happens = self.kept.as_ref().is_none_or(|kept| kept.contains(decision));
-        let mut now = self.now();
+        let mut now = self.lock_recording();
         if happens && now.asked.insert(decision.to_owned()) {
             now.decisions.push(decision.to_owned());
         }
@@ -62,7 +62,7 @@ impl Tape {
     /// Whether the next event of this kind happens.
     pub fn next_happens(&self, kind: &'static str) -> bool {
         let number = {
-            let mut now = self.now();
+            let mut now = self.lock_recording();
             let count = now.counts.entry(kind).or_default();
             *count += 1;
             *count
@@ -71,21 +71,21 @@ impl Tape {
     }
 
     /// Starts a part of the life, with the same random numbers as in the original life.
-    pub fn begin(&self, part: &str, random: &mut Random) {
+    pub fn begin_part(&self, part: &str, random: &mut Random) {
         if let Some(stream) = self.before.as_ref().and_then(|before| before.streams.get(part)) {
             *random = stream.clone();
         }
-        self.now().streams.insert(part.to_owned(), random.clone());
+        self.lock_recording().streams.insert(part.to_owned(), random.clone());
     }
 
     /// Draws and records a number, or in a replay returns the recorded number. Returns `None` if the original life did not draw
     /// this number.
-    pub fn drawn(&self, what: String, draw: impl FnOnce() -> u64) -> Option<u64> {
+    pub fn draw_or_replay(&self, what: String, draw: impl FnOnce() -> u64) -> Option<u64> {
         if let Some(before) = &self.before {
             return before.draws.get(&what).copied();
         }
         let drawn = draw();
-        self.now().draws.insert(what, drawn);
+        self.lock_recording().draws.insert(what, drawn);
         Some(drawn)
     }
 }
@@ -99,17 +99,17 @@ mod tests {
         let first = Tape::default();
         let mut random = Random::new(1, "life");
         assert!(first.happens("a") && first.happens("b"));
-        first.begin("part", &mut random);
-        let bits = random.bits();
-        assert_eq!(first.drawn("death".to_owned(), || 7), Some(7));
+        first.begin_part("part", &mut random);
+        let bits = random.next_bits();
+        assert_eq!(first.draw_or_replay("death".to_owned(), || 7), Some(7));
 
-        let again = Tape::again(first.recording(), BTreeSet::from(["b".to_owned()]));
+        let again = Tape::for_replay(first.recording(), BTreeSet::from(["b".to_owned()]));
         assert!(!again.happens("a") && again.happens("b"));
         let mut other = Random::new(2, "life");
-        again.begin("part", &mut other);
-        assert_eq!(other.bits(), bits);
-        assert_eq!(again.drawn("death".to_owned(), || 9), Some(7));
-        assert_eq!(again.drawn("unheard of".to_owned(), || 9), None);
+        again.begin_part("part", &mut other);
+        assert_eq!(other.next_bits(), bits);
+        assert_eq!(again.draw_or_replay("death".to_owned(), || 9), Some(7));
+        assert_eq!(again.draw_or_replay("unheard of".to_owned(), || 9), None);
         assert_eq!(again.recording().decisions, ["b"]);
     }
 }

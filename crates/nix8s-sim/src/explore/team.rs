@@ -48,7 +48,7 @@ pub(super) fn change_computer(life: &mut Life) {
         }
         _ => return,
     };
-    life.say(|| format!("a person {change}"));
+    life.print_trace(|| format!("a person {change}"));
 }
 
 /// Exchanges the shared record with the machines, as `node delete` and the other requests do before and after they record their

@@ -69,7 +69,7 @@ impl Faults {
     }
 
     /// The fault of the next call in a stream, such as the probes of one machine.
-    pub fn of_call(&mut self, stream: &str) -> Option<CallFault> {
+    pub fn draw_call_fault(&mut self, stream: &str) -> Option<CallFault> {
         let permille = match self.level {
             Level::None => return None,
             Level::Some => 8,
@@ -94,13 +94,13 @@ impl Faults {
     }
 
     /// The number of calls in a stream so far.
-    pub(crate) fn calls(&self, stream: &str) -> u64 {
+    pub(crate) fn count_calls(&self, stream: &str) -> u64 {
         self.streams.get(stream).copied().unwrap_or(0)
     }
 
     /// The fault of the next write to the state directory, which may fail before or after it takes effect.
-    pub fn of_state(&mut self) -> Option<CallFault> {
-        let fault = self.of_call("state")?;
+    pub fn draw_state_fault(&mut self) -> Option<CallFault> {
+        let fault = self.draw_call_fault("state")?;
         let rare = Random::new(self.seed ^ self.streams["state"], "state is seldom at fault").chance(50);
         match (rare, fault) {
             (true, CallFault::Fails | CallFault::LostBefore) => Some(CallFault::Fails),

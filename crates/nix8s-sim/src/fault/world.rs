@@ -21,16 +21,16 @@ impl World {
         };
         self.dues.retain(|_, due| *due != Due::Fault);
         for _ in 0..chains {
-            let wait = self.fault_interval();
-            self.later(wait, Due::Fault);
+            let wait = self.draw_fault_interval();
+            self.schedule_event(wait, Due::Fault);
         }
     }
 
-    fn fault_interval(&mut self) -> Ms {
-        self.seconds("fault interval", 60, 1800)
+    fn draw_fault_interval(&mut self) -> Ms {
+        self.random_duration("fault interval", 60, 1800)
     }
 
-    pub(crate) fn world_fault(&mut self) {
+    pub(crate) fn inject_scheduled_fault(&mut self) {
         if self.now >= self.common.faults_until {
             return;
         }
@@ -38,22 +38,22 @@ impl World {
         let names: Vec<&MachineName> = self.hosts.iter().filter(|(_, m)| m.power).map(|(n, _)| n).collect();
         let happens = self.tape.as_ref().is_none_or(|tape| tape.next_happens("world fault"));
         if let Some(name) = random.pick(&names).map(|n| (*n).clone()).filter(|_| happens) {
-            self.strike(&name, &mut random);
+            self.inject_random_fault(&name, &mut random);
         }
-        let wait = self.fault_interval();
+        let wait = self.draw_fault_interval();
         if self.now + wait < self.common.faults_until {
-            self.later(wait, Due::Fault);
+            self.schedule_event(wait, Due::Fault);
         }
     }
 
-    fn strike(&mut self, name: &MachineName, random: &mut Random) {
+    fn inject_random_fault(&mut self, name: &MachineName, random: &mut Random) {
         let now = self.now;
         let lasts = random.between(20, 600) as Ms * SECOND;
         match random.between(0, 9) {
             0..=1 => self.reboot(name),
-            2..=3 => self.cut(name, lasts, lasts),
-            4 => self.cut(name, lasts, 0),
-            5 => self.cut(name, 0, lasts),
+            2..=3 => self.disconnect(name, lasts, lasts),
+            4 => self.disconnect(name, lasts, 0),
+            5 => self.disconnect(name, 0, lasts),
             6 => {
                 if let Some(host) = self.host_mut(name) {
                     host.full = now + lasts;
@@ -80,7 +80,7 @@ impl World {
 
     /// Disconnects a machine from the computer that runs nix8s, and from the other machines, each for a
     /// while.
-    pub fn cut(&mut self, name: &MachineName, operator: Ms, peers: Ms) {
+    pub fn disconnect(&mut self, name: &MachineName, operator: Ms, peers: Ms) {
         let now = self.now;
         let Some(host) = self.host_mut(name) else { return };
         host.operator_cut = host.operator_cut.max(now.saturating_add(operator));
@@ -88,7 +88,7 @@ impl World {
         let until = host.peers_cut;
         self.refresh(name);
         if peers > 0 {
-            self.later(until - now, Due::Mend(name.clone()));
+            self.schedule_event(until - now, Due::Mend(name.clone()));
         }
     }
 }

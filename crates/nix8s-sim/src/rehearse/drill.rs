@@ -11,7 +11,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::CopyState;
-use nix8s_core::observed::MachineSeen;
+use nix8s_core::observed::ObservedMachine;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
@@ -22,7 +22,7 @@ use nix8s_engine::procedure::Request;
 use nix8s_engine::procedure::Restart;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::Leaving;
+use nix8s_engine::state::marker::RemovalMode;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::stop::Stop;
 
@@ -33,7 +33,7 @@ use crate::fault::Level;
 use crate::make;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::node::GRACE;
+use crate::world::node::NODE_GRACE_PERIOD;
 
 /// A disaster, and the data with which the user can recover from it.
 pub struct Disaster {
@@ -81,7 +81,7 @@ pub enum Task {
 
 /// The replicated volumes whose up-to-date copies are all on the lost machines, according to an observation.
 pub fn find_lost_volumes(
-    machines: &BTreeMap<MachineName, MachineSeen>,
+    machines: &BTreeMap<MachineName, ObservedMachine>,
     lost: &BTreeSet<MachineName>,
 ) -> BTreeSet<String> {
     let survives = |(node, state): (&String, &CopyState)| {
@@ -106,12 +106,12 @@ pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
     }
     lost.iter().for_each(|name| alter::power_off(&mut world, name));
     world.check.lost.extend(lost.iter().cloned());
-    world.advance(world.now + 2 * GRACE);
+    world.advance(world.now + 2 * NODE_GRACE_PERIOD);
 
     let (cluster, (voters, working)) = (Arc::clone(&world.fleet), world.voters());
     let has_endpoint =
         cluster.ha.vip.is_some() || cluster.ha.endpoint.is_some() || !lost.contains(&cluster.ha.first_server);
-    let api_survives = world.api_up() && has_endpoint;
+    let api_survives = world.is_api_up() && has_endpoint;
     let mut drill = Drill {
         voters,
         surviving_voters: working.len(),
@@ -144,7 +144,7 @@ pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
                 break;
             }
         }
-        drill.took_s = (user.sim.with(|world| world.now) - began) / SECOND;
+        drill.took_s = (user.sim.with_world(|world| world.now) - began) / SECOND;
     });
     drill
 }
@@ -178,13 +178,13 @@ impl User<'_> {
         match task {
             Task::Replace(name) => {
                 let machine = &self.cluster.machines[name];
-                self.sim.with(|world| {
-                    alter::replace_blank(world, machine);
-                    if machine.provisioner.takes_over() {
+                self.sim.with_world(|world| {
+                    alter::replace_with_blank_machine(world, machine);
+                    if machine.provisioner.adopts_machines() {
                         alter::install_by_hand(world, name);
                     }
                 });
-                marker::mark_for_removal(&*self.store, name, Leaving::Replaced)
+                marker::mark_for_removal(&*self.store, name, RemovalMode::Replaced)
                     .map_err(|error| error.to_string())
             }
             Task::Recover(lost) => {
@@ -206,9 +206,9 @@ impl User<'_> {
                 Ending::NeedsApproval { waits }
                 | Ending::WaitsOutside { waits }
                 | Ending::TimedOut { waits } => {
-                    let needs_user = waits
-                        .iter()
-                        .find(|wait| matches!(wait.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval));
+                    let needs_user = waits.iter().find(|wait| {
+                        matches!(wait.cause.resolved_by(), ResolvedBy::Outside | ResolvedBy::Approval)
+                    });
                     Err(needs_user
                         .or(waits.first())
                         .map_or("apply has timed out", |wait| &wait.text)
@@ -224,7 +224,7 @@ impl User<'_> {
         cluster: Arc<Cluster>,
         approval: Approval,
     ) -> Result<nix8s_engine::world::World, String> {
-        self.sim.new_run(&approval);
+        self.sim.start_run(&approval);
         let ports = self.sim.ports(Arc::clone(&self.store) as _);
         nix8s_engine::world::World::new(cluster, ports, "simulated".to_owned(), approval)
             .map_err(|error| error.to_string())
@@ -261,7 +261,7 @@ impl User<'_> {
 #[cfg(test)]
 mod tests {
     use nix8s_core::model::Distribution;
-    use nix8s_core::observed::Reach;
+    use nix8s_core::observed::SshReachability;
     use nix8s_core::observed::Volume;
     use nix8s_core::tool::on_node;
 
@@ -275,7 +275,7 @@ mod tests {
             Shape { control_planes: 1, workers: 3, others: 0, distribution: Distribution::K3s, minor: 34 };
         let cluster = Arc::new(fleet::build_cluster(&shape));
         let options = Options { seed: 1, faults: Level::None, pace: None, not_before: None };
-        let ports = Simulation::new(make::world(&cluster, 1, crate::BEGINNING), options)
+        let ports = Simulation::new(make::create_world(&cluster, 1, crate::BEGINNING), options)
             .ports(Arc::new(Memory::new()));
         let lost: [MachineName; 2] = ["sim-w1", "sim-w2"].map(|name| name.parse().unwrap());
         let answer = ports.exec.run(&on_node::probe(&cluster.machines[&lost[0]])).await.unwrap();
@@ -290,7 +290,9 @@ mod tests {
             others: [(other.to_owned(), state)].into(),
         })
         .into();
-        let seen = [(lost[0].clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) })].into();
+        let seen =
+            [(lost[0].clone(), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) })]
+                .into();
         assert_eq!(Vec::from_iter(find_lost_volumes(&seen, &lost.into())), ["both-lost", "syncing"]);
     }
 }

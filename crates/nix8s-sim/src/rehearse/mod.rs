@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_engine::progress::Observer;
-use nix8s_engine::progress::Silent;
+use nix8s_engine::progress::SilentObserver;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::stop::Level as StopLevel;
 use nix8s_engine::stop::Stop;
@@ -80,7 +80,7 @@ pub fn rehearse(
                     if at >= settings.runs || stop.level() != StopLevel::Go {
                         return;
                     }
-                    let run = rehearse_once(start, settings, at, stop, &mut Silent);
+                    let run = rehearse_once(start, settings, at, stop, &mut SilentObserver);
                     let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                     (ended.1)(&run);
                     ended.0.push((at, run));

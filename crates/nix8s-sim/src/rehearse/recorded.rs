@@ -18,11 +18,11 @@ use nix8s_core::model::StorePath;
 use nix8s_core::observed::CORDON_ANNOTATION;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Foundation;
-use nix8s_core::observed::Mark;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::IdentityMark;
+use nix8s_core::observed::SshReachability;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::export;
-use nix8s_engine::state::export::Recorded;
+use nix8s_engine::state::export::MachineRecord;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::state::overview;
 use nix8s_engine::state::overview::Overview;
@@ -34,11 +34,11 @@ use crate::world::Ms;
 use crate::world::World;
 use crate::world::authority::Authority;
 use crate::world::etcd::Etcd;
-use crate::world::host::Belongs;
 use crate::world::host::Content;
 use crate::world::host::Health;
 use crate::world::host::Host;
 use crate::world::host::Installed;
+use crate::world::host::JoinState;
 use crate::world::host::Running;
 use crate::world::host::SecretFiles;
 use crate::world::node::Node;
@@ -46,7 +46,7 @@ use crate::world::system::BuiltSystem;
 use crate::world::system::evaluate_system;
 
 /// A starting state that was derived from the records of real machines.
-pub struct Like {
+pub struct RecordedWorld {
     /// Machines as they were last recorded.
     pub world: World,
     /// The history of these machines.
@@ -66,16 +66,16 @@ pub fn build_world_from_records(
     cluster: &Arc<Cluster>,
     store: &dyn Store,
     seed: u64,
-) -> io::Result<Option<Like>> {
+) -> io::Result<Option<RecordedWorld>> {
     let history = snapshot::read_history(store)?.history;
     if history == History::default() {
         return Ok(None);
     }
     let overview = overview::read(store)?;
-    let events = store.events()?;
+    let events = store.read_events()?;
     let last = overview.as_ref().map(|overview| overview.at).max(events.last().map(|event| event.at));
     let now = last.map_or(BEGINNING, |at| at.as_millisecond());
-    let mut maker = Maker {
+    let mut maker = WorldBuilder {
         cluster,
         overview,
         world: World::new(Arc::clone(cluster), seed, now),
@@ -83,15 +83,15 @@ pub fn build_world_from_records(
         unknown: BTreeMap::new(),
         etcd: None,
     };
-    maker.world.common_mut().workloads = make::workloads(cluster);
+    maker.world.common_mut().workloads = make::create_workloads(cluster);
     let remembered = history.machines.keys().filter(|name| !cluster.machines.contains_key(*name));
     let names: BTreeSet<MachineName> = cluster.machines.keys().chain(remembered).cloned().collect();
-    maker.etcd = maker.etcd(&names);
+    maker.etcd = maker.create_etcd(&names);
     for name in &names {
-        maker.machine(name, &export::read_machine_record(store, name)?);
+        maker.add_machine(name, &export::read_machine_record(store, name)?);
     }
-    maker.cluster_state(store)?;
-    let Maker { world, mut history, unknown, .. } = maker;
+    maker.add_cluster_state(store)?;
+    let WorldBuilder { world, mut history, unknown, .. } = maker;
     // Machines that an earlier run affected do not count for this one.
     history.affected.clear();
     history.installed.clear();
@@ -107,13 +107,13 @@ pub fn build_world_from_records(
             }
         }
     }
-    Ok(Some(Like { world, store: kept, assumed: sentences(unknown) }))
+    Ok(Some(RecordedWorld { world, store: kept, assumed: describe_assumptions(unknown) }))
 }
 
 /// Facts that were not recorded, and the machines that they concern: `None` is the cluster.
-type Unknown = BTreeMap<&'static str, BTreeSet<Option<MachineName>>>;
+type Assumptions = BTreeMap<&'static str, BTreeSet<Option<MachineName>>>;
 
-fn sentences(unknown: Unknown) -> Vec<String> {
+fn describe_assumptions(unknown: Assumptions) -> Vec<String> {
     let sentence = |(what, whom): (&'static str, BTreeSet<Option<MachineName>>)| {
         let names: Vec<String> = whom.iter().flatten().map(ToString::to_string).collect();
         match names.as_slice() {
@@ -126,22 +126,22 @@ fn sentences(unknown: Unknown) -> Vec<String> {
     unknown.into_iter().map(sentence).collect()
 }
 
-struct Maker<'a> {
+struct WorldBuilder<'a> {
     cluster: &'a Arc<Cluster>,
     overview: Option<Overview>,
     world: World,
     history: History,
-    unknown: Unknown,
+    unknown: Assumptions,
     etcd: Option<u64>,
 }
 
-impl Maker<'_> {
+impl WorldBuilder<'_> {
     fn assume(&mut self, name: Option<&MachineName>, what: &'static str) {
         self.unknown.entry(what).or_default().insert(name.cloned());
     }
 
     /// Creates etcd with every machine that was a control plane according to the records, and returns its id.
-    fn etcd(&mut self, names: &BTreeSet<MachineName>) -> Option<u64> {
+    fn create_etcd(&mut self, names: &BTreeSet<MachineName>) -> Option<u64> {
         self.history.initialized?;
         let is_voter = |name: &&MachineName| {
             let joined = self.history.machines.get(*name).and_then(|history| history.joined.as_ref());
@@ -149,8 +149,8 @@ impl Maker<'_> {
         };
         let voters: Vec<MachineName> = names.iter().filter(is_voter).cloned().collect();
         let first = self.history.first_server.clone().or_else(|| voters.first().cloned())?;
-        let id = self.world.fresh();
-        let members = voters.iter().map(|name| (name.clone(), format!("{:x}", self.world.fresh())));
+        let id = self.world.next_id();
+        let members = voters.iter().map(|name| (name.clone(), format!("{:x}", self.world.next_id())));
         let members: BTreeMap<MachineName, String> = members.collect();
         if members.is_empty() {
             return None;
@@ -173,54 +173,66 @@ impl Maker<'_> {
         Some(id)
     }
 
-    fn machine(&mut self, name: &MachineName, recorded: &Recorded) {
+    fn add_machine(&mut self, name: &MachineName, recorded: &MachineRecord) {
         let wanted = self.cluster.machines.get(name).cloned();
         let Some(machine) = wanted.as_deref().or(recorded.machine.as_ref()) else { return };
-        let mut host = make::host_for(self.world.seed, machine);
+        let mut host = make::create_host(self.world.seed, machine);
         host.up_at = 0;
         let history = self.history.machines.get(name).cloned().unwrap_or_default();
         if history.provisioned.is_none() && history.joined.is_none() {
             self.assume(Some(name), "never installed, so its disks are blank and it answers as an installer");
             return self.world.add_host(host);
         }
-        let Some(kind) = self.runs(name, machine, recorded) else {
+        let Some(kind) = self.guess_running_system(name, machine, recorded) else {
             self.assume(Some(name), "its running system is unknown, so the machine is left out");
             return;
         };
-        self.installed(&mut host, &history, &kind);
+        self.mark_installed(&mut host, &history, &kind);
         let state = recorded.state.as_ref();
         match state.map(|state| &state.reach) {
-            Some(Reach::Answered) => {}
-            Some(Reach::Unknown) | None => {
+            Some(SshReachability::Answered) => {}
+            Some(SshReachability::Unknown) | None => {
                 self.assume(Some(name), "its reachability was never recorded, so it is assumed to answer");
             }
-            Some(Reach::Refused | Reach::Locked | Reach::TimedOut) => host.power = false,
-            Some(Reach::Denied { .. }) => {
-                self.assume(Some(name), "it refused logins at the last check, and is assumed to accept them now");
+            Some(SshReachability::Refused | SshReachability::Locked | SshReachability::TimedOut) => {
+                host.power = false
             }
-            Some(Reach::WrongKey { .. } | Reach::UnknownKey { .. }) => host.key_known = false,
+            Some(SshReachability::Denied { .. }) => {
+                self.assume(
+                    Some(name),
+                    "it refused logins at the last check, and is assumed to accept them now",
+                );
+            }
+            Some(SshReachability::WrongKey { .. } | SshReachability::UnknownKey { .. }) => {
+                host.key_known = false
+            }
         }
         if let Some(id) = self.etcd.filter(|_| history.joined.is_some()) {
-            self.joined(&mut host, &history, &kind, recorded, id);
+            self.mark_joined(&mut host, &history, &kind, recorded, id);
         }
-        let digest = membership::render(self.cluster, None).digest;
+        let digest = membership::render_membership(self.cluster, None).digest;
         host.membership = Some(digest);
-        host.health = Health { well: host.is_well(self.world.now), since: self.world.now - SETTLED };
+        host.health = Health { well: host.is_healthy(self.world.now), since: self.world.now - SETTLED };
         if history.delete {
             self.world.check.leaving.insert(name.clone());
         }
         if history.lost {
             self.world.check.lost.insert(name.clone());
         }
-        self.remember(name, recorded, &kind);
-        self.world.know_system(kind);
+        self.translate_history(name, recorded, &kind);
+        self.world.record_system(kind);
         self.world.add_host(host);
     }
 
     /// Guesses the running system of a machine. That is the wanted system if the machine ran it and nothing has changed since.
     /// Otherwise it is a system that differs in the changed parts of the configuration.
-    fn runs(&mut self, name: &MachineName, machine: &Machine, recorded: &Recorded) -> Option<BuiltSystem> {
-        let foundation = &Foundation::of(self.cluster);
+    fn guess_running_system(
+        &mut self,
+        name: &MachineName,
+        machine: &Machine,
+        recorded: &MachineRecord,
+    ) -> Option<BuiltSystem> {
+        let foundation = &Foundation::from_cluster(self.cluster);
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
         let mut was = recorded.machine.clone().unwrap_or_else(|| machine.clone());
         let as_wanted = is.as_ref().is_some_and(|is| is.system.is_some() && is.system == is.wanted);
@@ -239,7 +251,7 @@ impl Maker<'_> {
             .or_else(|| evaluate_system(foundation, &was, &self.cluster.nixpkgs, &self.cluster.version))
     }
 
-    fn installed(&mut self, host: &mut Host, history: &MachineHistory, kind: &BuiltSystem) {
+    fn mark_installed(&mut self, host: &mut Host, history: &MachineHistory, kind: &BuiltSystem) {
         let installation = history.provisioned.as_ref().map_or("recorded", |p| p.installation.as_str());
         if let Some(uuid) = history.provisioned.as_ref().and_then(|provisioned| provisioned.uuid.as_ref()) {
             host.uuid.clone_from(uuid);
@@ -258,7 +270,7 @@ impl Maker<'_> {
             shared_record: None,
             secrets: BTreeMap::new(),
             archive: None,
-            mark: Some(Mark {
+            mark: Some(IdentityMark {
                 cluster: self.cluster.name.to_string(),
                 machine: host.name.to_string(),
                 installation: installation.to_owned(),
@@ -270,12 +282,12 @@ impl Maker<'_> {
     }
 
     /// Sets a machine's cluster membership, and creates its Node.
-    fn joined(
+    fn mark_joined(
         &mut self,
         host: &mut Host,
         history: &MachineHistory,
         kind: &BuiltSystem,
-        recorded: &Recorded,
+        recorded: &MachineRecord,
         id: u64,
     ) {
         let Some(joined) = &history.joined else { return };
@@ -284,7 +296,7 @@ impl Maker<'_> {
         let is_ready = node.is_none_or(|node| node.ready) && host.power;
         let version = kind.system.version.clone().unwrap_or_else(|| self.cluster.version.clone());
         let kube = &mut host.kube;
-        kube.state = Some(Belongs::Joined(id));
+        kube.state = Some(JoinState::Joined(id));
         kube.datastore = control_plane.then_some(id);
         kube.active = is_ready;
         kube.version = Some(version.clone());
@@ -320,7 +332,7 @@ impl Maker<'_> {
     }
 
     /// Replaces the real store paths in a machine's history with the paths of the simulated systems.
-    fn remember(&mut self, name: &MachineName, recorded: &Recorded, kind: &BuiltSystem) {
+    fn translate_history(&mut self, name: &MachineName, recorded: &MachineRecord, kind: &BuiltSystem) {
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
         let unchanged = recorded.machine.as_ref().zip(self.cluster.machines.get(name));
         let unchanged = unchanged.is_some_and(|(was, wanted)| was.parts == wanted.parts);
@@ -346,14 +358,17 @@ impl Maker<'_> {
     }
 
     /// Adds the state of the cluster that belongs to no machine: secrets, and the platform's version.
-    fn cluster_state(&mut self, store: &dyn Store) -> io::Result<()> {
+    fn add_cluster_state(&mut self, store: &dyn Store) -> io::Result<()> {
         if self.history.initialized.is_some()
             || self.history.machines.values().any(|p| p.provisioned.is_some())
         {
             self.world.add_secrets(nix8s_core::secret::list_wanted(self.cluster));
             self.assume(None, "every secret exists");
             self.assume(None, "membership data on the machines is up to date");
-            self.assume(None, "workloads are not recorded, so a few pods with disruption budgets are assumed");
+            self.assume(
+                None,
+                "workloads are not recorded, so a few pods with disruption budgets are assumed",
+            );
         }
         if let Some(platform) = &self.cluster.platform {
             let path = nix8s_engine::state::layout::platform_path(&platform.name, "version");

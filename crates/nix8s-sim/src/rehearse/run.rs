@@ -38,7 +38,7 @@ use crate::world::SECOND;
 pub const APPLIES_MAX: u32 = 10;
 
 /// How long the user takes to start `apply` again.
-pub const AGAIN: Ms = 300 * SECOND;
+pub const REAPPLY_DELAY: Ms = 300 * SECOND;
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq)]
@@ -122,7 +122,7 @@ pub struct Failed {
 
 impl Run {
     /// The result of a run that has not started.
-    pub fn of(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Self {
             seed,
             end: End::Interrupted,
@@ -153,7 +153,7 @@ pub(super) async fn run(
 ) -> Run {
     let mut world = match &start.world {
         Some(world) => world.clone(),
-        None => make::world(&start.cluster, seed, BEGINNING),
+        None => make::create_world(&start.cluster, seed, BEGINNING),
     };
     // From here on, the random values of the copy depend on the seed of the run.
     world.seed = seed;
@@ -169,23 +169,23 @@ pub(super) async fn run(
         open: Vec::new(),
         running: BTreeMap::new(),
         since: began,
-        run: Run::of(seed),
+        run: Run::new(seed),
     };
     loop {
         listener.run.applies += 1;
         let ended = apply(start, &sim, Arc::clone(&store), stop, &mut listener).await;
-        listener.close();
-        listener.run.end = end(&sim, ended, &mut listener.run);
+        listener.count_time_until_now();
+        listener.run.end = classify_end(&sim, ended, &mut listener.run);
         if is_final(&listener.run.end) || listener.run.applies >= APPLIES_MAX || stop.level() != StopLevel::Go
         {
             break;
         }
-        sim.shared().pass(AGAIN).await;
+        sim.shared().sleep_ms(REAPPLY_DELAY).await;
     }
     let mut run = listener.run;
-    let (now, watch) = sim.with(|w| (w.now, w.watch.take()));
+    let (now, watch) = sim.with_world(|w| (w.now, w.watch.take()));
     run.took = now - began;
-    run.watch = watch.map(|watch| watch.closed(now)).unwrap_or_default();
+    run.watch = watch.map(|watch| watch.close_at(now)).unwrap_or_default();
     run
 }
 
@@ -196,7 +196,7 @@ async fn apply(
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> std::io::Result<Report> {
-    sim.new_run(&start.approval);
+    sim.start_run(&start.approval);
     let ports = sim.ports(store);
     let cluster = Arc::clone(&start.cluster);
     let world = nix8s_engine::world::World::new(cluster, ports, ".".to_owned(), start.approval.clone())?;
@@ -205,7 +205,7 @@ async fn apply(
     converge(&world, &settings, &mut PreApproved(Risk::Erases), stop, hear).await
 }
 
-fn end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
+fn classify_end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
     if let Some(violation) = sim.violations().into_iter().next() {
         return End::Bug(Bug { noticed: Noticed::World, text: violation.to_string().trim_end().to_owned() });
     }
@@ -261,18 +261,18 @@ struct RunObserver<'a> {
 
 impl RunObserver<'_> {
     /// Counts the time of a step that has ended or was dropped.
-    fn ended(&mut self, id: &StepId) {
+    fn finish_step(&mut self, id: &StepId) {
         let Some((step, since)) = self.running.remove(id) else { return };
         let key = (step.effect.kind(), step.effect.machine().cloned());
-        *self.run.busy.entry(key).or_default() += self.clock.ms() - since;
+        *self.run.busy.entry(key).or_default() += self.clock.now_ms() - since;
     }
 
     /// Counts the time of running steps and of waits until now.
-    fn close(&mut self) {
+    fn count_time_until_now(&mut self) {
         while let Some(id) = self.running.keys().next().cloned() {
-            self.ended(&id);
+            self.finish_step(&id);
         }
-        let now = self.clock.ms();
+        let now = self.clock.now_ms();
         let lasted = now - self.since;
         self.since = now;
         // A machine may have two waits of the same kind; their time counts only once.
@@ -287,20 +287,20 @@ impl RunObserver<'_> {
 }
 
 impl Observer for RunObserver<'_> {
-    fn hear(&mut self, progress: &Progress) {
-        self.story.hear(progress);
+    fn on_progress(&mut self, progress: &Progress) {
+        self.story.on_progress(progress);
         match progress {
             Progress::CycleBegan { plan, .. } => {
-                self.close();
-                let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
+                self.count_time_until_now();
+                let open = plan.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
                 self.open = open.cloned().collect();
             }
             Progress::StepStarted { step, .. } => {
-                self.running.insert(step.id.clone(), (Arc::clone(step), self.clock.ms()));
+                self.running.insert(step.id.clone(), (Arc::clone(step), self.clock.now_ms()));
             }
-            Progress::StepDone { step, .. } => self.ended(&step.id),
+            Progress::StepDone { step, .. } => self.finish_step(&step.id),
             Progress::StepFailed { step, failure, .. } => {
-                self.ended(&step.id);
+                self.finish_step(&step.id);
                 let key = (step.effect.kind(), step.effect.machine().cloned());
                 let failed =
                     self.run.failed.entry(key).or_insert_with(|| Failed { times: 0, message: String::new() });

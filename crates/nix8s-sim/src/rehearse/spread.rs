@@ -42,12 +42,12 @@ pub fn summarise_durations(mut took: Vec<Ms>) -> Option<Durations> {
         median_ms: percentile(&took, 50),
         p90_ms: percentile(&took, 90),
         max_ms,
-        histogram: histogram(&took, min_ms, max_ms),
+        histogram: build_histogram(&took, min_ms, max_ms),
     })
 }
 
 /// A histogram with round bar widths.
-fn histogram(took: &[Ms], min: Ms, max: Ms) -> Vec<Bucket> {
+fn build_histogram(took: &[Ms], min: Ms, max: Ms) -> Vec<Bucket> {
     const BARS_MAX: Ms = 10;
     const MINUTE: Ms = 60_000;
     const WIDTHS: [Ms; 12] = [1, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 43_200];
@@ -76,9 +76,9 @@ mod tests {
     #[test]
     fn a_histogram_holds_every_run_in_few_bars() {
         let took = vec![600_000, 610_000, 1_200_000, 4_000_000];
-        let bars = histogram(&took, 600_000, 4_000_000);
+        let bars = build_histogram(&took, 600_000, 4_000_000);
         assert_eq!(bars.iter().map(|bar| bar.runs).sum::<usize>(), 4);
         assert!(bars.len() <= 10 && bars[0].runs == 2, "{bars:?}");
-        assert_eq!(histogram(&[0], 0, 0).len(), 1);
+        assert_eq!(build_histogram(&[0], 0, 0).len(), 1);
     }
 }

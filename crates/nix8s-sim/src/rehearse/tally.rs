@@ -226,7 +226,7 @@ pub fn summarise_runs(start: &Start, settings: Settings, runs: &[Run]) -> Rehear
         }
     }
     let converged: Vec<Ms> = runs.iter().filter(|run| run.is_converged()).map(|run| run.took).collect();
-    let waits = waits(runs);
+    let waits = summarise_waits(runs);
     Rehearsal {
         cluster: start.cluster.name.clone(),
         from: match (&start.assumed, &start.world) {
@@ -254,17 +254,17 @@ pub fn summarise_runs(start: &Start, settings: Settings, runs: &[Run]) -> Rehear
             ending: ending_name(&run.end),
             took_ms: run.took,
             applies: run.applies,
-            steps: steps(run),
-            waits: self::waits(std::slice::from_ref(run)),
-            failures: failures(std::slice::from_ref(run)),
+            steps: summarise_steps(run),
+            waits: self::summarise_waits(std::slice::from_ref(run)),
+            failures: summarise_failures(std::slice::from_ref(run)),
         }),
-        rules: rules(runs, &waits),
+        rules: summarise_rules(runs, &waits),
         waits,
-        failures: failures(runs),
-        interrupted: interrupted(start, runs),
+        failures: summarise_failures(runs),
+        interrupted: summarise_interruptions(start, runs),
         rolled_back,
-        not_converged: runs.iter().filter_map(not_converged).collect(),
-        bugs: runs.iter().filter_map(bug).collect(),
+        not_converged: runs.iter().filter_map(to_not_converged).collect(),
+        bugs: runs.iter().filter_map(to_bug_row).collect(),
     }
 }
 
@@ -333,7 +333,7 @@ pub fn find_blocking_rule(cause: Cause) -> Option<Rule> {
     }
 }
 
-fn waits(runs: &[Run]) -> Vec<WaitRow> {
+fn summarise_waits(runs: &[Run]) -> Vec<WaitRow> {
     let mut rows: BTreeMap<(Cause, Option<MachineName>), WaitRow> = BTreeMap::new();
     for run in runs {
         for ((cause, machine), waited) in &run.waited {
@@ -358,7 +358,7 @@ fn waits(runs: &[Run]) -> Vec<WaitRow> {
     rows
 }
 
-fn steps(run: &Run) -> Vec<StepRow> {
+fn summarise_steps(run: &Run) -> Vec<StepRow> {
     let rows = run.busy.iter().map(|((step, machine), ms)| StepRow {
         step: *step,
         machine: machine.clone(),
@@ -369,7 +369,7 @@ fn steps(run: &Run) -> Vec<StepRow> {
     rows
 }
 
-fn failures(runs: &[Run]) -> Vec<FailureRow> {
+fn summarise_failures(runs: &[Run]) -> Vec<FailureRow> {
     let mut rows: BTreeMap<EffectKind, FailureRow> = BTreeMap::new();
     for run in runs {
         let mut counted = BTreeSet::new();
@@ -391,7 +391,7 @@ fn failures(runs: &[Run]) -> Vec<FailureRow> {
     rows
 }
 
-fn rules(runs: &[Run], waits: &[WaitRow]) -> Vec<RuleRow> {
+fn summarise_rules(runs: &[Run], waits: &[WaitRow]) -> Vec<RuleRow> {
     let mut rows: BTreeMap<Rule, RuleRow> = BTreeMap::new();
     for wait in waits {
         let Some(rule) = find_blocking_rule(wait.cause) else { continue };
@@ -412,13 +412,13 @@ fn rules(runs: &[Run], waits: &[WaitRow]) -> Vec<RuleRow> {
     rows.into_values().collect()
 }
 
-fn interrupted(start: &Start, runs: &[Run]) -> Interrupted {
+fn summarise_interruptions(start: &Start, runs: &[Run]) -> Interrupted {
     let mut workloads: BTreeMap<String, Away> = BTreeMap::new();
     let mut api = Away::default();
     for run in runs {
-        add(&mut api, run.watch.api, run.seed);
+        add_outages(&mut api, run.watch.api, run.seed);
         for (name, outages) in &run.watch.workloads {
-            add(workloads.entry(name.clone()).or_default(), *outages, run.seed);
+            add_outages(workloads.entry(name.clone()).or_default(), *outages, run.seed);
         }
     }
     Interrupted {
@@ -430,7 +430,7 @@ fn interrupted(start: &Start, runs: &[Run]) -> Interrupted {
     }
 }
 
-fn add(away: &mut Away, outages: Outages, seed: u64) {
+fn add_outages(away: &mut Away, outages: Outages, seed: u64) {
     away.runs += usize::from(outages.count > 0);
     if outages.longest > away.longest_ms {
         away.longest_ms = outages.longest;
@@ -438,7 +438,7 @@ fn add(away: &mut Away, outages: Outages, seed: u64) {
     }
 }
 
-fn not_converged(run: &Run) -> Option<NotConverged> {
+fn to_not_converged(run: &Run) -> Option<NotConverged> {
     let (left, note) = match &run.end {
         End::Converged | End::Bug(_) => return None,
         End::NeedsApproval(waits) | End::Waits(waits) | End::TimedOut(waits) => (waits.clone(), None),
@@ -448,7 +448,7 @@ fn not_converged(run: &Run) -> Option<NotConverged> {
     Some(NotConverged { seed: run.seed, ending: ending_name(&run.end), left, note })
 }
 
-fn bug(run: &Run) -> Option<BugRow> {
+fn to_bug_row(run: &Run) -> Option<BugRow> {
     let End::Bug(bug) = &run.end else { return None };
     let noticed = match bug.noticed {
         Noticed::OwnCheck => "own-check",
@@ -462,7 +462,7 @@ fn is_stopped_by_rollback(run: &Run) -> bool {
     let End::Waits(waits) = &run.end else { return false };
     let is_expected = |wait: &Wait| {
         matches!(wait.cause, Cause::FailedSystem | Cause::Halted)
-            || matches!(wait.cause.ends(), ResolvedBy::Info | ResolvedBy::Time)
+            || matches!(wait.cause.resolved_by(), ResolvedBy::Info | ResolvedBy::Time)
     };
     !run.rolled_back.is_empty() && waits.iter().all(is_expected)
 }

@@ -15,9 +15,9 @@ use serde::Serialize;
 
 use super::World;
 use super::etcd::Etcd;
-use super::host::Belongs;
+use super::host::JoinState;
 use super::host::KubeState;
-use super::kubernetes::CERTIFICATES;
+use super::kubernetes::CERTIFICATE_VALIDITY;
 
 /// The number of etcd keys in every backup.
 pub const KEYS: u64 = 1000;
@@ -97,10 +97,10 @@ impl World {
         let version = self.version_on(name);
         let kube = KubeState {
             role_file: role_file.map(str::to_owned),
-            state: Some(Belongs::Joined(etcd.id)),
+            state: Some(JoinState::Joined(etcd.id)),
             datastore: Some(etcd.id),
             components: version.clone().filter(|_| role_file.is_none()),
-            certificates_end: Some(self.now + CERTIFICATES),
+            certificates_end: Some(self.now + CERTIFICATE_VALIDITY),
             authority: etcd.authority,
             ..KubeState::default()
         };

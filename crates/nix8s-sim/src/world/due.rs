@@ -33,8 +33,8 @@ pub enum Due {
 
 impl World {
     /// Schedules an event.
-    pub fn later(&mut self, after: Ms, due: Due) {
-        let key = (self.now + after.max(0), self.fresh());
+    pub fn schedule_event(&mut self, after: Ms, due: Due) {
+        let key = (self.now + after.max(0), self.next_id());
         self.dues.insert(key, due);
         self.note_changed(Key::Due(key));
     }
@@ -48,23 +48,23 @@ impl World {
             let due = self.dues.remove(&key).expect("it was just seen");
             self.note_changed(Key::Due(key));
             self.now = self.now.max(key.0);
-            self.happen(due);
-            self.take_note();
+            self.handle_event(due);
+            self.record_interruptions();
         }
         self.now = self.now.max(now);
     }
 
-    fn happen(&mut self, due: Due) {
+    fn handle_event(&mut self, due: Due) {
         match due {
-            Due::Booted(name, boot) => self.booted(&name, boot),
-            Due::Promotes(name) => self.promotes(&name),
-            Due::Kubernetes(name, start) => self.kubernetes_due(&name, start),
-            Due::Heartbeat(name, since) => self.heartbeat(&name, since),
+            Due::Booted(name, boot) => self.finish_boot(&name, boot),
+            Due::Promotes(name) => self.promote_learner(&name),
+            Due::Kubernetes(name, start) => self.try_start_kubernetes(&name, start),
+            Due::Heartbeat(name, since) => self.update_node_readiness(&name, since),
             Due::Activate(name, nonce) => self.activate_unconfirmed(&name, &nonce),
-            Due::GoBack(name, nonce) => self.go_back(&name, &nonce),
+            Due::GoBack(name, nonce) => self.roll_back_switch(&name, &nonce),
             Due::Mend(name) => self.refresh(&name),
-            Due::PodGone(name) => self.pod_gone(&name),
-            Due::Fault => self.world_fault(),
+            Due::PodGone(name) => self.finish_eviction(&name),
+            Due::Fault => self.inject_scheduled_fault(),
         }
     }
 }

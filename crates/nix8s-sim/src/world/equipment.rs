@@ -63,7 +63,7 @@ pub const LITTLE_MEMORY_MIB: u64 = 700;
 
 impl Host {
     /// Whether the machine has this quirk.
-    pub fn has(&self, quirk: Quirk) -> bool {
+    pub fn has_quirk(&self, quirk: Quirk) -> bool {
         self.quirks.contains(&quirk)
     }
 
@@ -72,7 +72,7 @@ impl Host {
         let required = &machine.requirements;
         let named = required.cards.iter().map(|card| &card.name);
         let configured: Vec<String> = required.name_of_mac.iter().chain(named).cloned().collect();
-        if configured.is_empty() || self.has(Quirk::OtherInterface) {
+        if configured.is_empty() || self.has_quirk(Quirk::OtherInterface) {
             return (0..configured.len().max(1)).map(|at| format!("enp9s{at}")).collect();
         }
         configured
@@ -80,7 +80,7 @@ impl Host {
 
     /// The VLAN or bond on which the running system has its address. An installer answers on a plain card.
     pub fn virtual_uplink(&self, machine: &Machine) -> Option<(InterfaceKind, String)> {
-        let of_quirk = self.has(Quirk::Vlan).then(|| (InterfaceKind::Vlan, "vlan10".to_owned()));
+        let of_quirk = self.has_quirk(Quirk::Vlan).then(|| (InterfaceKind::Vlan, "vlan10".to_owned()));
         machine.requirements.virtual_uplink.clone().or(of_quirk).filter(|_| self.os != Running::Installer)
     }
 
@@ -88,19 +88,25 @@ impl Host {
     pub fn equipment(&self, machine: &Machine) -> Equipment {
         let configured = machine.requirements.needs.architecture.as_str();
         let mut equipment = Equipment {
-            architecture: Some(if self.has(Quirk::Aarch64) { "aarch64" } else { configured }.to_owned()),
-            firmware: Some(if self.has(Quirk::Bios) { Firmware::Bios } else { Firmware::Uefi }),
-            secure_boot: self.has(Quirk::SecureBoot),
-            memory: Some(if self.has(Quirk::LittleMemory) { LITTLE_MEMORY_MIB << 20 } else { 64 << 30 }),
+            architecture: Some(
+                if self.has_quirk(Quirk::Aarch64) { "aarch64" } else { configured }.to_owned(),
+            ),
+            firmware: Some(if self.has_quirk(Quirk::Bios) { Firmware::Bios } else { Firmware::Uefi }),
+            secure_boot: self.has_quirk(Quirk::SecureBoot),
+            memory: Some(if self.has_quirk(Quirk::LittleMemory) {
+                LITTLE_MEMORY_MIB << 20
+            } else {
+                64 << 30
+            }),
             out_of_tree: self
-                .has(Quirk::VendorDriver)
+                .has_quirk(Quirk::VendorDriver)
                 .then(|| VENDOR_DRIVER.to_owned())
                 .into_iter()
                 .collect(),
             ..Equipment::default()
         };
         let driver = |quirk, special: &str, usual: &str| {
-            BTreeSet::from([if self.has(quirk) { special } else { usual }.to_owned()])
+            BTreeSet::from([if self.has_quirk(quirk) { special } else { usual }.to_owned()])
         };
         for path in self.disks.iter().filter_map(|disk| disk.paths.first()) {
             equipment

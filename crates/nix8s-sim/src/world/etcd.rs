@@ -20,7 +20,7 @@ use super::due::Due;
 use super::host::Host;
 
 /// How often k3s on the leader checks whether a learner can be promoted (k3s, pkg/etcd/etcd.go, manageTickerTime).
-const PROMOTES: Ms = 15 * SECOND;
+const PROMOTION_INTERVAL: Ms = 15 * SECOND;
 
 /// An etcd cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,18 +59,18 @@ impl Etcd {
 
 impl World {
     /// Whether a machine's etcd is a healthy member of the cluster with a vote.
-    pub fn votes(&self, host: &Host) -> bool {
+    pub fn is_healthy_voter(&self, host: &Host) -> bool {
         self.common.etcd.as_ref().is_some_and(|etcd| {
             etcd.voters().any(|name| *name == host.name)
                 && host.kube.datastore == Some(etcd.id)
-                && host.is_well(self.now)
+                && host.is_healthy(self.now)
         })
     }
 
     /// The number of voting members, and the names of the healthy voting members.
     pub fn voters(&self) -> (usize, Vec<MachineName>) {
         let Some(etcd) = &self.common.etcd else { return (0, Vec::new()) };
-        let works = |name: &&MachineName| self.hosts.get(*name).is_some_and(|m| self.votes(m));
+        let works = |name: &&MachineName| self.hosts.get(*name).is_some_and(|m| self.is_healthy_voter(m));
         (etcd.voters().count(), etcd.voters().filter(works).cloned().collect())
     }
 
@@ -81,41 +81,41 @@ impl World {
     }
 
     /// Whether machines can reach an API server.
-    pub fn api_up(&self) -> bool {
+    pub fn is_api_up(&self) -> bool {
         self.has_quorum() && self.now >= self.common.api_failing
     }
 
     /// Whether the computer that runs nix8s can reach an API server.
-    pub fn api_answers(&self) -> bool {
+    pub fn is_api_reachable(&self) -> bool {
         let (all, working) = self.voters();
         all > 0
             && working.len() * 2 > all
             && self.now >= self.common.api_failing
-            && working.iter().any(|name| self.hosts.get(name).is_some_and(|m| m.answers(self.now)))
+            && working.iter().any(|name| self.hosts.get(name).is_some_and(|m| m.is_reachable(self.now)))
     }
 
     /// The member list that a machine's own etcd reports. A learner refuses the request. Without quorum no member is healthy, and
     /// a member that has started since quorum was lost does not answer.
     pub fn members_seen_by(&self, host: &Host) -> Option<Vec<EtcdMember>> {
-        let lost = self.majority_lost();
-        if !self.votes(host) || lost.is_some_and(|lost| host.health.since >= lost) {
+        let lost = self.quorum_lost_at();
+        if !self.is_healthy_voter(host) || lost.is_some_and(|lost| host.health.since >= lost) {
             return None;
         }
         let etcd = self.common.etcd.as_ref()?;
         let member = |(name, id): (&MachineName, &String)| EtcdMember {
             id: id.clone(),
             name: name.to_string(),
-            healthy: lost.is_none() && self.hosts.get(name).is_some_and(|m| self.votes(m)),
+            healthy: lost.is_none() && self.hosts.get(name).is_some_and(|m| self.is_healthy_voter(m)),
             learner: etcd.learners.contains(name),
         };
         Some(etcd.members.iter().map(member).collect())
     }
 
     /// When etcd lost quorum, judging by the members that are down now.
-    fn majority_lost(&self) -> Option<Ms> {
+    fn quorum_lost_at(&self) -> Option<Ms> {
         let etcd = self.common.etcd.as_ref().filter(|_| !self.has_quorum())?;
         let since = |name: &MachineName| self.hosts.get(name).map_or(0, |host| host.health.since);
-        let is_away = |name: &&MachineName| !self.hosts.get(*name).is_some_and(|m| self.votes(m));
+        let is_away = |name: &&MachineName| !self.hosts.get(*name).is_some_and(|m| self.is_healthy_voter(m));
         let mut away: Vec<Ms> = etcd.voters().filter(is_away).map(since).collect();
         away.sort_unstable();
         // The time of the failure that broke quorum.
@@ -124,12 +124,12 @@ impl World {
 
     /// Creates a new etcd cluster on a machine. The invariant checks report any machine that still has the data of an older
     /// cluster.
-    pub fn new_etcd(&mut self, name: &MachineName) -> u64 {
+    pub fn create_etcd(&mut self, name: &MachineName) -> u64 {
         let holders: Vec<MachineName> =
             self.hosts.values().filter(|m| m.kube.datastore.is_some()).map(|m| m.name.clone()).collect();
-        self.check.new_etcd(name, &holders, self.now);
-        let id = self.fresh();
-        let member = self.member_id();
+        self.check.check_new_etcd(name, &holders, self.now);
+        let id = self.next_id();
+        let member = self.generate_member_id();
         let version = self.version_on(name);
         let endpoint =
             self.fleet.machines.get(name).and_then(|machine| choose_server_url(&self.fleet, machine));
@@ -167,19 +167,19 @@ impl World {
         if let Some(etcd) = &mut self.common_mut().etcd {
             etcd.learners.insert(name.clone());
         }
-        let after = self.seconds("promotion", 1, 15);
-        self.later(after, Due::Promotes(name.clone()));
+        let after = self.random_duration("promotion", 1, 15);
+        self.schedule_event(after, Due::Promotes(name.clone()));
     }
 
     /// Promotes a learner to a voting member if the learner is healthy and etcd has quorum. Otherwise, retries later.
-    pub(super) fn promotes(&mut self, name: &MachineName) {
+    pub(super) fn promote_learner(&mut self, name: &MachineName) {
         let Some(etcd) = self.common.etcd.as_ref().filter(|etcd| etcd.learners.contains(name)) else {
             return;
         };
         let has_the_data =
-            self.hosts.get(name).is_some_and(|m| m.kube.datastore == Some(etcd.id) && m.is_well(self.now));
+            self.hosts.get(name).is_some_and(|m| m.kube.datastore == Some(etcd.id) && m.is_healthy(self.now));
         if !has_the_data || !self.has_quorum() {
-            return self.later(PROMOTES, Due::Promotes(name.clone()));
+            return self.schedule_event(PROMOTION_INTERVAL, Due::Promotes(name.clone()));
         }
         if let Some(etcd) = &mut self.common_mut().etcd {
             etcd.learners.remove(name);
@@ -188,7 +188,7 @@ impl World {
 
     /// Adds a machine as a voting member.
     pub fn add_member(&mut self, name: &MachineName) {
-        let id = self.member_id();
+        let id = self.generate_member_id();
         let Some(etcd) = &mut self.common_mut().etcd else { return };
         etcd.members.insert(name.clone(), id);
         let cluster = etcd.id;
@@ -207,7 +207,7 @@ impl World {
 
     /// Restarts etcd with this machine as its only member. The other machines keep data that is no longer usable.
     pub fn make_only_member(&mut self, name: &MachineName) {
-        let id = self.member_id();
+        let id = self.generate_member_id();
         if let Some(etcd) = &mut self.common_mut().etcd {
             etcd.members = BTreeMap::from([(name.clone(), id)]);
             etcd.learners.clear();
@@ -221,13 +221,13 @@ impl World {
             return None;
         }
         let last_up = if host.health.well { self.now } else { host.health.since };
-        let last_write = last_up.min(self.majority_lost().unwrap_or(self.now));
+        let last_write = last_up.min(self.quorum_lost_at().unwrap_or(self.now));
         let index = u64::try_from((last_write - crate::BEGINNING) / SECOND).unwrap_or_default();
         Some(LogEnd { term: if etcd.members.contains_key(name) { 2 } else { 1 }, index })
     }
 
-    fn member_id(&mut self) -> String {
-        let bits = self.random("member id").bits();
+    fn generate_member_id(&mut self) -> String {
+        let bits = self.random("member id").next_bits();
         format!("{bits:x}")
     }
 

@@ -9,7 +9,7 @@ use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Mark;
+use nix8s_core::observed::IdentityMark;
 use nix8s_core::procedure::ProcedureRecord;
 use serde::Deserialize;
 use serde::Serialize;
@@ -150,7 +150,7 @@ pub struct Installed {
     #[serde(default)]
     pub once: Option<StorePath>,
     /// The installation's identity mark.
-    pub mark: Option<Mark>,
+    pub mark: Option<IdentityMark>,
     /// The machine's record of the latest procedure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
@@ -177,7 +177,7 @@ pub struct KubeState {
     #[serde(default)]
     pub token: Option<String>,
     /// Certificates, node password and kubelet files, and the cluster that they belong to.
-    pub state: Option<Belongs>,
+    pub state: Option<JoinState>,
     /// The id of the cluster whose etcd data the machine has.
     pub datastore: Option<u64>,
     /// Whether the kubelet's unit is active.
@@ -204,7 +204,7 @@ pub struct KubeState {
 
 /// The cluster that a machine's certificates and kubelet files belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Belongs {
+pub enum JoinState {
     /// The machine has started to join, but belongs to no cluster yet.
     Begun,
     /// The machine has joined the cluster with this id.
@@ -262,12 +262,12 @@ impl Host {
     }
 
     /// Whether the computer that runs nix8s can reach the host.
-    pub fn answers(&self, now: Ms) -> bool {
+    pub fn is_reachable(&self, now: Ms) -> bool {
         self.is_up(now) && now >= self.operator_cut
     }
 
     /// Whether the kubelet is healthy. On a control plane, this includes etcd.
-    pub fn is_well(&self, now: Ms) -> bool {
+    pub fn is_healthy(&self, now: Ms) -> bool {
         let valid = self.kube.certificates_end.is_none_or(|end| now < end);
         self.is_up(now) && self.os == Running::NixOs && self.kube.active && now >= self.peers_cut && valid
     }

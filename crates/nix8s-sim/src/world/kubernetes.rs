@@ -8,32 +8,36 @@ use super::Ms;
 use super::SECOND;
 use super::World;
 use super::due::Due;
-use super::host::Belongs;
+use super::host::JoinState;
 use super::host::KubeState;
 use super::host::Running;
 use super::system::BuiltSystem;
 use crate::exec::k0s::accepts_token;
 
 /// How long k3s and k0s wait before they retry joining.
-const AGAIN: i64 = 10 * SECOND;
+const JOIN_RETRY_INTERVAL: i64 = 10 * SECOND;
 
 const DAY: Ms = 24 * 3600 * SECOND;
 
 /// The validity of certificates that distributions generate.
-pub const CERTIFICATES: Ms = 365 * DAY;
+pub const CERTIFICATE_VALIDITY: Ms = 365 * DAY;
 
 impl World {
     /// Starts or restarts the distribution's units, which takes a while.
     pub fn start_kubernetes(&mut self, name: &MachineName) {
         let Some(host) = self.hosts.get(name) else { return };
-        let joined = matches!(host.kube.state, Some(Belongs::Joined(_)));
-        let takes = if joined { self.seconds("restart", 5, 15) } else { self.seconds("join", 20, 40) };
+        let joined = matches!(host.kube.state, Some(JoinState::Joined(_)));
+        let takes = if joined {
+            self.random_duration("restart", 5, 15)
+        } else {
+            self.random_duration("join", 20, 40)
+        };
         let Some(host) = self.host_mut(name) else { return };
         host.kube.active = false;
         host.kube.start += 1;
         let start = host.kube.start;
         self.refresh(name);
-        self.later(takes, Due::Kubernetes(name.clone(), start));
+        self.schedule_event(takes, Due::Kubernetes(name.clone(), start));
     }
 
     /// Stops the distribution's units until the next start or reboot.
@@ -55,33 +59,33 @@ impl World {
     }
 
     /// The running system of a machine.
-    pub fn kind_on(&self, name: &MachineName) -> Option<&BuiltSystem> {
+    pub fn running_system(&self, name: &MachineName) -> Option<&BuiltSystem> {
         self.systems.get(self.hosts.get(name)?.running()?)
     }
 
-    pub(super) fn kubernetes_due(&mut self, name: &MachineName, start: u32) {
+    pub(super) fn try_start_kubernetes(&mut self, name: &MachineName, start: u32) {
         let Some(host) = self.hosts.get(name) else { return };
         if host.kube.start != start || !host.is_up(self.now) || host.os != Running::NixOs {
             return;
         }
-        let Some(kind) = self.kind_on(name).cloned() else { return };
+        let Some(kind) = self.running_system(name).cloned() else { return };
         if kind.role == Role::None {
             return;
         }
         let started = match kind.distribution {
-            Distribution::K3s => self.k3s(name, kind.role),
-            Distribution::Kubeadm => self.kubelet(name),
-            Distribution::K0s => self.k0s(name, kind.role),
+            Distribution::K3s => self.try_start_k3s(name, kind.role),
+            Distribution::Kubeadm => self.try_start_kubelet(name),
+            Distribution::K0s => self.try_start_k0s(name, kind.role),
         };
         match started {
             Started::Not => {}
-            Started::Later => self.later(AGAIN, Due::Kubernetes(name.clone(), start)),
-            Started::Yes => self.kubelet_runs(name, &kind, start),
+            Started::Later => self.schedule_event(JOIN_RETRY_INTERVAL, Due::Kubernetes(name.clone(), start)),
+            Started::Yes => self.finish_kubelet_start(name, &kind, start),
         }
     }
 
     /// Tries to start k3s. The unit waits for its role file, which says whether to initialise or join.
-    fn k3s(&mut self, name: &MachineName, role: Role) -> Started {
+    fn try_start_k3s(&mut self, name: &MachineName, role: Role) -> Started {
         let Some(host) = self.hosts.get(name) else { return Started::Not };
         let Some(file) = host.kube.role_file.clone() else { return Started::Not };
         let cut = self.now < host.peers_cut || self.now < host.skewed;
@@ -101,54 +105,56 @@ impl World {
                 {
                     etcd.encrypts |= encrypts;
                 }
-                self.belongs(name, id)
+                self.mark_joined(name, id)
             }
             // etcd refuses: this member was removed, or the data belongs to another cluster.
             (Role::ControlPlane, Some(_), _) => Started::Later,
             // "duplicate node name found": the machine has lost its data, and etcd still has a member with its name.
             (Role::ControlPlane, None, _) if member && file.contains("server: https://") => Started::Later,
             (Role::ControlPlane, None, _) if file.contains("cluster-init: true") => {
-                let id = self.new_etcd(name);
-                self.belongs(name, id)
+                let id = self.create_etcd(name);
+                self.mark_joined(name, id)
             }
-            (Role::Worker, _, Some(Belongs::Joined(id))) if Some(id) == current => Started::Yes,
+            (Role::Worker, _, Some(JoinState::Joined(id))) if Some(id) == current => Started::Yes,
             (Role::ControlPlane | Role::Worker, _, _) => {
-                let Some(id) = current.filter(|_| !cut && self.api_up() && file.contains("server: https://"))
+                let Some(id) =
+                    current.filter(|_| !cut && self.is_api_up() && file.contains("server: https://"))
                 else {
                     if let Some(host) = self.host_mut(name) {
-                        host.kube.state = host.kube.state.or(Some(Belongs::Begun));
+                        host.kube.state = host.kube.state.or(Some(JoinState::Begun));
                     }
                     return Started::Later;
                 };
                 if role == Role::ControlPlane {
                     self.add_learner(name);
                 }
-                self.belongs(name, id)
+                self.mark_joined(name, id)
             }
         }
     }
 
     /// Tries to start k0s. The unit waits for its role file. A machine without data initialises a cluster only if the file says
     /// so, and can only join with a token.
-    fn k0s(&mut self, name: &MachineName, role: Role) -> Started {
+    fn try_start_k0s(&mut self, name: &MachineName, role: Role) -> Started {
         let Some(host) = self.hosts.get(name) else { return Started::Not };
         let Some(turn) = host.kube.role_file.as_deref() else { return Started::Not };
         let current = self.common.etcd.as_ref().map(|etcd| etcd.id);
         let member = self.common.etcd.as_ref().is_some_and(|etcd| etcd.members.contains_key(name));
-        let has_joined = matches!(host.kube.state, Some(Belongs::Joined(id)) if Some(id) == current);
+        let has_joined = matches!(host.kube.state, Some(JoinState::Joined(id)) if Some(id) == current);
         let id = match (role, host.kube.datastore) {
             (Role::None, _) => return Started::Not,
             (Role::Worker, _) if has_joined => return Started::Yes,
             (Role::ControlPlane, Some(id)) if Some(id) == current && member => id,
             // etcd refuses: this member was removed, or the data belongs to another cluster.
             (Role::ControlPlane, Some(_)) => return Started::Later,
-            (Role::ControlPlane, None) if turn == "begin" => self.new_etcd(name),
+            (Role::ControlPlane, None) if turn == "begin" => self.create_etcd(name),
             (Role::ControlPlane | Role::Worker, _) => {
                 let cut = self.now < host.peers_cut || self.now < host.skewed;
-                let is_let_in = !cut && self.api_up() && accepts_token(self, host.kube.token.as_ref(), role);
+                let is_let_in =
+                    !cut && self.is_api_up() && accepts_token(self, host.kube.token.as_ref(), role);
                 let Some(id) = current.filter(|_| is_let_in) else {
                     if let Some(host) = self.host_mut(name) {
-                        host.kube.state = host.kube.state.or(Some(Belongs::Begun));
+                        host.kube.state = host.kube.state.or(Some(JoinState::Begun));
                     }
                     return Started::Later;
                 };
@@ -162,26 +168,26 @@ impl World {
             host.kube.role_file = Some("stay".to_owned());
             host.kube.token = None;
         }
-        self.belongs(name, id)
+        self.mark_joined(name, id)
     }
 
-    fn belongs(&mut self, name: &MachineName, id: u64) -> Started {
-        if self.hosts.get(name).is_some_and(|host| host.kube.state != Some(Belongs::Joined(id))) {
+    fn mark_joined(&mut self, name: &MachineName, id: u64) -> Started {
+        if self.hosts.get(name).is_some_and(|host| host.kube.state != Some(JoinState::Joined(id))) {
             self.hand_out_authority(name);
         }
         if let Some(host) = self.host_mut(name) {
-            host.kube.state = Some(Belongs::Joined(id));
+            host.kube.state = Some(JoinState::Joined(id));
         }
         Started::Yes
     }
 
     /// A kubelet that was set up by kubeadm starts by itself.
-    fn kubelet(&self, name: &MachineName) -> Started {
-        let joined = self.hosts.get(name).is_some_and(|m| matches!(m.kube.state, Some(Belongs::Joined(_))));
+    fn try_start_kubelet(&self, name: &MachineName) -> Started {
+        let joined = self.hosts.get(name).is_some_and(|m| matches!(m.kube.state, Some(JoinState::Joined(_))));
         if joined { Started::Yes } else { Started::Not }
     }
 
-    fn kubelet_runs(&mut self, name: &MachineName, kind: &BuiltSystem, start: u32) {
+    fn finish_kubelet_start(&mut self, name: &MachineName, kind: &BuiltSystem, start: u32) {
         if kind.distribution == Distribution::K3s
             && self.hosts.get(name).is_some_and(|host| !host.kube.active)
         {
@@ -200,21 +206,21 @@ impl World {
             Distribution::Kubeadm => false,
         };
         if is_renewed {
-            host.kube.certificates_end = Some(now + CERTIFICATES);
+            host.kube.certificates_end = Some(now + CERTIFICATE_VALIDITY);
         }
         let cut = host.peers_cut;
         self.refresh(name);
-        let known = matches!(self.hosts[name].kube.state, Some(Belongs::Joined(id))
+        let known = matches!(self.hosts[name].kube.state, Some(JoinState::Joined(id))
             if self.common.etcd.as_ref().is_some_and(|e| e.id == id));
         if !known {
             return;
         }
-        if self.api_up() && self.now >= cut {
+        if self.is_api_up() && self.now >= cut {
             if let Some(version) = version {
-                self.register(name, &version, kind.role);
+                self.register_node(name, &version, kind.role);
             }
         } else {
-            self.later(AGAIN, Due::Kubernetes(name.clone(), start));
+            self.schedule_event(JOIN_RETRY_INTERVAL, Due::Kubernetes(name.clone(), start));
         }
     }
 }

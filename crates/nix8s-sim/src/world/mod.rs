@@ -192,19 +192,18 @@ impl World {
 
     /// Changes the configuration that the simulated `nix eval` evaluates.
     pub fn set_fleet(&mut self, fleet: Arc<Cluster>) {
-        self.check.new_fleet(Arc::clone(&fleet), self.now);
+        self.check.start_rollout(Arc::clone(&fleet), self.now);
         self.fleet = fleet;
         self.evaluated.clear();
     }
 
     /// Returns a random number generator for one purpose. Every call returns a different generator.
     pub fn random(&mut self, purpose: &str) -> Random {
-        self.common.count += 1;
-        Random::new(self.seed ^ self.common.count.wrapping_mul(0x2545_f491_4f6c_dd1d), purpose)
+        Random::new(self.seed ^ self.next_id().wrapping_mul(0x2545_f491_4f6c_dd1d), purpose)
     }
 
     /// A number that was not used before.
-    pub fn fresh(&mut self) -> u64 {
+    pub fn next_id(&mut self) -> u64 {
         self.changed.insert(Key::Count);
         self.common.count += 1;
         self.common.count
@@ -223,7 +222,7 @@ impl World {
     }
 
     /// A random duration in this range of seconds.
-    pub fn seconds(&mut self, purpose: &str, low: u64, high: u64) -> Ms {
+    pub fn random_duration(&mut self, purpose: &str, low: u64, high: u64) -> Ms {
         self.random(purpose).between(low * 1000, high * 1000) as Ms
     }
 
@@ -274,7 +273,7 @@ impl World {
     }
 
     /// Renames hardware; its content stays the same.
-    pub fn rename(&mut self, name: &MachineName, new: &MachineName) {
+    pub fn rename_host(&mut self, name: &MachineName, new: &MachineName) {
         let Some(host) = self.hosts.remove(name) else { return };
         self.changed.insert(Key::Host(name.clone()));
         self.addresses.remove(&host.address);
@@ -282,10 +281,10 @@ impl World {
     }
 
     /// The hardware of a configured machine: the host with that name, or else the host that still has the machine's address.
-    pub fn meant_by(&self, name: &MachineName) -> Option<&Host> {
+    pub fn find_host_for(&self, name: &MachineName) -> Option<&Host> {
         let at_address = || {
             let host = self.fleet.machines.get(name)?.ssh.host.as_deref()?;
-            self.hosts.get(self.at_address(host)?)
+            self.hosts.get(self.machine_at_address(host)?)
         };
         self.hosts.get(name).or_else(at_address)
     }
@@ -323,7 +322,7 @@ impl World {
     }
 
     /// The machine that answers at an address.
-    pub fn at_address(&self, address: &str) -> Option<&MachineName> {
+    pub fn machine_at_address(&self, address: &str) -> Option<&MachineName> {
         self.addresses.get(address)
     }
 

@@ -10,7 +10,7 @@ use nix8s_core::model::Transition;
 use nix8s_core::model::Version;
 use nix8s_core::observed::CORDON_ANNOTATION;
 use nix8s_core::observed::Cordon;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::ObservedNode;
 use nix8s_core::platform;
 use serde::Deserialize;
 use serde::Serialize;
@@ -50,16 +50,16 @@ pub struct Node {
 }
 
 /// How long the API server waits before it considers a kubelet gone (node-monitor-grace-period).
-pub const GRACE: Ms = 40 * SECOND;
+pub const NODE_GRACE_PERIOD: Ms = 40 * SECOND;
 
 /// How long a kubelet takes from its start until the node is Ready.
-const BECOMES_READY: Ms = 8 * SECOND;
+const READY_DELAY: Ms = 8 * SECOND;
 
 /// How long the user takes to notice that there is no pod network, and to install one.
 const MANUAL_INSTALLATION: Ms = 90 * SECOND;
 
 /// How long the pods of a pod network take to start after its objects are applied.
-const NETWORK_STARTS: Ms = 20 * SECOND;
+const NETWORK_START_DELAY: Ms = 20 * SECOND;
 
 /// The delay of the manual installation if nix8s manages the pod network: the user never installs it.
 const NEVER: Ms = 1_000_000_000 * SECOND;
@@ -75,8 +75,8 @@ impl Node {
     }
 
     /// The node as the API port returns it.
-    pub fn seen(&self) -> NodeSeen {
-        NodeSeen {
+    pub fn to_node_seen(&self) -> ObservedNode {
+        ObservedNode {
             uid: self.uid.clone(),
             ready: self.ready,
             ip: self.ip,
@@ -94,10 +94,10 @@ impl Node {
 impl World {
     /// Updates the state that depends on a machine. Call this after every change to the machine.
     pub fn refresh(&mut self, name: &MachineName) {
-        self.follow_copies(name);
+        self.update_copies(name);
         let now = self.now;
         let Some(host) = self.hosts.get(name) else { return };
-        let well = host.is_well(now);
+        let well = host.is_healthy(now);
         if well == host.health.well {
             return;
         }
@@ -107,11 +107,11 @@ impl World {
         if well {
             self.check.taken.remove(name);
         }
-        let after = if well { BECOMES_READY } else { GRACE };
-        self.later(after, Due::Heartbeat(name.clone(), now));
+        let after = if well { READY_DELAY } else { NODE_GRACE_PERIOD };
+        self.schedule_event(after, Due::Heartbeat(name.clone(), now));
     }
 
-    pub(super) fn heartbeat(&mut self, name: &MachineName, since: Ms) {
+    pub(super) fn update_node_readiness(&mut self, name: &MachineName, since: Ms) {
         let Some(host) = self.hosts.get(name) else { return };
         if host.health.since != since {
             return;
@@ -121,7 +121,7 @@ impl World {
         let lacks_network = runs && self.now < self.common.connected;
         let ready = runs && !lacks_network;
         if lacks_network {
-            self.later(self.common.connected - self.now, Due::Heartbeat(name.clone(), since));
+            self.schedule_event(self.common.connected - self.now, Due::Heartbeat(name.clone(), since));
         }
         if self.nodes.get(name).is_some_and(|n| n.ready != ready || n.lacks_network != lacks_network)
             && let Some(node) = self.node_mut(name)
@@ -132,8 +132,8 @@ impl World {
 
     /// Starts the pod network after a delay, if the applied object is the pod network. A chart counts as one object, named after
     /// its set.
-    pub fn applied(&mut self, name: &str) {
-        let starts = self.now + NETWORK_STARTS;
+    pub fn start_network_if_applied(&mut self, name: &str) {
+        let starts = self.now + NETWORK_START_DELAY;
         let network = match self.fleet.network.cni_set.as_deref() {
             Some(platform::NAME) => Some(platform::PACKAGE),
             set => set,
@@ -148,13 +148,13 @@ impl World {
             .filter_map(|name| Some((name.clone(), self.hosts.get(name)?.health.since)))
             .collect();
         for (name, since) in waiting {
-            self.later(NETWORK_STARTS, Due::Heartbeat(name, since));
+            self.schedule_event(NETWORK_START_DELAY, Due::Heartbeat(name, since));
         }
     }
 
     /// Registers a machine's Node, or updates the kubelet's version if the Node exists.
-    pub fn register(&mut self, name: &MachineName, version: &Version, role: Role) {
-        let uid = format!("{:08x}-{:04x}", self.random("uid").bits() as u32, self.fresh());
+    pub fn register_node(&mut self, name: &MachineName, version: &Version, role: Role) {
+        let uid = format!("{:08x}-{:04x}", self.random("uid").next_bits() as u32, self.next_id());
         let since = self.hosts.get(name).map_or(self.now, |m| m.health.since);
         let ip = self.fleet.machines.get(name).and_then(|machine| machine.ip);
         if let Some(node) = self.node_mut(name) {
@@ -180,9 +180,9 @@ impl World {
                 self.common_mut().connected = self.now + wait;
             }
             self.add_node(name, node);
-            self.happens(name, Transition::Join);
+            self.record_transition(name, Transition::Join);
         }
-        self.later(BECOMES_READY, Due::Heartbeat(name.clone(), since));
+        self.schedule_event(READY_DELAY, Due::Heartbeat(name.clone(), since));
         self.check_registered(name, version, role);
     }
 }

@@ -40,11 +40,11 @@ pub struct WorldPod {
 }
 
 /// How long pods stay on a node that is not Ready.
-const TOLERATED: Ms = super::node::GRACE + 300 * super::SECOND;
+const NOT_READY_TOLERATION: Ms = super::node::NODE_GRACE_PERIOD + 300 * super::SECOND;
 
 impl World {
     /// Assigns pending pods to nodes, as the scheduler does.
-    pub fn schedule(&mut self) {
+    pub fn schedule_pods(&mut self) {
         let fits = |(_, node): &(&MachineName, &Node)| node.ready && node.unschedulable.is_none();
         let places: Vec<MachineName> = self.nodes.iter().filter(fits).map(|(name, _)| name.clone()).collect();
         if places.is_empty() {
@@ -69,7 +69,7 @@ impl World {
                 return;
             };
             *load.entry(place.clone()).or_default() += 1;
-            let ready_at = self.now + self.seconds("pod", 5, 20);
+            let ready_at = self.now + self.random_duration("pod", 5, 20);
             if let Some(pod) = self.pod_mut(&name) {
                 pod.node = Some(place);
                 pod.ready_at = ready_at;
@@ -81,8 +81,10 @@ impl World {
     /// minutes).
     fn give_up_dead_nodes(&mut self) {
         let dead = |name: &MachineName| {
-            let well =
-                self.hosts.get(name).is_some_and(|m| m.health.well || self.now < m.health.since + TOLERATED);
+            let well = self
+                .hosts
+                .get(name)
+                .is_some_and(|m| m.health.well || self.now < m.health.since + NOT_READY_TOLERATION);
             !well && self.nodes.get(name).is_some_and(|n| !n.ready)
         };
         let lost: Vec<MachineName> = self.nodes.keys().filter(|name| dead(name)).cloned().collect();
@@ -114,37 +116,38 @@ impl World {
     }
 
     /// Whether a pod is serving.
-    pub fn serves(&self, pod: &WorldPod) -> bool {
+    pub fn is_serving(&self, pod: &WorldPod) -> bool {
         !pod.going
             && self.now >= pod.ready_at
             && pod.node.as_ref().is_some_and(|n| self.nodes.get(n).is_some_and(|n| n.ready))
     }
 
     /// The name of the PodDisruptionBudget that currently blocks the eviction of a pod.
-    pub fn held_by(&self, pod: &WorldPod) -> Option<String> {
+    pub fn find_blocking_budget(&self, pod: &WorldPod) -> Option<String> {
         let workload = self.workload(pod)?;
         let min = workload.min_available?;
-        let serving = self.pods.values().filter(|p| p.workload == workload.name && self.serves(p)).count();
-        let after = serving - usize::from(self.serves(pod));
-        let counts = self.serves(pod) && after < min as usize;
+        let serving =
+            self.pods.values().filter(|p| p.workload == workload.name && self.is_serving(p)).count();
+        let after = serving - usize::from(self.is_serving(pod));
+        let counts = self.is_serving(pod) && after < min as usize;
         counts.then(|| format!("{}-budget", workload.name))
     }
 
     /// Starts an eviction that was allowed.
     pub fn evict(&mut self, name: &str) {
-        let takes = self.seconds("evict", 2, 30);
+        let takes = self.random_duration("evict", 2, 30);
         if let Some(pod) = self.pod_mut(name) {
             pod.going = true;
         }
-        self.later(takes, Due::PodGone(name.to_owned()));
+        self.schedule_event(takes, Due::PodGone(name.to_owned()));
     }
 
-    pub(super) fn pod_gone(&mut self, name: &str) {
+    pub(super) fn finish_eviction(&mut self, name: &str) {
         if let Some(pod) = self.pod_mut(name) {
             pod.node = None;
             pod.going = false;
         }
-        self.schedule();
+        self.schedule_pods();
     }
 
     /// Handles the pods of a removed node: pods with a controller are replaced, and other pods are lost.

@@ -5,8 +5,8 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Unlock;
-use nix8s_core::switch::BOOTED_WITHIN;
-use nix8s_core::switch::CONFIRMED_WITHIN;
+use nix8s_core::switch::BOOT_CONFIRM_TIMEOUT_S;
+use nix8s_core::switch::LIVE_CONFIRM_TIMEOUT_S;
 
 use super::SECOND;
 use super::World;
@@ -35,7 +35,7 @@ impl World {
     /// Reboots a machine, or powers it on.
     pub fn reboot(&mut self, name: &MachineName) {
         self.end_forward(name);
-        let takes = self.seconds("reboot", 60, 90);
+        let takes = self.random_duration("reboot", 60, 90);
         let up_at = self.now + takes;
         let Some(host) = self.host_mut(name) else { return };
         host.power = true;
@@ -48,18 +48,21 @@ impl World {
         if let (Running::NixOs, Some(installed)) = (&host.os, &mut host.installed) {
             installed.running = installed.once.take().unwrap_or_else(|| installed.default.clone());
             installed.booted = Some(installed.running.clone());
-            resume(host);
+            update_switch_after_boot(host);
         }
         let (boot, system) = (host.boots, host.running().cloned());
-        let asks_for_key =
-            self.fleet.machines.get(name).is_some_and(|machine| machine.unlock() == Some(&Unlock::Ssh));
+        let asks_for_key = self
+            .fleet
+            .machines
+            .get(name)
+            .is_some_and(|machine| machine.unlock_method() == Some(&Unlock::Ssh));
         let stall = system.and_then(|system| match self.poison_of(&system) {
             Some(Poison::HangsAtBoot) => Some(Stall::Hung),
             _ => asks_for_key.then_some(Stall::Locked),
         });
         self.host_mut(name).into_iter().for_each(|host| host.stall = stall);
         self.refresh(name);
-        self.later(takes, Due::Booted(name.clone(), boot));
+        self.schedule_event(takes, Due::Booted(name.clone(), boot));
     }
 
     /// Continues a boot that has waited for its disk key.
@@ -67,11 +70,11 @@ impl World {
         let Some(host) = self.host_mut(name) else { return };
         if host.stall.take_if(|stall| *stall == Stall::Locked).is_some() {
             let boot = host.boots;
-            self.booted(name, boot);
+            self.finish_boot(name, boot);
         }
     }
 
-    pub(super) fn booted(&mut self, name: &MachineName, boot: u32) {
+    pub(super) fn finish_boot(&mut self, name: &MachineName, boot: u32) {
         let Some(host) = self.host_mut(name) else { return };
         if host.boots != boot || !host.power || host.stall.is_some() {
             return;
@@ -91,10 +94,17 @@ impl World {
     }
 
     /// Starts a switch with automatic rollback. It continues even if the connection that requested it breaks.
-    pub fn arm(&mut self, name: &MachineName, to: &StorePath, nonce: &str, reboot: Reboot, action: Action) {
+    pub fn start_switch(
+        &mut self,
+        name: &MachineName,
+        to: &StorePath,
+        nonce: &str,
+        reboot: Reboot,
+        action: Action,
+    ) {
         let test = action == Action::Test;
         let reboots = self.needs_reboot(name, to, reboot);
-        let activates = self.seconds("activate", 8, 25);
+        let activates = self.random_duration("activate", 8, 25);
         let Some(host) = self.host_mut(name) else { return };
         let Some(installed) = &host.installed else { return };
         let back = installed.running.clone();
@@ -108,9 +118,9 @@ impl World {
             has_booted: false,
         });
         host.held = test.then(|| to.clone());
-        let limit = if reboots { BOOTED_WITHIN } else { CONFIRMED_WITHIN } as i64 * SECOND;
-        self.later(activates, Due::Activate(name.clone(), nonce.to_owned()));
-        self.later(activates + limit, Due::GoBack(name.clone(), nonce.to_owned()));
+        let limit = if reboots { BOOT_CONFIRM_TIMEOUT_S } else { LIVE_CONFIRM_TIMEOUT_S } as i64 * SECOND;
+        self.schedule_event(activates, Due::Activate(name.clone(), nonce.to_owned()));
+        self.schedule_event(activates + limit, Due::GoBack(name.clone(), nonce.to_owned()));
         if reboots && let Some(installed) = self.host_mut(name).and_then(|m| m.installed.as_mut()) {
             // The previous system stays the default until the confirmation.
             installed.once = Some(to.clone());
@@ -160,7 +170,7 @@ impl World {
     }
 
     /// Makes a system on the machine the default for the next boot.
-    pub fn set_boot(&mut self, name: &MachineName, to: &StorePath) {
+    pub fn set_boot_default(&mut self, name: &MachineName, to: &StorePath) {
         if let Some(installed) = self.host_mut(name).and_then(|m| m.installed.as_mut()) {
             installed.default = to.clone();
         }
@@ -183,7 +193,7 @@ impl World {
         self.refresh(name);
     }
 
-    pub(super) fn go_back(&mut self, name: &MachineName, nonce: &str) {
+    pub(super) fn roll_back_switch(&mut self, name: &MachineName, nonce: &str) {
         let now = self.now;
         let Some(host) = self.host_mut(name) else { return };
         let Some(switch) = &mut host.switch else { return };
@@ -193,7 +203,7 @@ impl World {
         if !host.power || now < host.up_at || host.stall.is_some() {
             // The unit that runs at boot checks again as soon as the machine is up.
             let wait = if host.power && now < host.up_at { host.up_at - now } else { 60 * SECOND };
-            return self.later(wait + SECOND, Due::GoBack(name.clone(), nonce.to_owned()));
+            return self.schedule_event(wait + SECOND, Due::GoBack(name.clone(), nonce.to_owned()));
         }
         switch.state = SwitchState::RolledBack;
         let (to, back) = (switch.to.clone(), switch.back.clone());
@@ -216,7 +226,7 @@ impl World {
 
 /// Updates an unconfirmed switch after a boot: either the new system waits for its confirmation again, or the boot was the
 /// rollback. A system that may be good is retried once, and counts as rolled back if it is lost a second time.
-fn resume(host: &mut Host) {
+fn update_switch_after_boot(host: &mut Host) {
     let running = host.running().cloned();
     let Some(switch) = &mut host.switch else { return };
     if switch.state != SwitchState::Unconfirmed || running.as_ref() == Some(&switch.to) {

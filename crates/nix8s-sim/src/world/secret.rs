@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
-use nix8s_core::secret::store::Unchanged;
+use nix8s_core::secret::store::SecretChangeError;
 use nix8s_core::tool::secrets::UserValues;
 use serde::Deserialize;
 use serde::Serialize;
@@ -82,12 +82,12 @@ impl World {
     ///
     /// # Errors
     /// If the secret does not exist, or its previous rotation is not delivered.
-    pub fn rotate_secret(&mut self, secret: &Secret) -> Result<(), Unchanged> {
+    pub fn rotate_secret(&mut self, secret: &Secret) -> Result<(), SecretChangeError> {
         if !self.common.secrets.contains(secret) {
-            return Err(Unchanged::Missing);
+            return Err(SecretChangeError::Missing);
         }
         let Versions { now, before: None } = self.versions_of(secret) else {
-            return Err(Unchanged::NotDelivered);
+            return Err(SecretChangeError::NotDelivered);
         };
         for name in self.list_holders(secret) {
             self.write_secret_files(&name, secret, self.read_secret_files(&name, secret));
@@ -100,8 +100,8 @@ impl World {
     ///
     /// # Errors
     /// If there is no previous value.
-    pub fn forget_previous_value(&mut self, secret: &Secret) -> Result<(), Unchanged> {
+    pub fn forget_previous_value(&mut self, secret: &Secret) -> Result<(), SecretChangeError> {
         let versions = self.common_mut().rotated.get_mut(&secret.to_string());
-        versions.and_then(|versions| versions.before.take()).map(drop).ok_or(Unchanged::NothingBefore)
+        versions.and_then(|versions| versions.before.take()).map(drop).ok_or(SecretChangeError::NothingBefore)
     }
 }

@@ -68,7 +68,7 @@ pub fn find_packaged_version(distribution: Distribution, wanted: &Version) -> Op
 }
 
 /// The available minor releases, for the error message.
-pub fn known_minors() -> String {
+pub fn format_known_minors() -> String {
     PATCHES.iter().map(|(minor, _)| format!("1.{minor}")).collect::<Vec<_>>().join(", ")
 }
 
@@ -155,7 +155,7 @@ impl World {
             return Ok(Arc::clone(known));
         }
         let fleet = Arc::clone(&self.fleet);
-        let foundation = Foundation::of(&fleet);
+        let foundation = Foundation::from_cluster(&fleet);
         let mut all: BTreeMap<&MachineName, System> = BTreeMap::new();
         let mut first_alike: Option<(&Machine, BuiltSystem)> = None;
         for machine in fleet.machines.values() {
@@ -164,11 +164,11 @@ impl World {
                     .map(|kind| (&**machine, kind));
             }
             let Some(mut kind) = first_alike.as_ref().map(|(_, kind)| kind.clone()) else {
-                return Err(self.no_package(version));
+                return Err(self.format_missing_package(version));
             };
             kind.system.path = path_of(machine, &kind.system.parts, kind.distribution, &fleet.nixpkgs);
             all.insert(&machine.name, kind.system.clone());
-            self.know_system(kind);
+            self.record_system(kind);
         }
         let text: Arc<str> = serde_json::to_string(&all).expect("plain data").into();
         self.evaluated.insert(key, Arc::clone(&text));
@@ -176,28 +176,28 @@ impl World {
     }
 
     /// Returns the error of `nix eval` unless every machine's system can be evaluated with this version.
-    pub fn has_package(&self, version: &Version) -> Result<(), String> {
-        let foundation = Foundation::of(&self.fleet);
+    pub fn ensure_package_exists(&self, version: &Version) -> Result<(), String> {
+        let foundation = Foundation::from_cluster(&self.fleet);
         let mut machines = self.fleet.machines.values();
         let is_there = machines
             .all(|machine| evaluate_system(&foundation, machine, &self.fleet.nixpkgs, version).is_some());
-        if is_there { Ok(()) } else { Err(self.no_package(version)) }
+        if is_there { Ok(()) } else { Err(self.format_missing_package(version)) }
     }
 
     /// The error of Nix for an assertion in nix/distributions/package.nix.
-    fn no_package(&self, version: &Version) -> String {
+    fn format_missing_package(&self, version: &Version) -> String {
         format!(
             "error:\n       … while evaluating the option `assertions'\n\n       error:\n       Failed assertions:\n       - clusters.{}.version: \
              there is no package of {} {}. There are: {}. Ask for one of these, or take the nixpkgs of another release.",
             self.fleet.name,
             self.fleet.distribution,
             version.minor_only(),
-            known_minors()
+            format_known_minors()
         )
     }
 
     /// Records a system under its store path, and decides whether the system is broken.
-    pub fn know_system(&mut self, mut kind: BuiltSystem) {
+    pub fn record_system(&mut self, mut kind: BuiltSystem) {
         // A running system does not report its needs.
         kind.system.needs = None;
         let path = kind.system.path.clone();
@@ -239,7 +239,7 @@ impl World {
     }
 
     /// Whether a machine runs its configured system.
-    pub fn runs_wanted(&self, name: &MachineName) -> bool {
+    pub fn runs_configured_system(&self, name: &MachineName) -> bool {
         let wanted = self.system_of(name, &self.fleet.version);
         let running = self.hosts.get(name).and_then(|host| host.running());
         wanted.is_some_and(|wanted| running == Some(&wanted.system.path))
@@ -248,7 +248,7 @@ impl World {
     /// The system of a configured machine with this version.
     pub fn system_of(&self, name: &MachineName, version: &Version) -> Option<BuiltSystem> {
         evaluate_system(
-            &Foundation::of(&self.fleet),
+            &Foundation::from_cluster(&self.fleet),
             self.fleet.machines.get(name)?,
             &self.fleet.nixpkgs,
             version,

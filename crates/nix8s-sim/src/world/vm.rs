@@ -17,13 +17,13 @@ impl World {
     /// Starts a new virtual machine with the system of its image, and returns the machine's address.
     pub fn create_vm(&mut self, name: &MachineName) -> Option<String> {
         let machine = self.fleet.machines.get(name)?.clone();
-        let number = self.fresh();
+        let number = self.next_id();
         let configured = machine.vm.as_ref().and_then(|vm| vm.ip);
         let ip = configured.unwrap_or_else(|| [10, 99, (number >> 8) as u8, number as u8].into());
         let mut machine = Arc::unwrap_or_clone(machine);
         machine.ip = Some(ip);
         machine.ssh.host = Some(ip.to_string());
-        let mut host = make::host_for(self.seed ^ number, &machine);
+        let mut host = make::create_host(self.seed ^ number, &machine);
         host.os = Running::Foreign(IMAGE.to_owned());
         host.up_at = self.now + 20 * SECOND;
         if let Some(disk) = host.disks.iter_mut().find(|disk| !disk.data) {
@@ -43,10 +43,18 @@ impl World {
         let is_named = self.check.approval.as_ref().is_none_or(|approval| approval.erase.contains_key(name));
         let has_lived = self.hosts.get(name).is_some_and(|host| host.lived);
         if has_lived && !is_named {
-            self.broken("r2", name, "its virtual machine was destroyed without approval".to_owned());
+            self.record_violation(
+                "r2",
+                name,
+                "its virtual machine was destroyed without approval".to_owned(),
+            );
         }
         if self.is_member(name) {
-            self.broken("r9", name, "its virtual machine was destroyed while it was a member".to_owned());
+            self.record_violation(
+                "r9",
+                name,
+                "its virtual machine was destroyed while it was a member".to_owned(),
+            );
         }
         self.remove_host(name);
     }

@@ -33,10 +33,10 @@ const NEVER: Ms = Ms::MAX;
 const COPIES: usize = 2;
 
 /// How long LINSTOR waits before it evicts the copies on an unreachable machine (`AutoEvictAfterTime`).
-const GIVEN_UP: Ms = 3600 * SECOND;
+const AUTO_EVICT_AFTER: Ms = 3600 * SECOND;
 
 /// Whether the kernel of a machine can replicate.
-fn replicates(host: &Host, now: Ms) -> bool {
+fn can_replicate(host: &Host, now: Ms) -> bool {
     host.is_up(now) && host.os == Running::NixOs && now >= host.peers_cut
 }
 
@@ -44,7 +44,7 @@ impl World {
     /// Whether a machine has an up-to-date copy that others can read.
     pub(crate) fn serves_copy(&self, copies: &Copies, name: &MachineName) -> bool {
         copies.get(name).is_some_and(|copy| copy.fresh_at <= self.now)
-            && self.hosts.get(name).is_some_and(|host| replicates(host, self.now))
+            && self.hosts.get(name).is_some_and(|host| can_replicate(host, self.now))
     }
 
     /// The volumes with an up-to-date copy on a machine, as its kernel knows them.
@@ -55,7 +55,7 @@ impl World {
         {
             let state = |other: &MachineName| match self.hosts.get(other) {
                 _ if self.serves_copy(copies, other) => CopyState::UpToDate,
-                Some(host) if replicates(host, self.now) => CopyState::Syncing,
+                Some(host) if can_replicate(host, self.now) => CopyState::Syncing,
                 Some(_) | None => CopyState::Missing,
             };
             let others = copies.keys().filter(|other| *other != name);
@@ -66,12 +66,12 @@ impl World {
     }
 
     /// Updates the state of a machine's copies after a change to its power or network.
-    pub(super) fn follow_copies(&mut self, name: &MachineName) {
+    pub(super) fn update_copies(&mut self, name: &MachineName) {
         let holds = |copies: &Copies| copies.contains_key(name);
         if !self.common.volumes.values().any(holds) {
             return;
         }
-        let is_here = self.hosts.get(name).is_some_and(|host| replicates(host, self.now));
+        let is_here = self.hosts.get(name).is_some_and(|host| can_replicate(host, self.now));
         let mut volumes = self.common.volumes.clone();
         for copies in volumes.values_mut().filter(|copies| holds(copies)) {
             let is_source = |other: &MachineName| other != name && self.serves_copy(copies, other);
@@ -79,7 +79,7 @@ impl World {
             let old = VolumeCopy { fresh_at: NEVER, old_since: self.now };
             let own = copies[name];
             if is_here {
-                self.sync(copies);
+                self.resync_copies(copies);
             } else if own.fresh_at > self.now {
                 copies.insert(name.clone(), VolumeCopy { fresh_at: NEVER, ..own });
             } else if has_source {
@@ -97,18 +97,18 @@ impl World {
     }
 
     /// Starts to resync the outdated copies, if an up-to-date copy is available.
-    fn sync(&mut self, copies: &mut Copies) {
+    fn resync_copies(&mut self, copies: &mut Copies) {
         if !copies.keys().any(|name| self.serves_copy(copies, name)) {
             return;
         }
         let behind: Vec<MachineName> = copies
             .iter()
             .filter(|(_, copy)| copy.fresh_at == NEVER)
-            .filter(|(name, _)| self.hosts.get(*name).is_some_and(|host| replicates(host, self.now)))
+            .filter(|(name, _)| self.hosts.get(*name).is_some_and(|host| can_replicate(host, self.now)))
             .map(|(name, _)| name.clone())
             .collect();
         for name in behind {
-            let fresh_at = self.now + self.seconds("sync", 30, 900);
+            let fresh_at = self.now + self.random_duration("sync", 30, 900);
             if let Some(copy) = copies.get_mut(&name) {
                 copy.fresh_at = fresh_at;
             }
@@ -122,8 +122,8 @@ impl World {
         for (index, copies) in volumes.values_mut().enumerate() {
             let has_source = copies.keys().any(|name| self.serves_copy(copies, name));
             copies.retain(|name, copy| {
-                let is_away = !self.hosts.get(name).is_some_and(|host| replicates(host, now));
-                let is_given_up = is_away && has_source && copy.old_since + GIVEN_UP < now;
+                let is_away = !self.hosts.get(name).is_some_and(|host| can_replicate(host, now));
+                let is_given_up = is_away && has_source && copy.old_since + AUTO_EVICT_AFTER < now;
                 self.nodes.contains_key(name) && !is_given_up
             });
             let is_new = copies.is_empty();
@@ -137,7 +137,7 @@ impl World {
                 let fresh_at = if is_new { now } else { NEVER };
                 copies.insert(name, VolumeCopy { fresh_at, old_since: now });
             }
-            self.sync(copies);
+            self.resync_copies(copies);
         }
         if volumes != self.common.volumes {
             self.common_mut().volumes = volumes;

@@ -11,7 +11,7 @@ use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
 use nix8s_core::hardware::Hardware;
 use nix8s_core::history::History;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::Cluster;
@@ -40,12 +40,12 @@ impl Target for Corpus {
     fn make(&self, random: &mut Random) -> (Value, u64) {
         let case = random.pick(&self.cases).unwrap();
         let other = random.pick(&self.cases).unwrap();
-        (mutate::tree(random, case, other), random.bits())
+        (mutate::tree(random, case, other), random.next_bits())
     }
 
     fn check(&self, (document, seed): &(Value, u64)) {
         let bytes = serde_json::to_vec(document).unwrap();
-        let source = Source { name: "case.json".to_owned(), at: At::Document, bytes };
+        let source = Source { name: "case.json".to_owned(), at: DocumentPart::Document, bytes };
         let Some(fleet) = load(&[source]).fleet else { return };
         for cluster in fleet.clusters.values() {
             let mut random = Random::new(*seed, cluster.name.as_str());
@@ -72,7 +72,7 @@ fn observed(random: &mut Random, cluster: &Cluster) -> Observed {
     let nodes =
         cluster.machines.values().filter(|_| random.chance(500)).map(|m| (m.name.clone(), node(cluster, m)));
     let nodes: BTreeMap<_, _> = nodes.collect();
-    let api = ApiSeen { nodes, ..ApiSeen::default() };
+    let api = ObservedApi { nodes, ..ObservedApi::default() };
     let known = |random: &mut Random| random.chance(700);
     Observed {
         at: Timestamp::from_second(1_767_600_000).unwrap(),
@@ -86,7 +86,7 @@ fn observed(random: &mut Random, cluster: &Cluster) -> Observed {
         secrets: if known(random) { Known::Known(BTreeSet::new()) } else { Known::Unknown },
         kubeconfig: if known(random) { Known::Known(KubeconfigSeen::Stale) } else { Known::Unknown },
         created: Default::default(),
-        backup: nix8s_core::backup::Times::default(),
+        backup: nix8s_core::backup::BackupTimes::default(),
         history: History::default(),
     }
 }
@@ -103,16 +103,16 @@ fn system(cluster: &Cluster, machine: &Machine) -> System {
     }
 }
 
-fn seen(random: &mut Random, machine: &Machine, system: &System) -> MachineSeen {
+fn seen(random: &mut Random, machine: &Machine, system: &System) -> ObservedMachine {
     let reach = match random.between(0, 6) {
-        0 => Reach::Unknown,
-        1 => Reach::Refused,
-        2 => Reach::TimedOut,
-        3 => Reach::WrongKey { fingerprint: "SHA256:x".to_owned() },
-        _ => Reach::Answered,
+        0 => SshReachability::Unknown,
+        1 => SshReachability::Refused,
+        2 => SshReachability::TimedOut,
+        3 => SshReachability::WrongKey { fingerprint: "SHA256:x".to_owned() },
+        _ => SshReachability::Answered,
     };
-    let probe = (reach == Reach::Answered).then(|| probe(random, machine, system));
-    MachineSeen { reach, probe }
+    let probe = (reach == SshReachability::Answered).then(|| probe(random, machine, system));
+    ObservedMachine { reach, probe }
 }
 
 fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
@@ -178,8 +178,8 @@ fn volumes(random: &mut Random) -> Vec<Volume> {
     if random.chance(200) { vec![Volume { name: "pvc-1".to_owned(), others }] } else { Vec::new() }
 }
 
-fn node(cluster: &Cluster, machine: &Machine) -> NodeSeen {
-    NodeSeen {
+fn node(cluster: &Cluster, machine: &Machine) -> ObservedNode {
+    ObservedNode {
         uid: format!("uid-{}", machine.name),
         ready: true,
         ip: None,

@@ -1,6 +1,6 @@
 //! Documents: every string is either read or refused with problems that have positions in it.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::syntax::Severity;
@@ -21,7 +21,7 @@ impl Target for Document {
     fn make(&self, random: &mut Random) -> (String, Vec<u8>) {
         let name = if random.chance(500) { "fuzz.yaml" } else { "fuzz.json" };
         let bytes = if random.chance(20) {
-            (0..random.between(0, 200)).map(|_| random.bits() as u8).collect()
+            (0..random.between(0, 200)).map(|_| random.next_bits() as u8).collect()
         } else {
             let text = random.pick(&self.seeds).unwrap();
             let other = random.pick(&self.seeds).unwrap();
@@ -31,7 +31,7 @@ impl Target for Document {
     }
 
     fn check(&self, (name, bytes): &(String, Vec<u8>)) {
-        let source = Source { name: name.clone(), at: At::Document, bytes: bytes.clone() };
+        let source = Source { name: name.clone(), at: DocumentPart::Document, bytes: bytes.clone() };
         let loaded = load(&[source]);
         let errors = loaded.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         assert_eq!(loaded.fleet.is_none(), errors > 0, "a fleet and errors: {:?}", loaded.diagnostics);

@@ -107,7 +107,7 @@ fn a_failing_input_is_found_and_reduced() {
     impl Target for Planted {
         type Input = Vec<u8>;
         fn make(&self, random: &mut Random) -> Vec<u8> {
-            (0..random.between(0, 60)).map(|_| random.bits() as u8).collect()
+            (0..random.between(0, 60)).map(|_| random.next_bits() as u8).collect()
         }
         fn check(&self, input: &Vec<u8>) {
             assert!(!input.contains(&7), "a seven");

@@ -1,9 +1,9 @@
 //! Documents of other tools: every one is either converted to a configuration of nix8s, or refused with
 //! problems.
 
-use nix8s_core::import::Design;
+use nix8s_core::import::SourceFormat;
 use nix8s_core::import::import_document;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_in_project;
 use nix8s_core::syntax::Severity;
@@ -20,28 +20,28 @@ struct Import {
 }
 
 impl Target for Import {
-    type Input = (Design, Value);
+    type Input = (SourceFormat, Value);
 
-    fn make(&self, random: &mut Random) -> (Design, Value) {
+    fn make(&self, random: &mut Random) -> (SourceFormat, Value) {
         let document = random.pick(&self.documents).unwrap();
         let other = random.pick(&self.documents).unwrap();
-        (*random.pick(&Design::ALL).unwrap(), mutate::tree(random, document, other))
+        (*random.pick(&SourceFormat::ALL).unwrap(), mutate::tree(random, document, other))
     }
 
-    fn check(&self, (design, document): &(Design, Value)) {
+    fn check(&self, (design, document): &(SourceFormat, Value)) {
         let bytes = serde_json::to_vec(document).unwrap();
         let Ok(made) = import_document(*design, "earlier.json", &bytes) else { return };
         // The result has no problems except the reported ones.
         let text = serde_json::to_vec(&made.document).unwrap();
         let loaded = load_in_project(
-            &[Source { name: "today.json".to_owned(), at: At::Document, bytes: text }],
+            &[Source { name: "today.json".to_owned(), at: DocumentPart::Document, bytes: text }],
             |_| true,
         );
         let errors = loaded.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         assert_eq!(errors, made.problems.len(), "{:?}", loaded.diagnostics);
     }
 
-    fn smaller(&self, (design, document): &(Design, Value)) -> Vec<(Design, Value)> {
+    fn smaller(&self, (design, document): &(SourceFormat, Value)) -> Vec<(SourceFormat, Value)> {
         mutate::smaller_trees(document).into_iter().map(|smaller| (*design, smaller)).collect()
     }
 }

@@ -37,9 +37,11 @@ fn what(random: &mut Random) -> What {
         0 => What::RunStarted { command: "apply".to_owned() },
         1 => What::RunEnded { outcome: "converged".to_owned() },
         2 => What::Started { effect: effect() },
-        3 => {
-            What::Done { effect: effect(), took_ms: random.bits(), note: Some("line\nend \"ü\"".to_owned()) }
-        }
+        3 => What::Done {
+            effect: effect(),
+            took_ms: random.next_bits(),
+            note: Some("line\nend \"ü\"".to_owned()),
+        },
         4 => What::ClusterFound,
         5 => What::MarkedDelete { machine: machine(), lost: random.chance(500), replace: random.chance(200) },
         7 => What::WaitBegan {
@@ -72,7 +74,7 @@ impl Target for Log {
             0 => bytes[..cut].to_vec(),
             1 => [&bytes[..cut], &vec![0; random.between(1, 40) as usize]].concat(),
             2 => [&bytes[..], b"{\"v\":1,"].concat(),
-            3 => (0..random.between(0, 100)).map(|_| random.bits() as u8).collect(),
+            3 => (0..random.between(0, 100)).map(|_| random.next_bits() as u8).collect(),
             _ => mutate::bytes(random, &bytes, &bytes),
         };
         Damaged { whole, bytes }
@@ -95,7 +97,7 @@ impl Target for Log {
             Err(damage) => {
                 assert!(!is_cut, "a cut is no damage: {damage}");
                 assert!(damage.line > lines as u64, "{damage}, and {lines} lines are whole");
-                assert!(Memory::holding(bytes.clone(), Default::default()).is_err());
+                assert!(Memory::from_log_and_files(bytes.clone(), Default::default()).is_err());
             }
         }
     }
@@ -109,12 +111,12 @@ impl Target for Log {
 
 /// A log that opens accepts the next event, and returns it after the earlier ones.
 fn goes_on(bytes: &[u8], events: &[Event]) {
-    let memory = Memory::holding(bytes.to_vec(), Default::default()).unwrap();
+    let memory = Memory::from_log_and_files(bytes.to_vec(), Default::default()).unwrap();
     let seq = events.len() as u64 + 1;
     let at = jiff::Timestamp::UNIX_EPOCH;
     let next = Event { v: EVENT_VERSION, seq, at, run: "next".to_owned(), what: What::ApiBack };
     memory.append(std::slice::from_ref(&next)).unwrap();
-    let read = memory.events().unwrap();
+    let read = memory.read_events().unwrap();
     assert_eq!((&read[..events.len()], read.last()), (events, Some(&next)));
     drop(History::from_events(&read));
 }

@@ -108,7 +108,7 @@ pub fn bytes(random: &mut Random, text: &[u8], other: &[u8]) -> Vec<u8> {
                 drop(out.splice(at..at, piece));
             }
             4 if at < out.len() => out[at] ^= 1 << random.between(0, 7),
-            5 if at < out.len() => out[at] = random.bits() as u8,
+            5 if at < out.len() => out[at] = random.next_bits() as u8,
             6 => {
                 let piece = out[at..to].to_vec();
                 drop(out.splice(at..at, piece));

@@ -15,7 +15,7 @@ use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
-use nix8s_engine::progress::Silent;
+use nix8s_engine::progress::SilentObserver;
 use nix8s_engine::state::export;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::log;
@@ -68,7 +68,7 @@ impl Target for State {
     }
 
     fn check(&self, input: &Damaged) {
-        let store = Memory::holding(log::encode(&input.events), input.files.clone()).unwrap();
+        let store = Memory::from_log_and_files(log::encode(&input.events), input.files.clone()).unwrap();
         // The snapshot is a cache: whatever it contains, the history can be read.
         let history: History = snapshot::read_history(&store).unwrap().history;
         drop(overview::read(&store));
@@ -116,14 +116,15 @@ fn converged(cluster: &Arc<Cluster>) -> Arc<Memory> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.unwrap().block_on(async {
         let options = Options { seed: 1, faults: Level::None, pace: None, not_before: None };
-        let sim = Simulation::new(make::world(cluster, 1, BEGINNING), options);
+        let sim = Simulation::new(make::create_world(cluster, 1, BEGINNING), options);
         let store = Arc::new(Memory::new());
         let ports = sim.ports(Arc::clone(&store) as _);
         let world = World::new(Arc::clone(cluster), ports, ".".to_owned(), Approval::default()).unwrap();
         let settings =
             Settings { command: "apply".to_owned(), covered: Some(Risk::Erases), patience: PATIENCE };
         let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
-        let report = converge(&world, &settings, &mut approver, &mut stop, &mut Silent).await.unwrap();
+        let report =
+            converge(&world, &settings, &mut approver, &mut stop, &mut SilentObserver).await.unwrap();
         assert_eq!(report.ending, Ending::Converged);
         store
     })

@@ -65,7 +65,7 @@ pub fn create_backup(
     let recipients = vault.list_readers()?;
     let encryptor = age_keys::create_encryptor(&recipients)?;
     if recipients::has_keys_without_age(&vault) {
-        cx.out.say(&format!("warning: {UNREADABLE_FOR_SOME}"));
+        cx.out.print_message(&format!("warning: {UNREADABLE_FOR_SOME}"));
     }
     // Machines have no age plugins. If a recipient needs a plugin, the machine encrypts the backup for a temporary key, and this
     // computer encrypts it again for the real recipients.

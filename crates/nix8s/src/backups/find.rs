@@ -28,7 +28,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// A stored backup, with the destinations that contain it.
-pub struct Found {
+pub struct FoundBackup {
     /// The name of its file.
     pub name: String,
     /// When the backup was made.
@@ -40,18 +40,21 @@ pub struct Found {
 }
 
 /// The backups of a cluster, newest first, and the errors of the destinations that could not be listed.
-pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, Vec<CliError>), CliError> {
+pub fn list_backups(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+) -> Result<(Vec<FoundBackup>, Vec<CliError>), CliError> {
     if cx.global.simulate {
         let world = environment::read_simulated_world(cx, cluster)?;
         let records = world.common.backups.iter().rev().map(|backup| backup.to_record());
         return Ok((
             records
-                .map(|LastBackup { name, at, size, places, .. }| Found { name, at, size, places })
+                .map(|LastBackup { name, at, size, places, .. }| FoundBackup { name, at, size, places })
                 .collect(),
             Vec::new(),
         ));
     }
-    let (mut found, mut silent) = (BTreeMap::<(Timestamp, String), Found>::new(), Vec::new());
+    let (mut found, mut silent) = (BTreeMap::<(Timestamp, String), FoundBackup>::new(), Vec::new());
     for (place, kept) in place::list_places(cx, cluster)? {
         let stored = match kept.list() {
             Ok(stored) => stored,
@@ -60,9 +63,10 @@ pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, 
                 continue;
             }
         };
-        for place::Stored { name, size } in stored {
+        for place::StoredFile { name, size } in stored {
             let Some(at) = backup::parse_name(&cluster.name, &name).map(|named| named.at) else { continue };
-            let one = found.entry((at, name.clone())).or_insert(Found { name, at, size, places: Vec::new() });
+            let one =
+                found.entry((at, name.clone())).or_insert(FoundBackup { name, at, size, places: Vec::new() });
             one.places.push(place.clone());
         }
     }
@@ -70,7 +74,7 @@ pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, 
 }
 
 /// A backup that has been read completely.
-pub struct Opened {
+pub struct OpenedBackup {
     /// The name of its file.
     pub name: String,
     /// The content of the backup.
@@ -85,15 +89,15 @@ enum Source {
     /// A file in a destination on this computer.
     Stored(PathBuf),
     /// A download from another destination.
-    Fetched(Fetched),
+    Fetched(TemporaryDownload),
     /// The archive of a simulated backup.
     Simulated(Arc<Vec<u8>>),
 }
 
 /// A local copy of a file from a remote destination. Dropping this value removes the copy.
-struct Fetched(PathBuf);
+struct TemporaryDownload(PathBuf);
 
-impl Drop for Fetched {
+impl Drop for TemporaryDownload {
     fn drop(&mut self) {
         // The file is encrypted, and only takes up space.
         let _ = std::fs::remove_file(&self.0);
@@ -110,7 +114,7 @@ pub fn open_backup(
     cluster: &Arc<Cluster>,
     from: &str,
     last: Option<&LastBackup>,
-) -> Result<Opened, CliError> {
+) -> Result<OpenedBackup, CliError> {
     let path = Path::new(from);
     if path.is_file() {
         if cx.global.simulate {
@@ -119,11 +123,15 @@ pub fn open_backup(
                 .hint("`nix8s backup list` shows the simulated backups."));
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        return Ok(Opened { held: read_archive(cx, path)?, name, source: Source::Named(path.to_owned()) });
+        return Ok(OpenedBackup {
+            held: read_archive(cx, path)?,
+            name,
+            source: Source::Named(path.to_owned()),
+        });
     }
     let (found, silent) = list_backups(cx, cluster)?;
     let now = super::record::read_clock(cx, cluster)?;
-    let (future, past): (Vec<&Found>, Vec<&Found>) =
+    let (future, past): (Vec<&FoundBackup>, Vec<&FoundBackup>) =
         found.iter().partition(|one| backup::is_in_future(one.at, now));
     if from == NEWEST {
         warn_about_future_dates(cx, future.iter().map(|one| one.name.as_str()));
@@ -160,7 +168,7 @@ pub fn open_backup(
         return open_simulated(cx, cluster, one);
     }
     for error in silent.iter().filter(|_| from == NEWEST) {
-        cx.out.say(&format!("warning: there may be a newer backup than {}: {error}", one.name));
+        cx.out.print_message(&format!("warning: there may be a newer backup than {}: {error}", one.name));
     }
     let mut places: Vec<_> = place::list_places(cx, cluster)?
         .into_iter()
@@ -179,7 +187,7 @@ pub fn open_backup(
 pub fn warn_about_future_dates<'n>(cx: &Cx<'_>, names: impl IntoIterator<Item = &'n str>) {
     let names: Vec<&str> = names.into_iter().collect();
     if !names.is_empty() {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "warning: these backups are dated in the future, so they are neither pruned nor preferred as `{NEWEST}`. \
              Check this computer's clock.\n  {}",
             names.join("\n  ")
@@ -187,7 +195,11 @@ pub fn warn_about_future_dates<'n>(cx: &Cx<'_>, names: impl IntoIterator<Item = 
     }
 }
 
-fn open_simulated(cx: &Cx<'_>, cluster: &Arc<Cluster>, found: &Found) -> Result<Opened, CliError> {
+fn open_simulated(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    found: &FoundBackup,
+) -> Result<OpenedBackup, CliError> {
     let backup = environment::read_simulated_world(cx, cluster)?
         .find_backup(&found.name)
         .map(nix8s_sim::supplies::open_backup);
@@ -196,7 +208,7 @@ fn open_simulated(cx: &Cx<'_>, cluster: &Arc<Cluster>, found: &Found) -> Result<
     };
     let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
     let held = BackupContent { manifest, configuration, etcd: found.size, token, keys };
-    Ok(Opened { name, held, source: Source::Simulated(archive) })
+    Ok(OpenedBackup { name, held, source: Source::Simulated(archive) })
 }
 
 fn open_copy(
@@ -205,19 +217,19 @@ fn open_copy(
     name: &str,
     place: &str,
     kept: &place::BackupPlace<'_>,
-) -> Result<Opened, CliError> {
+) -> Result<OpenedBackup, CliError> {
     let name = name.to_owned();
     if let place::BackupPlace::Directory(directory) = kept {
         let file = directory.path.join(&name);
-        return Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Stored(file) });
+        return Ok(OpenedBackup { held: read_archive(cx, &file)?, name, source: Source::Stored(file) });
     }
-    cx.out.say(&format!("fetching {name} from {place}"));
+    cx.out.print_message(&format!("fetching {name} from {place}"));
     let work = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
     nix8s_engine::state::file::make_directory(&work).map_err(|error| explain_unreadable(&work, error))?;
     let file = work.join(format!(".{name}.fetched"));
-    let fetched = Fetched(file.clone());
+    let fetched = TemporaryDownload(file.clone());
     kept.get(&name, &file)?;
-    Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Fetched(fetched) })
+    Ok(OpenedBackup { held: read_archive(cx, &file)?, name, source: Source::Fetched(fetched) })
 }
 
 /// The error for destinations that hold backups of several clusters with the same name, so that `newest` is ambiguous.
@@ -266,12 +278,12 @@ pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError>
     })
 }
 
-impl Opened {
+impl OpenedBackup {
     /// Decrypts the archive into memory. The archive is never written to this computer's disk unencrypted.
     pub fn decrypt_archive(self, cx: &Cx<'_>) -> Result<DecryptedBackup, CliError> {
         let archive = match &self.source {
             Source::Simulated(archive) => Arc::clone(archive),
-            Source::Named(file) | Source::Stored(file) | Source::Fetched(Fetched(file)) => {
+            Source::Named(file) | Source::Stored(file) | Source::Fetched(TemporaryDownload(file)) => {
                 let mut plain = Vec::new();
                 decrypt_file(cx, file)?
                     .read_to_end(&mut plain)

@@ -10,7 +10,7 @@ mod record;
 pub use check::check_backup;
 pub use create::create_backup;
 pub use doctor::examine_backups;
-pub use find::Found;
+pub use find::FoundBackup;
 pub use find::format_size;
 pub use find::list_backups;
 pub use find::open_backup;

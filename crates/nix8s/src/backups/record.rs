@@ -19,7 +19,7 @@ use crate::error::ErrorKind;
 
 fn locate_record(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, CliError> {
     Ok(state_dir::find_state_base(cx.global)?
-        .join(state_dir::choose_state_kind(cx.global).directory(&cluster.name))
+        .join(state_dir::choose_state_kind(cx.global).directory_name(&cluster.name))
         .join(layout::BACKUP))
 }
 

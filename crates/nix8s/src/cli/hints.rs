@@ -147,7 +147,7 @@ const NO_PROMPT_FLAGS: &[&str] = &[
 ];
 
 /// Destructive commands, which are suggested only if the typed word differs by a single typing error.
-pub const HARMFUL: [&str; 2] = ["destroy", "reset"];
+pub const HARMFUL_COMMANDS: [&str; 2] = ["destroy", "reset"];
 /// The destructive flag, which is suggested only if the typed flag differs by a single typing error.
 pub const HARMFUL_FLAG: &str = "--erase";
 
@@ -159,7 +159,7 @@ pub fn find_command_hint(word: &str) -> Option<&'static str> {
 /// Finds a hint for an unknown flag or argument of `command`.
 pub fn find_argument_hint(word: &str, command: &str) -> Option<String> {
     let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
-    if (HARMFUL.contains(&command) || ["restore", "recover"].contains(&command))
+    if (HARMFUL_COMMANDS.contains(&command) || ["restore", "recover"].contains(&command))
         && (NO_PROMPT_FLAGS.contains(&flag) || ["--yes", "-y"].contains(&flag))
     {
         return Some(format!(

@@ -17,7 +17,7 @@ use crate::cli::arguments::Command;
 use crate::commands;
 use crate::computer::signal;
 use crate::context::Cx;
-use crate::context::complete::VARIABLE;
+use crate::context::complete::COMPLETION_VARIABLE;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -34,8 +34,8 @@ pub fn run_command_line() -> Exit {
             return usage::report_usage_error(error);
         }
     };
-    let out =
-        Output::new(cli.global.output, cli.global.detail(), cli.global.color).simulating(cli.global.simulate);
+    let out = Output::new(cli.global.output, cli.global.detail(), cli.global.color)
+        .with_simulate(cli.global.simulate);
     let cx = Cx { global: &cli.global, out: &out };
     let exit = match check_flags(&cli.global, &cli.command).and_then(|()| dispatch_command(&cx, &cli.command))
     {
@@ -45,7 +45,7 @@ pub fn run_command_line() -> Exit {
             error.kind.exit()
         }
     };
-    match out.failure() {
+    match out.take_write_error() {
         None => exit,
         Some(error) => {
             let error = CliError::new(ErrorKind::File, "could not write to stdout").because(error);
@@ -150,5 +150,5 @@ fn read_arguments() -> Vec<OsString> {
 
 /// If a shell asks for completions, prints them and ends the process.
 fn answer_completion_request() {
-    CompleteEnv::with_factory(Cli::command).var(VARIABLE).complete();
+    CompleteEnv::with_factory(Cli::command).var(COMPLETION_VARIABLE).complete();
 }

@@ -76,7 +76,8 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
     });
     // A typing error must not lead to a command or flag that deletes something.
     let near = read_context(&error, ContextKind::SuggestedArg);
-    let is_harmful = near.is_some_and(|near| near == hints::HARMFUL_FLAG && is_far(&near, &invalid));
+    let is_harmful =
+        near.is_some_and(|near| near == hints::HARMFUL_FLAG && differs_by_more_than_typo(&near, &invalid));
     if hint.is_some() || is_harmful {
         for kind in [ContextKind::SuggestedSubcommand, ContextKind::SuggestedArg, ContextKind::Suggested] {
             error.remove(kind);
@@ -85,8 +86,9 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
         error.insert(ContextKind::Usage, ContextValue::StyledStr(command.render_usage()));
     }
     if let Some(ContextValue::Strings(near)) = error.get(ContextKind::SuggestedSubcommand) {
-        let kept =
-            near.iter().filter(|word| !(hints::HARMFUL.contains(&word.as_str()) && is_far(word, &invalid)));
+        let kept = near.iter().filter(|word| {
+            !(hints::HARMFUL_COMMANDS.contains(&word.as_str()) && differs_by_more_than_typo(word, &invalid))
+        });
         let kept: Vec<String> = kept.cloned().collect();
         error.remove(ContextKind::SuggestedSubcommand);
         if !kept.is_empty() {
@@ -101,9 +103,9 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
         let first = text.lines().next().unwrap_or_default().to_owned();
         text = shown.err().map_or(text, |help| format!("{first}\n\n{}", help.render()));
     }
-    out.say(text.replacen("error:", &format_error_prefix(&out, ErrorKind::Usage), 1).trim_end());
+    out.print_message(text.replacen("error:", &format_error_prefix(&out, ErrorKind::Usage), 1).trim_end());
     if let Some(hint) = &hint {
-        out.say(&format!("{} {hint}", out.paint_err.green("hint:")));
+        out.print_message(&format!("{} {hint}", out.paint_err.green("hint:")));
     }
     if asks_for_json(args) {
         let out = Output::new(Format::Json, Detail::Normal, Colour::Auto);
@@ -128,7 +130,7 @@ fn read_context(error: &clap::Error, kind: ContextKind) -> Option<String> {
     }
 }
 
-fn is_far(word: &str, typed: &str) -> bool {
+fn differs_by_more_than_typo(word: &str, typed: &str) -> bool {
     strsim::damerau_levenshtein(word, typed) > 1
 }
 

@@ -11,7 +11,7 @@ use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
 use crate::context::complete;
 use crate::context::host_key;
-use crate::context::host_key::Accepted;
+use crate::context::host_key::AcceptedHostKey;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -60,7 +60,7 @@ pub struct ApplyArgs {
     phase: Option<String>,
     /// Accept this SSH host key of a machine from now on, as NODE=SHA256:...; may be repeated
     #[arg(long, value_name = "NODE=FINGERPRINT", value_parser = host_key::parse_accepted_key)]
-    accept_host_key: Vec<Accepted>,
+    accept_host_key: Vec<AcceptedHostKey>,
     /// Also serve machines that boot over the network, as `nix8s pxe serve` does
     #[arg(long)]
     serve: bool,

@@ -66,11 +66,13 @@ pub fn run(cx: &Cx<'_>, args: &BundleArgs) -> Result<Exit, CliError> {
     };
     let (systems, charts, images) = (manifest.systems, manifest.charts.len(), &manifest.images);
     match cx.out.format {
-        Format::Json => cx.out.json(&BundleOutput { cluster: &cluster.name, path, systems, charts, images }),
+        Format::Json => {
+            cx.out.print_json(&BundleOutput { cluster: &cluster.name, path, systems, charts, images })
+        }
         Format::Text => {
             let [systems, charts, images] =
                 [pluralise(systems, "system"), pluralise(charts, "chart"), pluralise(images.len(), "image")];
-            cx.out.report(&format!("{verb} {systems}, {charts} and {images}.\n{next}\n"));
+            cx.out.print_report(&format!("{verb} {systems}, {charts} and {images}.\n{next}\n"));
         }
     }
     Ok(Exit::Done)

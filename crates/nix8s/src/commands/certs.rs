@@ -4,7 +4,7 @@ mod rotate;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
-use nix8s_core::authority::certificate::RENEWAL;
+use nix8s_core::authority::certificate::RENEWAL_MARGIN;
 use nix8s_core::event::What;
 use nix8s_core::model::Role;
 
@@ -44,16 +44,16 @@ pub struct CertsArgs {
 enum Verb {
     /// Show when certificates expire; exit with 1 if a certificate expires within 30 days
     #[command(after_help = EXAMPLES)]
-    Check(Of),
+    Check(ClusterArgument),
     /// Renew the certificates of control planes with the next `apply`
     #[command(after_help = EXAMPLES)]
-    Renew(Of),
+    Renew(ClusterArgument),
     Rotate(rotate::RotateArgs),
 }
 
 /// Whose certificates.
 #[derive(Debug, clap::Args)]
-struct Of {
+struct ClusterArgument {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
@@ -63,13 +63,13 @@ struct Of {
 pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
     let CertsArgs { verb } = args;
     match verb {
-        Verb::Check(Of { cluster }) => check(cx, cluster.as_deref()),
-        Verb::Renew(Of { cluster }) => renew(cx, cluster.as_deref()),
+        Verb::Check(ClusterArgument { cluster }) => check_certificates(cx, cluster.as_deref()),
+        Verb::Renew(ClusterArgument { cluster }) => request_renewal(cx, cluster.as_deref()),
         Verb::Rotate(args) => rotate::run(cx, args),
     }
 }
 
-fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
+fn check_certificates(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let (mut all, mut authorities) = (Vec::new(), Vec::new());
     catch_up::ensure_state_exists(cx, cluster)?;
     for cluster in known_clusters::open_clusters(cx, cluster)? {
@@ -99,7 +99,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 .iter()
                 .map(|(name, end, _)| AuthorityExpiry { cluster: name, ends: *end })
                 .collect();
-            cx.out.json(&CertsCheckOutput { version: VERSION, machines, authorities });
+            cx.out.print_json(&CertsCheckOutput { version: VERSION, machines, authorities });
         }
         Format::Text => {
             let row = |(name, end, now): &(nix8s_core::model::MachineName, Timestamp, Timestamp)| {
@@ -113,19 +113,19 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             };
             let rows: Vec<_> = all.iter().map(row).collect();
             let lines = table::render(&["MACHINE", "EXPIRES", ""], &rows, "", cx.out.paint);
-            cx.out.data(&format!("{}\n", lines.join("\n")));
+            cx.out.print_data(&format!("{}\n", lines.join("\n")));
             for (cluster, end, _) in &authorities {
                 let end = end.strftime("%Y-%m-%d");
-                cx.out.data(&format!("The certificate authority of {cluster} expires on {end}.\n"));
+                cx.out.print_data(&format!("The certificate authority of {cluster} expires on {end}.\n"));
             }
         }
     }
-    let is_late = all.iter().any(|(_, end, now)| *end < *now + RENEWAL)
-        || authorities.iter().any(|(_, end, now)| *end < *now + RENEWAL);
+    let is_late = all.iter().any(|(_, end, now)| *end < *now + RENEWAL_MARGIN)
+        || authorities.iter().any(|(_, end, now)| *end < *now + RENEWAL_MARGIN);
     Ok(if is_late { Exit::Failed } else { Exit::Done })
 }
 
-fn renew(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
+fn request_renewal(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let mut found = requests::list_members(cx, cluster)?;
     found.retain(|found| {
         found

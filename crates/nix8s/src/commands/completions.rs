@@ -48,11 +48,11 @@ pub fn run(cx: &Cx<'_>, args: &CompletionsArgs) -> Result<Exit, CliError> {
     let shells = Shells::builtins();
     let completer = shells.completer(name).expect("a test asks for every shell");
     let mut script = Vec::new();
-    completer.write_registration(complete::VARIABLE, "nix8s", "nix8s", "nix8s", &mut script).map_err(
-        |error| {
+    completer
+        .write_registration(complete::COMPLETION_VARIABLE, "nix8s", "nix8s", "nix8s", &mut script)
+        .map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write the script for {name}")).because(error)
-        },
-    )?;
-    cx.out.data(&String::from_utf8_lossy(&script));
+        })?;
+    cx.out.print_data(&String::from_utf8_lossy(&script));
     Ok(Exit::Done)
 }

@@ -76,7 +76,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let directory = reset::move_state_aside(&state, &reset::inspect_local_state(&state)?, false)?;
     let cleaned = report.done;
     match cx.out.format {
-        Format::Json => cx.out.json_line(&Message::Destroyed {
+        Format::Json => cx.out.print_json_line(&Message::Destroyed {
             version: VERSION,
             cluster: name,
             cleaned,
@@ -84,29 +84,29 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
         }),
         Format::Text => {
             let machines = pluralise(cleaned, "machine");
-            cx.out.data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));
-            cx.out.say(&format!("Its former state is in {}", directory.display()));
+            cx.out.print_data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));
+            cx.out.print_message(&format!("Its former state is in {}", directory.display()));
             // A cluster that was removed from the configuration has no configured machines.
             if !cluster.machines.is_empty() {
-                cx.out.say(&format!(
+                cx.out.print_message(&format!(
                     "{name} is still in the configuration: remove it there, or the next `apply` creates it again."
                 ));
             }
-            virtual_machines(cx, &cluster, &state);
+            print_remaining_vms(cx, &cluster, &state);
         }
     }
     Ok(Exit::Done)
 }
 
 /// Names the virtual machines that still exist, and the command that deletes them.
-fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
+fn print_remaining_vms(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
     let machines = created::read(state).map(|created| created.machines).unwrap_or_default();
     let (of_lima, of_terraform): (Vec<_>, Vec<_>) =
         machines.iter().partition(|(_, machine)| machine.api.is_some());
     let names =
         |all: Vec<(&MachineName, _)>| all.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(" ");
     if !of_lima.is_empty() {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "Its virtual machines still exist: `limactl delete --force {}` destroys them.",
             names(of_lima)
         ));
@@ -118,7 +118,7 @@ fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
             Some(TerraformFiles::Own { dir, .. }) => dir.into(),
             Some(TerraformFiles::Written { .. }) | None => state.root().join(layout::TERRAFORM),
         };
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "Its virtual machines still exist: {}. `{} -chdir={} destroy -var cluster={} -var 'machines={{}}' -var 'user_data={{}}'` \
              destroys them.",
             names(of_terraform),

@@ -42,11 +42,11 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
             hardware: &it.report.hardware,
             installed: it.report.is_installed,
         });
-        cx.out.json(&DiscoverOutput { version: VERSION, machines: machines.collect() });
+        cx.out.print_json(&DiscoverOutput { version: VERSION, machines: machines.collect() });
         return Ok(Exit::Done);
     }
     if found.is_empty() {
-        cx.out.say(if cx.global.simulate {
+        cx.out.print_message(if cx.global.simulate {
             "No new machine has been discovered. `nix8s simulate new-machine` boots a simulated machine."
         } else {
             "No new machine has been discovered. Run `nix8s pxe serve`, and boot the machine over the \
@@ -69,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     };
     let rows: Vec<_> = found.iter().zip(&templates).map(row).collect();
     let lines = table::render(&["MAC", "ADDRESS", "SEEN", "TEMPLATE", "HARDWARE"], &rows, "", cx.out.paint);
-    cx.out.data(&format!("{}\n", lines.join("\n")));
-    cx.out.say("`nix8s node approve MAC` adds a machine to the cluster.");
+    cx.out.print_data(&format!("{}\n", lines.join("\n")));
+    cx.out.print_message("`nix8s node approve MAC` adds a machine to the cluster.");
     Ok(Exit::Done)
 }

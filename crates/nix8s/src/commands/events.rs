@@ -45,7 +45,7 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
     let query =
         EventQuery { cluster: cluster.as_deref(), node: node.as_deref(), last: *last, follow: *follow };
     stream_events(cx, &query, |events, has_several_clusters| {
-        cx.out.data(&render_events(cx, events, has_several_clusters));
+        cx.out.print_data(&render_events(cx, events, has_several_clusters));
     })
 }
 

@@ -47,7 +47,7 @@ pub struct ExecArgs {
     cluster: Option<String>,
     /// Only machines with this role
     #[arg(long, value_name = "ROLE", value_enum)]
-    role: Option<Which>,
+    role: Option<RoleFilter>,
     /// Only this machine, or the machines that a selector such as label:zone=a matches; may be repeated
     #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
@@ -61,7 +61,7 @@ pub struct ExecArgs {
 
 /// The roles by which `--role` selects machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Which {
+enum RoleFilter {
     /// API server and etcd
     ControlPlane,
     /// Runs pods
@@ -70,7 +70,7 @@ enum Which {
     None,
 }
 
-impl Which {
+impl RoleFilter {
     fn role(self) -> Role {
         match self {
             Self::ControlPlane => Role::ControlPlane,
@@ -100,12 +100,12 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     }
     let outcome = run_on_machines(cx, &cluster, commands, |name, outcome| {
         if cx.out.format == Format::Text {
-            show(cx, name, outcome);
+            print_outcome(cx, name, outcome);
         }
     })?;
     if cx.out.format == Format::Json {
         let machines = outcome.iter().map(|(name, outcome)| describe_outcome(name, outcome)).collect();
-        cx.out.json(&ExecOutput { version: VERSION, cluster: &cluster.name, machines });
+        cx.out.print_json(&ExecOutput { version: VERSION, cluster: &cluster.name, machines });
     }
     if outcome.iter().any(|(_, outcome)| matches!(outcome, Outcome::Stopped)) {
         return Ok(Exit::Interrupted);
@@ -123,7 +123,7 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     }
 }
 
-fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
+fn print_outcome(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
     let paint = cx.out.paint;
     let head = match outcome {
         Outcome::Ran(output) if output.status == 0 => String::new(),
@@ -137,7 +137,7 @@ fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
             text.push_str(&format!("  {}\n", escape_controls(line)));
         }
     }
-    cx.out.data(&text);
+    cx.out.print_data(&text);
 }
 
 fn describe_outcome<'a>(machine: &'a MachineName, outcome: &'a Outcome) -> ExecResult<'a> {

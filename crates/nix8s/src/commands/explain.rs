@@ -42,15 +42,15 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
         let mut pages = explain::build_all_pages();
         match cx.out.format {
             Format::Text => {
-                pages.retain(|page| page.title != explain::OLDER);
-                cx.out.data(&page::render_list(&pages, cx.out.paint));
+                pages.retain(|page| page.title != explain::DEPRECATED_KEY_TITLE);
+                cx.out.print_data(&page::render_list(&pages, cx.out.paint));
             }
             Format::Json => {
                 let listed: Vec<_> = pages
                     .iter()
                     .map(|page| page::PageJson::Title { kind: page.kind, id: &page.id, title: &page.title })
                     .collect();
-                cx.out.json(&ExplainOutput { version: VERSION, pages: listed });
+                cx.out.print_json(&ExplainOutput { version: VERSION, pages: listed });
             }
         }
         return Ok(Exit::Done);
@@ -59,11 +59,11 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Text => {
             let shown: Vec<String> = pages.iter().map(|page| page::render(page, cx.out.paint)).collect();
-            cx.out.data(&shown.join("\n"));
+            cx.out.print_data(&shown.join("\n"));
         }
         Format::Json => {
             let shown: Vec<_> = pages.iter().map(page::convert_to_json).collect();
-            cx.out.json(&ExplainOutput { version: VERSION, pages: shown });
+            cx.out.print_json(&ExplainOutput { version: VERSION, pages: shown });
         }
     }
     Ok(Exit::Done)

@@ -106,7 +106,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
         (Format::Text, Drawing::Mermaid) => graph::render_mermaid(&graph),
     };
     match out.as_ref().filter(|path| path.as_os_str() != "-") {
-        None => cx.out.data(&text),
+        None => cx.out.print_data(&text),
         Some(path) => user_file::write_output(path, &text)?,
     }
     Ok(Exit::Done)

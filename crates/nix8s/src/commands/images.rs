@@ -37,8 +37,8 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, args.cluster.as_deref())?;
     let images = list_images(cx, &cluster, &open_flake(cx, &cluster)?, locate_chart_cache(cx)?)?;
     match cx.out.format {
-        Format::Json => cx.out.json(&ImagesOutput { cluster: &cluster.name, images: &images }),
-        Format::Text => images.iter().for_each(|image| cx.out.data(&format!("{image}\n"))),
+        Format::Json => cx.out.print_json(&ImagesOutput { cluster: &cluster.name, images: &images }),
+        Format::Text => images.iter().for_each(|image| cx.out.print_data(&format!("{image}\n"))),
     }
     Ok(Exit::Done)
 }

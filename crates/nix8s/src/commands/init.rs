@@ -17,9 +17,9 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::project::AgeIdentity;
 use crate::json::project::InitOutput;
-use crate::operations::init::FLAKE;
+use crate::operations::init::FLAKE_TEMPLATES;
 use crate::operations::init::NewProject;
-use crate::operations::init::YAML;
+use crate::operations::init::YAML_TEMPLATES;
 use crate::operations::init::create_project;
 use crate::operations::init::refuse_another_configuration;
 use crate::operations::onboarding::cluster::ClusterChoices;
@@ -55,7 +55,7 @@ pub struct InitArgs {
     places: Vec<PathBuf>,
     /// Format of the configuration
     #[arg(long, value_name = "FORM", value_enum, default_value = "yaml")]
-    format: Form,
+    format: ProjectFormat,
     /// Write the example, and do not search for machines
     #[arg(long, conflicts_with = "MachineArgs")]
     example: bool,
@@ -97,7 +97,7 @@ fn parse_disk(text: &str) -> Result<(IpAddr, String), String> {
 
 /// The formats of a new project, for `--format`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Form {
+enum ProjectFormat {
     /// One YAML file
     Yaml,
     /// A flake, which takes the Nix side of nix8s as an input
@@ -106,10 +106,10 @@ enum Form {
 
 /// Creates the project.
 pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
-    let (dir, addresses) = split_places(&args.places)?;
+    let (dir, addresses) = split_directory_and_addresses(&args.places)?;
     let format = &args.format;
     if cx.global.config.is_some() {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "`init` ignores --config and $NIX8S_CONFIG, and creates the project in {}.",
             dir.display()
         ));
@@ -121,8 +121,8 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
     let choices = ClusterChoices { name, control_planes, vip, disks: disk, yes };
     let draft = (!machines.is_empty()).then(|| draft_cluster(cx, &machines, &choices)).transpose()?;
     let mut files = match format {
-        Form::Yaml => YAML.to_vec(),
-        Form::Flake => FLAKE.to_vec(),
+        ProjectFormat::Yaml => YAML_TEMPLATES.to_vec(),
+        ProjectFormat::Flake => FLAKE_TEMPLATES.to_vec(),
     };
     if let Some(draft) = &draft {
         files[0].1 = &draft.text;
@@ -134,13 +134,13 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
             .into_iter()
             .chain(inspect::describe_leases(&machines))
             .chain([String::new()])
-            .for_each(|text| cx.out.say(&text));
+            .for_each(|text| cx.out.print_message(&text));
     }
-    if matches!(format, Form::Flake) && flake_url.is_none() {
-        cx.out.say("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");
+    if matches!(format, ProjectFormat::Flake) && flake_url.is_none() {
+        cx.out.print_message("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");
     }
     match cx.out.format {
-        Format::Json => cx.out.json(&InitOutput {
+        Format::Json => cx.out.print_json(&InitOutput {
             version: VERSION,
             written: &written,
             left: &left,
@@ -150,7 +150,7 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
                 is_new: identity.is_new,
             },
         }),
-        Format::Text => cx.out.data(&format!("{}\n", written.join("\n"))),
+        Format::Text => cx.out.print_data(&format!("{}\n", written.join("\n"))),
     }
     if !left.is_empty() && cx.out.format == Format::Text {
         let are = if left.len() == 1 {
@@ -158,16 +158,16 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
         } else {
             "already exist and were not changed"
         };
-        cx.out.say(&format!("{} {are}.", crate::report::words::sentence_list(&left)));
+        cx.out.print_message(&format!("{} {are}.", crate::report::words::format_sentence_list(&left)));
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&describe_next_steps(dir, *format, &written[0], &identity, draft.is_some()));
+        cx.out.print_message(&describe_next_steps(dir, *format, &written[0], &identity, draft.is_some()));
     }
     Ok(Exit::Done)
 }
 
 /// Separates the directory from the addresses.
-fn split_places(places: &[PathBuf]) -> Result<(&Path, Vec<IpAddr>), CliError> {
+fn split_directory_and_addresses(places: &[PathBuf]) -> Result<(&Path, Vec<IpAddr>), CliError> {
     let refuse = |message: String| CliError::new(ErrorKind::Usage, message);
     let (mut directory, mut addresses) = (None, Vec::new());
     for place in places {
@@ -195,15 +195,15 @@ fn find_machines(
     addresses: &[IpAddr],
 ) -> Result<Vec<InspectedMachine>, CliError> {
     let needs_machines = !addresses.is_empty() || args.machines != MachineArgs::default();
-    let wants_example = args.example || matches!(args.format, Form::Flake) || cx.global.simulate;
+    let wants_example = args.example || matches!(args.format, ProjectFormat::Flake) || cx.global.simulate;
     if needs_machines && wants_example {
         let (flag, hint) = match args.format {
-            Form::Flake => (
+            ProjectFormat::Flake => (
                 "--format flake",
                 "For a flake with your machines, create the project in YAML, and convert it with `nix8s config export`.",
             ),
-            Form::Yaml if args.example => ("--example", "Remove --example to use your machines."),
-            Form::Yaml => {
+            ProjectFormat::Yaml if args.example => ("--example", "Remove --example to use your machines."),
+            ProjectFormat::Yaml => {
                 ("--simulate", "Remove --simulate to use your machines. `init` only reads their hardware.")
             }
         };
@@ -219,7 +219,7 @@ fn find_machines(
         return Ok(Vec::new());
     }
     let (addresses, origin) = if addresses.is_empty() {
-        cx.out.say("Searching the local network for machines that run the nix8s installer.");
+        cx.out.print_message("Searching the local network for machines that run the nix8s installer.");
         let found = mdns::find_installers().map_err(|error| {
             CliError::new(ErrorKind::Computer, "could not list the network interfaces").because(error)
         })?;
@@ -247,7 +247,7 @@ fn find_machines(
             )
             .hint(format!("{advice}.")));
         }
-        (true, false) => cx.out.say(&format!(
+        (true, false) => cx.out.print_message(&format!(
             "Found no machine, so the project gets an example. {advice}, after you have deleted nix8s.yaml.\n"
         )),
         (false, _) => {}
@@ -258,7 +258,7 @@ fn find_machines(
 /// The message after creating a project, with the next steps.
 fn describe_next_steps(
     dir: &Path,
-    format: Form,
+    format: ProjectFormat,
     configuration: &str,
     identity: &Identity,
     has_machines: bool,
@@ -277,8 +277,10 @@ fn describe_next_steps(
         );
     }
     let seen = match format {
-        Form::Yaml => "",
-        Form::Flake => "\n  git init && git add -A         in a Git repository, Nix only sees tracked files",
+        ProjectFormat::Yaml => "",
+        ProjectFormat::Flake => {
+            "\n  git init && git add -A         in a Git repository, Nix only sees tracked files"
+        }
     };
     format!(
         "{keys}\n\nNext: read {configuration}, which has comments, and try it.{go}{seen}\n  nix8s validate                 shows errors\n  nix8s apply --simulate         carries it out on simulated machines"

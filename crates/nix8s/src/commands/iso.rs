@@ -91,8 +91,8 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         (None, None) => build_generic_image(cx, &args.key, args.system.as_deref())?,
     };
     let Some(device) = &args.write else {
-        cx.out.data(&format!("{}\n", image.display()));
-        cx.out.say("`--write DEVICE` writes it to a USB stick.");
+        cx.out.print_data(&format!("{}\n", image.display()));
+        cx.out.print_message("`--write DEVICE` writes it to a USB stick.");
         return Ok(Exit::Done);
     };
     ensure_image_is_for(&image, name)?;
@@ -102,13 +102,15 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         return Err(continue_as_root(cx, &image, device, args.yes));
     }
     confirm_and_write(cx, &image, device, args.yes)?;
-    cx.out.data(&format!(
+    cx.out.print_data(&format!(
         "{} now boots {}.\n",
         device.display(),
         if found.is_some() { name } else { "the nix8s installer" }
     ));
     if found.is_none() {
-        cx.out.say("Next, boot each machine from the stick. Then run `nix8s init` in an empty directory.");
+        cx.out.print_message(
+            "Next, boot each machine from the stick. Then run `nix8s init` in an empty directory.",
+        );
     }
     Ok(Exit::Done)
 }
@@ -119,7 +121,10 @@ fn continue_as_root(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> CliE
         Ok(program) => program,
         Err(error) => return explain_file_error("could not find the nix8s program", error),
     };
-    cx.out.say(&format!("Only root may write to {}, so nix8s continues with sudo.", device.display()));
+    cx.out.print_message(&format!(
+        "Only root may write to {}, so nix8s continues with sudo.",
+        device.display()
+    ));
     let [program, image, device] = [&program, image, device].map(|path| path.display().to_string());
     let argv = ["sudo", "--", &program, "iso", "build", "--image", &image, "--write", &device]
         .into_iter()

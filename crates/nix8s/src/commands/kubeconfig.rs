@@ -17,7 +17,7 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::clusters::KubeconfigOutput;
-use crate::operations::kubeconfig::Fetched;
+use crate::operations::kubeconfig::FetchedKubeconfig;
 use crate::operations::kubeconfig::check_saved_kubeconfig;
 use crate::operations::kubeconfig::fetch_and_save;
 use crate::operations::kubeconfig::find_merge_target;
@@ -71,7 +71,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "kubeconfig")?;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     if *check {
-        return self::check(cx, &cluster);
+        return self::check_kubeconfig(cx, &cluster);
     }
     if out.as_ref().is_some_and(|path| path.as_os_str() == "-") {
         access::refuse_json(cx, "kubeconfig --out -")?;
@@ -91,7 +91,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     }
     // The target is checked before anything is fetched.
     let merged = if *merge { Some(find_merge_target()?) } else { None };
-    let Fetched { text, previous, path } =
+    let FetchedKubeconfig { text, previous, path } =
         fetch_and_save(cx, &cluster, merged.as_deref().or(out.as_deref()))?;
     if let Some(path) = merged {
         print_result(cx, &cluster, &path, &merge_kubeconfig(&cluster, &path, &previous, &text)?);
@@ -114,7 +114,7 @@ fn print_or_write(
 ) -> Result<Exit, CliError> {
     if path.as_os_str() == "-" {
         cx.out.reveal_secrets();
-        cx.out.data(text);
+        cx.out.print_data(text);
     } else {
         write_kubeconfig(path, text)?;
         print_result(cx, cluster, path, &[message]);
@@ -123,7 +123,7 @@ fn print_or_write(
 }
 
 /// Prints whether the saved kubeconfig works, in the format that planning reads.
-fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
+fn check_kubeconfig(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
     let seen = check_saved_kubeconfig(cx, cluster)?;
     let text = match &seen {
         KubeconfigSeen::Missing => "missing: `nix8s kubeconfig` fetches a kubeconfig".to_owned(),
@@ -139,15 +139,15 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
         KubeconfigSeen::Works => "works".to_owned(),
     };
     match cx.out.format {
-        Format::Json => cx.out.json(&seen),
-        Format::Text => cx.out.data(&format!("{text}\n")),
+        Format::Json => cx.out.print_json(&seen),
+        Format::Text => cx.out.print_data(&format!("{text}\n")),
     }
     Ok(Exit::Done)
 }
 
 fn print_result(cx: &Cx<'_>, cluster: &Cluster, path: &Path, lines: &[String]) {
     match cx.out.format {
-        Format::Json => cx.out.json(&KubeconfigOutput { cluster: &cluster.name, path }),
-        Format::Text => lines.iter().for_each(|line| cx.out.data(&format!("{line}\n"))),
+        Format::Json => cx.out.print_json(&KubeconfigOutput { cluster: &cluster.name, path }),
+        Format::Text => lines.iter().for_each(|line| cx.out.print_data(&format!("{line}\n"))),
     }
 }

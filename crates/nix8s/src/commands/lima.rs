@@ -45,7 +45,7 @@ enum Verb {
     #[command(after_help = EXAMPLES)]
     Up {
         #[command(flatten)]
-        of: Of,
+        of: ClusterArgument,
         /// Do not ask; run only the steps that `policy` in the configuration approves
         #[arg(short, long)]
         yes: bool,
@@ -54,30 +54,31 @@ enum Verb {
     #[command(after_help = EXAMPLES)]
     Down {
         #[command(flatten)]
-        of: Of,
+        of: ClusterArgument,
     },
     /// Show the virtual machines
     #[command(after_help = EXAMPLES)]
     Status {
         #[command(flatten)]
-        of: Of,
+        of: ClusterArgument,
     },
 }
 
 #[derive(Debug, clap::Args)]
-struct Of {
+struct ClusterArgument {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 
-impl Of {
+impl ClusterArgument {
     /// The cluster, if Lima creates any of its machines.
-    fn cluster(&self, cx: &Cx<'_>) -> Result<Arc<Cluster>, CliError> {
+    fn load_lima_cluster(&self, cx: &Cx<'_>) -> Result<Arc<Cluster>, CliError> {
         let cluster = project::select_cluster(&project::load_fleet(cx)?, self.cluster.as_deref())?;
         if list_lima_machines(&cluster).next().is_none() {
             let message = format!("{} has no Lima machines", cluster.name);
-            return Err(CliError::new(ErrorKind::Usage, message).hint("Set `provisioner: lima` on the machines that Lima should create."));
+            return Err(CliError::new(ErrorKind::Usage, message)
+                .hint("Set `provisioner: lima` on the machines that Lima should create."));
         }
         Ok(cluster)
     }
@@ -87,22 +88,25 @@ impl Of {
 pub fn run(cx: &Cx<'_>, args: &LimaArgs) -> Result<Exit, CliError> {
     match &args.verb {
         Verb::Up { of, yes } => {
-            let request =
-                Request { clusters: vec![of.cluster(cx)?.name.to_string()], yes: *yes, ..Request::default() };
+            let request = Request {
+                clusters: vec![of.load_lima_cluster(cx)?.name.to_string()],
+                yes: *yes,
+                ..Request::default()
+            };
             apply_clusters::apply_clusters(cx, &request, &project::load_fleet(cx)?)
         }
-        Verb::Down { of } => down(cx, &of.cluster(cx)?),
-        Verb::Status { of } => status(cx, &of.cluster(cx)?),
+        Verb::Down { of } => shut_down_vms(cx, &of.load_lima_cluster(cx)?),
+        Verb::Status { of } => print_vm_states(cx, &of.load_lima_cluster(cx)?),
     }
 }
 
-fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
+fn shut_down_vms(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let stopped = stop_vms(cx, cluster)?;
     if cx.out.format == Format::Json {
-        cx.out.json(&LimaDownOutput { version: VERSION, stopped });
+        cx.out.print_json(&LimaDownOutput { version: VERSION, stopped });
         return Ok(Exit::Done);
     }
-    cx.out.data(&match stopped {
+    cx.out.print_data(&match stopped {
         0 => "No virtual machine was running.\n".to_owned(),
         _ => format!(
             "{} shut down: `nix8s lima up` starts them again.\n",
@@ -112,7 +116,7 @@ fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
+fn print_vm_states(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let all = read_vm_states(cx, cluster)?;
     let word = |machine: &Machine| match all.get(&machine.name) {
         None => "missing",
@@ -124,7 +128,7 @@ fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
         let rows = list_lima_machines(cluster)
             .map(|machine| LimaMachine { name: &machine.name, state: word(machine), ip: machine.ip })
             .collect();
-        cx.out.json(&LimaStatusOutput { version: VERSION, machines: rows });
+        cx.out.print_json(&LimaStatusOutput { version: VERSION, machines: rows });
         return Ok(Exit::Done);
     }
     let width =
@@ -132,7 +136,7 @@ fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     for machine in list_lima_machines(cluster) {
         let ip = machine.ip.map(|ip| ip.to_string()).unwrap_or_default();
         let line = format!("{:width$}  {:7}  {ip}", machine.name, word(machine));
-        cx.out.data(&format!("{}\n", line.trim_end()));
+        cx.out.print_data(&format!("{}\n", line.trim_end()));
     }
     Ok(Exit::Done)
 }

@@ -35,9 +35,9 @@ pub fn run(cx: &Cx<'_>, args: &ManArgs, mut command: clap::Command) -> Result<Ex
             let failed =
                 |error| CliError::new(ErrorKind::File, "could not write the man page").because(error);
             Man::new(command).render(&mut page).map_err(failed)?;
-            cx.out.data(&String::from_utf8_lossy(&page));
+            cx.out.print_data(&String::from_utf8_lossy(&page));
         }
-        Some(dir) => write(command, dir).map_err(|error| {
+        Some(dir) => write_pages(command, dir).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write man pages into {}", dir.display()))
                 .because(error)
         })?,
@@ -45,7 +45,7 @@ pub fn run(cx: &Cx<'_>, args: &ManArgs, mut command: clap::Command) -> Result<Ex
     Ok(Exit::Done)
 }
 
-fn write(command: clap::Command, dir: &Path) -> io::Result<()> {
+fn write_pages(command: clap::Command, dir: &Path) -> io::Result<()> {
     std::fs::create_dir_all(dir)?;
     clap_mangen::generate_to(command, dir)
 }

@@ -19,14 +19,14 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct MonitoringArgs {
     /// What to print
-    what: What,
+    what: MonitoringFile,
     /// Print a Kubernetes resource: a PrometheusRule, or a ConfigMap for Grafana's sidecar
     #[arg(long)]
     resource: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum What {
+enum MonitoringFile {
     /// Rules for Prometheus
     Alerts,
     /// A dashboard for Grafana
@@ -36,16 +36,16 @@ enum What {
 /// Prints the alert rules or the dashboard.
 pub fn run(cx: &Cx<'_>, args: &MonitoringArgs) -> Result<Exit, CliError> {
     let value = match (args.what, args.resource) {
-        (What::Alerts, false) => monitoring::build_rules(),
-        (What::Alerts, true) => monitoring::build_rules_resource(),
-        (What::Dashboard, false) => monitoring::build_dashboard(),
-        (What::Dashboard, true) => monitoring::build_dashboard_resource(),
+        (MonitoringFile::Alerts, false) => monitoring::build_rules(),
+        (MonitoringFile::Alerts, true) => monitoring::build_rules_resource(),
+        (MonitoringFile::Dashboard, false) => monitoring::build_dashboard(),
+        (MonitoringFile::Dashboard, true) => monitoring::build_dashboard_resource(),
     };
     // Grafana imports JSON only.
-    if cx.out.format == Format::Json || (args.what == What::Dashboard && !args.resource) {
-        cx.out.external_json(&value);
+    if cx.out.format == Format::Json || (args.what == MonitoringFile::Dashboard && !args.resource) {
+        cx.out.print_external_json(&value);
     } else {
-        cx.out.data(&yaml::render(&value));
+        cx.out.print_data(&yaml::render(&value));
     }
     Ok(Exit::Done)
 }

@@ -76,7 +76,7 @@ struct ListArgs {
 pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
     let NodeArgs { verb } = args;
     match verb {
-        Verb::List(args) => list(cx, args),
+        Verb::List(args) => list_machines(cx, args),
         Verb::Show(args) => show::run(cx, args),
         Verb::Add(args) => add::run(cx, args),
         Verb::Approve(args) => approve::run(cx, args),
@@ -92,7 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
     }
 }
 
-fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
+fn list_machines(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let ListArgs { cluster } = args;
     catch_up::ensure_state_exists(cx, cluster.as_deref())?;
     let overviews = known_clusters::read_overviews(cx, cluster.as_deref())?;
@@ -145,7 +145,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 }
             })
             .collect();
-        cx.out.json(&NodeListOutput { version: VERSION, machines });
+        cx.out.print_json(&NodeListOutput { version: VERSION, machines });
         return Ok(Exit::Done);
     }
     if overviews.is_empty() {
@@ -163,7 +163,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 Cell::new(match machine.role {
                     Some(role) => {
                         let before = machine.joined_as.map(|is| format!("{is} -> ")).unwrap_or_default();
-                        format!("{before}{role}{}", status::removal_suffix(machine))
+                        format!("{before}{role}{}", status::format_removal_suffix(machine))
                     }
                     None => "leaves".to_owned(),
                 }),
@@ -175,6 +175,6 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     }
     let lines =
         table::render(&["MACHINE", "CLUSTER", "ROLE", "STAGE", "SINCE", "VERSION"], &rows, "", cx.out.paint);
-    cx.out.data(&format!("{}\n", lines.join("\n")));
+    cx.out.print_data(&format!("{}\n", lines.join("\n")));
     Ok(Exit::Done)
 }

@@ -51,10 +51,10 @@ pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
     let failed = sets.iter().any(|set| set.error.is_some());
     match cx.out.format {
         // Planning reads this too, and reports the error of a set.
-        Format::Json => cx.out.json_line(&Printed { version: document::VERSION, sets }),
+        Format::Json => cx.out.print_json_line(&Printed { version: document::VERSION, sets }),
         Format::Text => {
             for set in &sets {
-                print(cx, set);
+                print_set(cx, set);
             }
             if failed {
                 return Ok(Exit::Failed);
@@ -70,11 +70,11 @@ fn read_known_charts() -> Result<KnownCharts, CliError> {
     })
 }
 
-fn print(cx: &Cx<'_>, set: &PrintedSet) {
+fn print_set(cx: &Cx<'_>, set: &PrintedSet) {
     if let Some(error) = &set.error {
-        cx.out.say(&format!("{} {}: {error}", cx.out.paint_err.red("error:"), set.name));
+        cx.out.print_message(&format!("{} {}: {error}", cx.out.paint_err.red("error:"), set.name));
     }
     for object in &set.objects {
-        cx.out.data(&format!("---\n# {}\n{}", set.name, yaml::render_object(object)));
+        cx.out.print_data(&format!("---\n# {}\n{}", set.name, yaml::render_object(object)));
     }
 }

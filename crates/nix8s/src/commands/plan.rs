@@ -55,7 +55,7 @@ pub struct PlanArgs {
     cluster: Option<String>,
     /// Exit with 2 if the cluster differs from its configuration; with `=now`, only if `apply` can change something now
     #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true, default_missing_value = "differs")]
-    detailed_exitcode: Option<When>,
+    detailed_exitcode: Option<ExitCodeCondition>,
     /// Plan from the last observation of `apply` or `run`, without contacting machines or the API server
     #[arg(long)]
     offline: bool,
@@ -71,7 +71,7 @@ pub struct PlanArgs {
 
 /// When the exit code reports changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum When {
+pub enum ExitCodeCondition {
     /// The cluster is not as configured, even if that needs approval
     Differs,
     /// There are steps that can be carried out now
@@ -94,7 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
         project::select_clusters(&fleet, cluster.as_deref())?
     };
     // Plans are large, so the thread that made a plan also renders and drops it.
-    let described = plans::Described::default();
+    let described = plans::PlanRenderer::default();
     let describe = |cx: &Cx<'_>, cluster: &Arc<Cluster>| {
         let planned = if *offline {
             plan_offline(cx, cluster, approval)
@@ -105,19 +105,19 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
         }?;
         let view = planned.view(cluster);
         let shown = match cx.out.format {
-            Format::Text => Shown::Text(described.text(view, cx.out.detail, paint)),
-            Format::Json => {
-                Shown::Json(serde_json::to_value(document::convert_plan(view)).expect("a plan has text keys"))
-            }
+            Format::Text => RenderedPlan::Text(described.render_plan(view, cx.out.detail, paint)),
+            Format::Json => RenderedPlan::Json(
+                serde_json::to_value(document::convert_plan(view)).expect("a plan has text keys"),
+            ),
         };
         let something = match detailed_exitcode {
-            Some(When::Differs) => planned.differs(),
-            Some(When::Now) => !planned.plan.steps.is_empty(),
+            Some(ExitCodeCondition::Differs) => planned.has_differences(),
+            Some(ExitCodeCondition::Now) => !planned.plan.steps.is_empty(),
             None => false,
         };
         Ok((shown, something, planned.saved.map(|saved| (cluster.name.clone(), saved))))
     };
-    let described: Vec<(Shown, bool, _)> = if *offline {
+    let described: Vec<(RenderedPlan, bool, _)> = if *offline {
         parallel::map_in_parallel(cx, &clusters, describe).into_iter().collect::<Result<_, CliError>>()?
     } else {
         plan_in_parallel(cx, &clusters, describe)?
@@ -127,20 +127,20 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     for (shown, _, saved) in described {
         saved_plans.extend(saved);
         match shown {
-            Shown::Text(text) => texts.push(text),
-            Shown::Json(document) => documents.push(document),
+            RenderedPlan::Text(text) => texts.push(text),
+            RenderedPlan::Json(document) => documents.push(document),
         }
     }
     let configured = fleet.clusters.keys().map(ToString::to_string).collect();
     let gone = if cluster.is_none() { unconfigured::find_leftovers(cx, &configured) } else { Vec::new() };
-    let something = something || (!gone.is_empty() && *detailed_exitcode == Some(When::Differs));
+    let something = something || (!gone.is_empty() && *detailed_exitcode == Some(ExitCodeCondition::Differs));
     print_plans(cx, *markdown, (texts, documents), gone);
     if let Some(path) = out {
         let command = saved_plan::write_plan(cx, path, approval, saved_plans)?;
-        cx.out.say(&format!("The plan is saved. To carry it out, run `{command}`."));
+        cx.out.print_message(&format!("The plan is saved. To carry it out, run `{command}`."));
     }
     if cx.global.simulate {
-        project::mention_unchecked(cx);
+        project::print_unchecked_notice(cx);
     }
 
     Ok(if something { Exit::Changes } else { Exit::Done })
@@ -158,15 +158,17 @@ fn print_plans(
             let headlines: Vec<String> =
                 texts.iter().filter_map(PlanText::headline).map(str::to_owned).collect();
             let text = plans::join_texts(texts, cx.out.detail, Paint::PLAIN) + &notes;
-            cx.out.data(&render_markdown(&headlines, &text, cx.global.simulate));
+            cx.out.print_data(&render_markdown(&headlines, &text, cx.global.simulate));
         }
-        Format::Text => cx.out.report(&(plans::join_texts(texts, cx.out.detail, cx.out.paint) + &notes)),
-        Format::Json => cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone }),
+        Format::Text => {
+            cx.out.print_report(&(plans::join_texts(texts, cx.out.detail, cx.out.paint) + &notes))
+        }
+        Format::Json => cx.out.print_json(&PlanOutput { version: VERSION, plans: documents, gone }),
     }
 }
 
 /// A cluster's plan, rendered in the output format.
-enum Shown {
+enum RenderedPlan {
     Text(PlanText),
     Json(serde_json::Value),
 }

@@ -70,13 +70,13 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
         selection::select_in_one_cluster(&project::load_fleet(cx)?, cluster.as_deref(), nodes)?;
     let locked = lock_cluster(cx, Arc::clone(&cluster), Task::Reboot)?;
     let machines = list_installed(&cluster, &locked.history, selected)?;
-    let batch = digest::of(List::of(&machines).to_string().as_bytes());
+    let batch = digest::short_sha256(List::new(&machines).to_string().as_bytes());
     let events: Vec<What> = machines
         .iter()
         .map(|name| What::Reboot { machine: name.clone(), batch: (!cancel).then(|| batch.clone()) })
         .collect();
     if *cancel {
-        summary::describe_cordons(&locked.state).iter().for_each(|line| cx.out.say(line));
+        summary::describe_cordons(&locked.state).iter().for_each(|line| cx.out.print_message(line));
         drop(locked);
         return record_requests(cx, &machines, events);
     }
@@ -85,7 +85,7 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     };
     let left = machines.iter().filter(is_left).count();
     if left > 0 {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "Continuing the earlier request: {left} of {} left.",
             pluralise(machines.len(), "machine")
         ));
@@ -104,13 +104,13 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
         *task,
     );
     let history = state_dir::read_history(&locked.state)?;
-    let left = List::of(
+    let left = List::new(
         machines
             .iter()
             .filter(|name| history.machines.get(*name).is_some_and(|machine| machine.reboot.is_some())),
     );
     if !left.is_empty() && !task.dry_run {
-        cx.out.say(&format!("The reboot of {left} is still requested, and the next `apply` continues it. `--cancel` withdraws the request."));
+        cx.out.print_message(&format!("The reboot of {left} is still requested, and the next `apply` continues it. `--cancel` withdraws the request."));
     }
     exit
 }

@@ -70,7 +70,7 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Interrupted);
     };
     if cx.out.format == Format::Json {
-        cx.out.json(&RehearseOutput { version: VERSION, rehearsals: &rehearsals });
+        cx.out.print_json(&RehearseOutput { version: VERSION, rehearsals: &rehearsals });
     }
     rehearsals.iter().try_for_each(ensure_converged)?;
     Ok(Exit::Done)
@@ -78,12 +78,12 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
 
 fn print_drill(cx: &Cx<'_>, drill: &DrillReport, runbook: Option<&Path>) -> Result<Exit, CliError> {
     match cx.out.format {
-        Format::Json => cx.out.json(drill),
-        Format::Text => cx.out.report(&drill.render_text()),
+        Format::Json => cx.out.print_json(drill),
+        Format::Text => cx.out.print_report(&drill.render_text()),
     }
     if let Some(path) = runbook {
         user_file::write_output(path, &drill.render_runbook())?;
-        cx.out.say(&format!("Saved the runbook as {}.", path.display()));
+        cx.out.print_message(&format!("Saved the runbook as {}.", path.display()));
     }
     Ok(if drill.failure.is_none() { Exit::Done } else { Exit::Failed })
 }

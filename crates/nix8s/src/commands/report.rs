@@ -105,11 +105,11 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
         }
     };
     match out.as_ref().filter(|path| path.as_os_str() != "-") {
-        None => cx.out.data(&text),
+        None => cx.out.print_data(&text),
         Some(path) => {
             user_file::write_output(path, &text)?;
             if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-                cx.out.say(&format!("Wrote {}: open it in a browser.", path.display()));
+                cx.out.print_message(&format!("Wrote {}: open it in a browser.", path.display()));
             }
         }
     }
@@ -126,7 +126,7 @@ fn open_single_cluster(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<Recorde
             ErrorKind::Usage,
             "a report covers one cluster, but this computer has the state of several clusters",
         )
-        .hint(format!("Choose one: {}.", words::sentence_list(&names))));
+        .hint(format!("Choose one: {}.", words::format_sentence_list(&names))));
     }
     Ok(clusters.pop())
 }
@@ -138,9 +138,13 @@ fn read_runs(
     now: Timestamp,
     which: Option<&str>,
 ) -> Result<(Vec<Run>, bool), CliError> {
-    let is_under_way = cluster.is_worked_on();
+    let is_under_way = cluster.is_locked();
     let list_runs = |events: &[Event]| {
-        if is_under_way { history::under_way(events, now) } else { history::group_into_runs(events) }
+        if is_under_way {
+            history::group_into_live_runs(events, now)
+        } else {
+            history::group_into_runs(events)
+        }
     };
     let recent = cluster.read_recent_events()?;
     let (runs, has_earlier_runs) = (list_runs(&recent), history::has_earlier_events(&recent));
@@ -155,7 +159,7 @@ fn read_runs(
         return Ok((select_runs(runs, which)?, has_earlier_runs && which.is_none()));
     }
     let events =
-        cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
+        cluster.state.read_events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
     Ok((select_runs(list_runs(&events), which)?, false))
 }
 

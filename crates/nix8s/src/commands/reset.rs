@@ -60,11 +60,11 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     if confirm.as_deref() != Some(name.as_str()) {
         return Err(explain_missing_confirmation(&name, &there, confirm.as_deref()));
     }
-    let state = state_dir::open_to_plan(cx, &name, "reset")?;
+    let state = state_dir::open_locked(cx, &name, "reset")?;
     let memory = inspect_local_state(&state)?;
     let directory = move_state_aside(&state, &memory, *machines)?;
     if *machines && cx.out.format == Format::Text {
-        cx.out.data(&format!(
+        cx.out.print_data(&format!(
             "{name} and its simulated machines are forgotten. Their former state is in {}\n",
             directory.display()
         ));
@@ -96,7 +96,7 @@ fn print_result(
 ) {
     if cx.out.format == Format::Json {
         let contexts: Vec<_> = memory.merged.iter().map(|merged| merged.path.as_path()).collect();
-        cx.out.json(&ResetOutput {
+        cx.out.print_json(&ResetOutput {
             version: VERSION,
             cluster: name,
             directory,
@@ -105,19 +105,19 @@ fn print_result(
         });
         return;
     }
-    cx.out.data(&format!("{name} is forgotten. Its former state is in {}\n", directory.display()));
+    cx.out.print_data(&format!("{name} is forgotten. Its former state is in {}\n", directory.display()));
     for line in &memory.about {
-        cx.out.data(&format!("  {line}\n"));
+        cx.out.print_data(&format!("  {line}\n"));
     }
-    cx.out.say(&format!(
+    cx.out.print_message(&format!(
         "To undo the reset, run this before any other command on {name}: mv {}/* {}/",
         directory.display(),
         state.root().display()
     ));
     for (number, merged) in memory.merged.iter().enumerate() {
-        cx.out.say(&format!("Then move users-kubeconfig-{number} to {}", merged.path.display()));
+        cx.out.print_message(&format!("Then move users-kubeconfig-{number} to {}", merged.path.display()));
     }
-    cx.out.say(&format!(
+    cx.out.print_message(&format!(
         "The cluster keeps running: the next `nix8s apply` adopts its machines, and erases none without \
          `--erase NODE`. To remove the cluster itself: `nix8s destroy {name}`."
     ));

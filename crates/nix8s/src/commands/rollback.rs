@@ -80,7 +80,7 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
                 locked.history.hold.iter().map(|_| What::HoldEnded).collect(),
             )
         })?;
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{name} is not held any more. `nix8s apply` and `nix8s run` roll out the configured systems."
         ));
         return Ok(Exit::Done);
@@ -112,7 +112,11 @@ fn print_runs(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
             held: held_at == Some(run.at),
             systems: &run.systems,
         });
-        cx.out.json(&RollbackListOutput { version: VERSION, cluster: &cluster.name, runs: runs.collect() });
+        cx.out.print_json(&RollbackListOutput {
+            version: VERSION,
+            cluster: &cluster.name,
+            runs: runs.collect(),
+        });
         return Ok(Exit::Done);
     }
     let format_row = |(index, run): (usize, &EarlierRun)| {
@@ -133,7 +137,7 @@ fn print_runs(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
         ]
     };
     let rows: Vec<_> = runs.iter().enumerate().map(format_row).collect();
-    cx.out.data(&format!(
+    cx.out.print_data(&format!(
         "{}\n",
         table::render(&["RUN", "ENDED", "NEW SYSTEMS"], &rows, "", cx.out.paint).join("\n")
     ));

@@ -64,7 +64,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     })?;
     let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
     if *unit {
-        cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);
+        cx.out.print_data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);
         return Ok(Exit::Done);
     }
     keep_cluster(cx, &fleet, wanted, *listen, clone)

@@ -36,49 +36,49 @@ pub struct SimulateArgs {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     #[command(flatten)]
-    Happens(Happens),
+    Happens(IncidentCommand),
     /// Boot an unconfigured machine over the network, so that `nix8s discover` lists it
     #[command(after_help = "Example:\n  nix8s simulate new-machine")]
     NewMachine,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum Happens {
+enum IncidentCommand {
     /// Cut a machine's power
     #[command(after_help = "Example:\n  nix8s simulate power-off server2")]
-    PowerOff(On),
+    PowerOff(MachineArgument),
     /// Switch a machine on, or restart it
     #[command(after_help = "Example:\n  nix8s simulate power-on server2")]
-    PowerOn(On),
+    PowerOn(MachineArgument),
     /// Disconnect a machine from the network; it keeps running
     #[command(after_help = "Example:\n  nix8s simulate cut w1")]
-    Cut(On),
+    Cut(MachineArgument),
     /// Connect a machine to the network again
     #[command(after_help = "Example:\n  nix8s simulate reconnect w1")]
-    Reconnect(On),
+    Reconnect(MachineArgument),
     /// Replace a machine with a new machine that has blank disks and runs an installer
     #[command(after_help = "Example:\n  nix8s simulate replace w1")]
-    Replace(On),
+    Replace(MachineArgument),
     /// Replace the system disk of a machine with a blank one; the machine runs an installer
     #[command(after_help = "Example:\n  nix8s simulate new-disk w1")]
-    NewDisk(On),
+    NewDisk(MachineArgument),
     /// Give a machine hardware that its configuration may not expect, also before its installation
     #[command(
         after_help = "Examples:\n  nix8s simulate hardware w1 bios secure-boot\n  nix8s simulate hardware w1     ordinary hardware again"
     )]
     Hardware {
         #[command(flatten)]
-        on: On,
+        on: MachineArgument,
         /// How the machine differs; these replace earlier differences
         #[arg(value_enum)]
         differences: Vec<Difference>,
     },
     /// Put another Linux on the system disk of a machine, and boot it; also before the machine's installation
     #[command(after_help = "Example:\n  nix8s simulate other-linux w1")]
-    OtherLinux(On),
+    OtherLinux(MachineArgument),
     /// Boot a machine from an installer, as from a USB stick; its disks stay as they are
     #[command(after_help = "Example:\n  nix8s simulate boot-installer w1")]
-    BootInstaller(On),
+    BootInstaller(MachineArgument),
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -117,7 +117,7 @@ impl Difference {
 }
 
 #[derive(Debug, clap::Args)]
-struct On {
+struct MachineArgument {
     /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
@@ -133,23 +133,23 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
         Verb::Happens(happens) => happens,
         Verb::NewMachine => return new_machine::run(cx),
     };
-    let (On { node }, incident) = match happens {
-        Happens::PowerOff(on) => (on, Incident::PowerOff),
-        Happens::PowerOn(on) => (on, Incident::PowerOn),
-        Happens::Cut(on) => (on, Incident::Cut),
-        Happens::Reconnect(on) => (on, Incident::Reconnect),
-        Happens::Replace(on) => (on, Incident::Replace),
-        Happens::NewDisk(on) => (on, Incident::NewDisk),
-        Happens::OtherLinux(on) => (on, Incident::OtherLinux),
-        Happens::BootInstaller(on) => (on, Incident::BootInstaller),
-        Happens::Hardware { on, differences } => {
+    let (MachineArgument { node }, incident) = match happens {
+        IncidentCommand::PowerOff(on) => (on, Incident::PowerOff),
+        IncidentCommand::PowerOn(on) => (on, Incident::PowerOn),
+        IncidentCommand::Cut(on) => (on, Incident::Cut),
+        IncidentCommand::Reconnect(on) => (on, Incident::Reconnect),
+        IncidentCommand::Replace(on) => (on, Incident::Replace),
+        IncidentCommand::NewDisk(on) => (on, Incident::NewDisk),
+        IncidentCommand::OtherLinux(on) => (on, Incident::OtherLinux),
+        IncidentCommand::BootInstaller(on) => (on, Incident::BootInstaller),
+        IncidentCommand::Hardware { on, differences } => {
             (on, Incident::Hardware(differences.iter().map(|difference| difference.quirk()).collect()))
         }
     };
     let (cluster, name, text) = simulate_incident(cx, node, &incident)?;
     match cx.out.format {
         Format::Json => {
-            cx.out.json(&SimulateOutput {
+            cx.out.print_json(&SimulateOutput {
                 version: VERSION,
                 cluster: &cluster.name,
                 machine: &name,
@@ -157,8 +157,11 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
             });
         }
         Format::Text => {
-            cx.out.data(&format!("{name} {text}.\n"));
-            cx.out.say(&format!("`nix8s plan {} --simulate` shows what nix8s would do.", cluster.name));
+            cx.out.print_data(&format!("{name} {text}.\n"));
+            cx.out.print_message(&format!(
+                "`nix8s plan {} --simulate` shows what nix8s would do.",
+                cluster.name
+            ));
         }
     }
     Ok(Exit::Done)

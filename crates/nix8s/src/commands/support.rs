@@ -46,13 +46,13 @@ pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let Bundle { path, recipients, pieces } = write_bundle(cx, &cluster, out.clone(), recipient)?;
     match cx.out.format {
-        Format::Text => cx.out.data(&format!("{}\n", path.display())),
+        Format::Text => cx.out.print_data(&format!("{}\n", path.display())),
         Format::Json => {
             let files: Vec<_> = pieces
                 .iter()
                 .map(|piece| BundledFile { path: &piece.path, bytes: piece.text.len() })
                 .collect();
-            cx.out.json(&SupportOutput {
+            cx.out.print_json(&SupportOutput {
                 version: VERSION,
                 cluster: &cluster.name,
                 path: &path,

@@ -1,7 +1,7 @@
 //! `nix8s update`: updates the locked flake inputs of a YAML project.
 
 use clap::Args;
-use nix8s_core::project_flake::LOCK;
+use nix8s_core::project_flake::LOCK_FILE;
 
 use crate::context::Cx;
 use crate::context::systems;
@@ -18,13 +18,15 @@ pub struct UpdateArgs {}
 /// Updates the inputs.
 pub fn run(cx: &Cx<'_>, _: &UpdateArgs) -> Result<Exit, CliError> {
     let (before, text) = update_lock(cx)?;
-    cx.out.say(&match before {
-        Some(before) if before == text => format!("{LOCK} is up to date: {}.", systems::describe_lock(&text)),
+    cx.out.print_message(&match before {
+        Some(before) if before == text => {
+            format!("{LOCK_FILE} is up to date: {}.", systems::describe_lock(&text))
+        }
         Some(before) => {
             let (had, has) = (systems::describe_lock(&before), systems::describe_lock(&text));
-            format!("{LOCK} had {had}.\nIt now has {has}. `nix8s plan` shows what that changes.")
+            format!("{LOCK_FILE} had {had}.\nIt now has {has}. `nix8s plan` shows what that changes.")
         }
-        None => format!("Wrote {LOCK}: {}.", systems::describe_lock(&text)),
+        None => format!("Wrote {LOCK_FILE}: {}.", systems::describe_lock(&text)),
     });
     Ok(Exit::Done)
 }

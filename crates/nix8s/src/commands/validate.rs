@@ -9,7 +9,7 @@ use nix8s_core::syntax::Severity;
 
 use crate::computer::user_file;
 use crate::context::Cx;
-use crate::context::project::mention_unchecked;
+use crate::context::project::print_unchecked_notice;
 use crate::context::sources;
 use crate::context::systems;
 use crate::error::CliError;
@@ -61,12 +61,12 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
     let problems = &loaded.diagnostics;
     if let Some(fleet) = loaded.fleet.as_ref().filter(|_| *full) {
         if cx.out.format == Format::Text {
-            cx.out.report(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
+            cx.out.print_report(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
         }
         return full::run(cx, fleet, &build_json_output(Some(fleet), problems));
     }
     match cx.out.format {
-        Format::Json => cx.out.json(&build_json_output(loaded.fleet.as_ref(), problems)),
+        Format::Json => cx.out.print_json(&build_json_output(loaded.fleet.as_ref(), problems)),
         Format::Text => {
             let mut text = diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint);
             if cx.out.detail != Detail::Quiet {
@@ -86,9 +86,9 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
                     }
                 }
             }
-            cx.out.report(&text);
+            cx.out.print_report(&text);
             if loaded.fleet.is_some() {
-                mention_unchecked(cx);
+                print_unchecked_notice(cx);
             }
         }
     }

@@ -17,8 +17,8 @@ pub fn run(cx: &Cx<'_>, args: &VersionArgs) -> Result<Exit, CliError> {
     let VersionArgs {} = args;
     let version = env!("CARGO_PKG_VERSION");
     match cx.out.format {
-        Format::Text => cx.out.data(&format!("nix8s {version}\n")),
-        Format::Json => cx.out.json(&VersionOutput { version: VERSION, nix8s: version }),
+        Format::Text => cx.out.print_data(&format!("nix8s {version}\n")),
+        Format::Json => cx.out.print_json(&VersionOutput { version: VERSION, nix8s: version }),
     }
     Ok(Exit::Done)
 }

@@ -22,11 +22,11 @@ use crate::global::Global;
 const PROMPT: &str = "sudo password for the machines: ";
 
 /// The entered password, kept for the lifetime of this process.
-static ANSWER: OnceLock<Redacted> = OnceLock::new();
+static SUDO_PASSWORD: OnceLock<Redacted> = OnceLock::new();
 
 /// Asks for the password, if the flags require it and it is not known yet.
 pub fn ask_sudo_password(global: &Global) -> Result<(), CliError> {
-    if !global.ask_sudo_password || ANSWER.get().is_some() {
+    if !global.ask_sudo_password || SUDO_PASSWORD.get().is_some() {
         return Ok(());
     }
     let program = std::env::var_os("SUDO_ASKPASS").filter(|program| !program.is_empty());
@@ -39,13 +39,13 @@ pub fn ask_sudo_password(global: &Global) -> Result<(), CliError> {
             .because(error)
             .hint("Without a terminal, set $SUDO_ASKPASS to a program that prints it.")
     })?;
-    ANSWER.get_or_init(|| answer);
+    SUDO_PASSWORD.get_or_init(|| answer);
     Ok(())
 }
 
 /// The password, if it was entered.
 pub fn get_sudo_password() -> Option<Redacted> {
-    ANSWER.get().cloned()
+    SUDO_PASSWORD.get().cloned()
 }
 
 fn ask_program(mut program: Command) -> io::Result<Redacted> {
@@ -68,12 +68,12 @@ fn take_first_line(mut text: String) -> io::Result<Redacted> {
 }
 
 /// A terminal whose echo is switched off. Dropping this value restores the terminal's settings.
-struct Silent<'t> {
+struct EchoGuard<'t> {
     terminal: &'t File,
     before: Termios,
 }
 
-impl Drop for Silent<'_> {
+impl Drop for EchoGuard<'_> {
     fn drop(&mut self) {
         let _ = termios::tcsetattr(self.terminal, OptionalActions::Flush, &self.before);
     }
@@ -86,7 +86,7 @@ pub fn ask_at_terminal(prompt: &str) -> io::Result<Redacted> {
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     termios::tcsetattr(&terminal, OptionalActions::Flush, &silent)?;
-    let silent = Silent { terminal: &terminal, before };
+    let silent = EchoGuard { terminal: &terminal, before };
     (&terminal).write_all(prompt.as_bytes())?;
     let answer = read_unbuffered_line(&terminal);
     drop(silent);

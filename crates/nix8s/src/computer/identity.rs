@@ -19,7 +19,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The prefix of an identity.
-const SECRET: &str = "AGE-SECRET-KEY-1";
+const IDENTITY_PREFIX: &str = "AGE-SECRET-KEY-1";
 
 /// The public data of an identity.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ pub fn ensure_identity_at(path: PathBuf) -> Result<Identity, CliError> {
                 let message =
                     format!("{} has no age identity from which a recipient can be derived", path.display());
                 let hint = format!(
-                    "The file needs a line that starts with {SECRET}, as written by `age-keygen`. Move \
+                    "The file needs a line that starts with {IDENTITY_PREFIX}, as written by `age-keygen`. Move \
                      the file away to get a new identity."
                 );
                 CliError::new(ErrorKind::Secrets, message).hint(hint)

@@ -30,7 +30,7 @@ const PORT: u16 = 5353;
 
 /// The query is repeated, because multicast packets get lost on Wi-Fi. Responders ignore a repetition within one second.
 const QUERIES: usize = 2;
-const PATIENCE: Duration = Duration::from_millis(1100);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(1100);
 
 /// A flood of forged answers must not cause thousands of SSH connections.
 const ANSWERS_MAX: usize = 256;
@@ -63,7 +63,7 @@ fn query_network(network: Ipv4Net, local: SocketAddr) -> io::Result<BTreeSet<IpA
     let (mut found, mut buffer) = (BTreeSet::new(), [0; 9000]);
     for _ in 0..QUERIES {
         socket.send_to(&query, (GROUP, PORT))?;
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + ANSWER_TIMEOUT;
         while Instant::now() < end && found.len() < ANSWERS_MAX {
             if let Ok((length, SocketAddr::V4(sender))) = socket.recv_from(&mut buffer)
                 && network.contains(sender.ip())
@@ -84,7 +84,7 @@ fn open_socket(interface: Ipv4Addr, local: SocketAddr) -> io::Result<UdpSocket> 
     socket.join_multicast_v4(&GROUP, &interface)?;
     socket.set_multicast_if_v4(&interface)?;
     socket.set_multicast_ttl_v4(255)?;
-    socket.set_read_timeout(Some(PATIENCE / 10))?;
+    socket.set_read_timeout(Some(ANSWER_TIMEOUT / 10))?;
     Ok(socket.into())
 }
 

@@ -2,7 +2,7 @@
 
 use nix8s_core::tool::nix;
 use nix8s_core::tool::version;
-use nix8s_core::tool::version::Number;
+use nix8s_core::tool::version::ProgramVersion;
 use nix8s_engine::port::Exec;
 
 use crate::computer::real_time;
@@ -35,7 +35,7 @@ pub fn ensure_version(oldest: &[u32]) -> Result<(), CliError> {
     let installed =
         output.ok().filter(|output| output.status == 0).and_then(|output| version::parse_version(&output));
     match installed {
-        Some(installed) if installed < Number(oldest.to_vec()) => {
+        Some(installed) if installed < ProgramVersion(oldest.to_vec()) => {
             let message = format!("Nix {installed} is too old for nix8s");
             Err(CliError::new(ErrorKind::NoProgram, message).hint(nix::INSTALL_ADVICE))
         }

@@ -6,7 +6,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use nix8s_core::tool::reachability::Knocks;
+use nix8s_core::tool::reachability::Endpoints;
 use nix8s_core::tool::reachability::PortState;
 use nix8s_core::tool::reachability::Reachability;
 use tokio::net::TcpStream;
@@ -15,10 +15,10 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// The time limit for a name or a port: the same as for SSH and the API server.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Resolves the names and connects to the ports, all at the same time.
-pub async fn probe_names_and_ports(knocks: Knocks) -> Reachability {
+pub async fn probe_names_and_ports(knocks: Endpoints) -> Reachability {
     let (mut names, mut ports) = (JoinSet::new(), JoinSet::new());
     for name in knocks.names {
         names.spawn(async move { (name.clone(), resolve_name(&name).await) });
@@ -31,14 +31,14 @@ pub async fn probe_names_and_ports(knocks: Knocks) -> Reachability {
 }
 
 async fn resolve_name(name: &str) -> BTreeSet<IpAddr> {
-    match timeout(PATIENCE, lookup_host((name, 0))).await {
+    match timeout(PROBE_TIMEOUT, lookup_host((name, 0))).await {
         Ok(Ok(all)) => all.map(|address| address.ip()).collect(),
         Ok(Err(_)) | Err(_) => BTreeSet::new(),
     }
 }
 
 async fn probe_port(place: &str) -> PortState {
-    match timeout(PATIENCE, TcpStream::connect(place)).await {
+    match timeout(PROBE_TIMEOUT, TcpStream::connect(place)).await {
         Ok(Ok(_)) => PortState::Open,
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => PortState::Refused,
         Ok(Err(_)) | Err(_) => PortState::Silent,
@@ -53,7 +53,7 @@ mod tests {
     async fn a_port_is_open_if_a_server_listens() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let place = listener.local_addr().unwrap().to_string();
-        let knocks = || Knocks {
+        let knocks = || Endpoints {
             names: ["localhost".to_owned(), "name.invalid".to_owned()].into(),
             ports: [place.clone()].into(),
         };

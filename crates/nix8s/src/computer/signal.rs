@@ -21,10 +21,10 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 
 /// Whether a signal has asked the run to stop.
-static HAS_ASKED: AtomicBool = AtomicBool::new(false);
+static STOP_REQUESTED: AtomicBool = AtomicBool::new(false);
 
 /// The signals that the command handles itself, as a mask.
-static CAUGHT: AtomicU64 = AtomicU64::new(0);
+static CAUGHT_SIGNALS: AtomicU64 = AtomicU64::new(0);
 
 /// Makes a signal that ends nix8s also end the programs that nix8s has started, such as a long evaluation by Nix.
 pub fn end_programs_on_signal() -> Result<(), CliError> {
@@ -38,7 +38,7 @@ pub fn end_programs_on_signal() -> Result<(), CliError> {
         // fails here, it also fails for the boot server, which reports that.
         let _ = nix8s_boot::serve::drop_privileges();
         drop(has_dropped);
-        let is_uncaught = |signal: &i32| CAUGHT.load(Ordering::SeqCst) & mask_of(*signal) == 0;
+        let is_uncaught = |signal: &i32| CAUGHT_SIGNALS.load(Ordering::SeqCst) & mask_of(*signal) == 0;
         if let Some(signal) = signals.forever().find(is_uncaught) {
             end_running_programs();
             // A shell ends its loop or script only if the command has died of the signal.
@@ -52,13 +52,13 @@ pub fn end_programs_on_signal() -> Result<(), CliError> {
 /// Delivers these signals to the caller. They no longer end nix8s.
 pub fn catch_signals(signals: &[i32]) -> io::Result<Signals> {
     let caught = Signals::new(signals)?;
-    CAUGHT.fetch_or(signals.iter().fold(0, |mask, signal| mask | mask_of(*signal)), Ordering::SeqCst);
+    CAUGHT_SIGNALS.fetch_or(signals.iter().fold(0, |mask, signal| mask | mask_of(*signal)), Ordering::SeqCst);
     Ok(caught)
 }
 
 /// Whether Ctrl-C was pressed, or a termination signal came, since [`stop_on_signal`] was called.
 pub fn is_stop_requested() -> bool {
-    HAS_ASKED.load(Ordering::Relaxed)
+    STOP_REQUESTED.load(Ordering::Relaxed)
 }
 
 /// Stops a run on Ctrl-C or a termination signal. `say` tells the user what happens next.
@@ -67,12 +67,12 @@ pub fn stop_on_signal(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop
     let mut signals = catch_signals(&[SIGINT, SIGTERM]).map_err(explain_failure)?;
     // A command may carry out several plans, and a signal may have arrived between two plans.
     if is_stop_requested() {
-        stopper.ask();
+        stopper.request_stop();
     }
     // The thread lives as long as the process: it is never joined, and signals may arrive at any time.
     thread::spawn(move || {
         for (asked, _) in signals.forever().enumerate() {
-            HAS_ASKED.store(true, Ordering::Relaxed);
+            STOP_REQUESTED.store(true, Ordering::Relaxed);
             let text = match asked {
                 0 => "stopping after the running steps; press Ctrl-C again to stop at once",
                 1 => "stopping at once",
@@ -85,7 +85,7 @@ pub fn stop_on_signal(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop
             if !stopper.is_abandoned() {
                 say(text);
             }
-            stopper.ask();
+            stopper.request_stop();
         }
     });
     Ok(stop)

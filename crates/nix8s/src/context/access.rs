@@ -8,13 +8,13 @@ use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Connection;
-use nix8s_core::tool::SHORT;
-use nix8s_core::tool::ssh::Asks;
+use nix8s_core::tool::SHORT_TIMEOUT;
+use nix8s_core::tool::ssh::Prompting;
 use nix8s_core::tool::ssh::known_hosts;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;
-use nix8s_engine::real::Ways;
+use nix8s_engine::real::SshOptions;
 use nix8s_engine::state::dir::StateKind;
 
 use crate::computer::real_time;
@@ -53,7 +53,7 @@ pub fn refuse_json(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
 /// A command on a machine as the SSH user, who may not be root.
 pub fn build_user_command(machine: &Machine, argv: &[String], timeout: Duration) -> Command {
     let ssh = Ssh { sudo: Sudo::None, ..machine.ssh.clone() };
-    Command::on(&Machine { ssh, ..machine.clone() }, argv, timeout)
+    Command::on_machine(&Machine { ssh, ..machine.clone() }, argv, timeout)
 }
 
 /// The user's command as a program and its arguments. A single argument is a line for a shell, as with ssh(1).
@@ -77,7 +77,7 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
     };
     let machines = environment::connect_machines(cx, cluster)?;
     let outcome =
-        real_time::block_on(machines.run(&build_user_command(machine, &["true".to_owned()], SHORT)))?;
+        real_time::block_on(machines.run(&build_user_command(machine, &["true".to_owned()], SHORT_TIMEOUT)))?;
     if let Err(ExecError::WrongKey { fingerprint }) = &outcome {
         let message = format!("the SSH host key of {} has changed to {fingerprint}", machine.name);
         return Err(CliError::new(ErrorKind::HostKey, message).hint(known_hosts::format_changed_key_hint(
@@ -90,9 +90,9 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
         let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
         return Err(CliError::new(ErrorKind::MachineFailed, message));
     }
-    let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
-    let ways = Ways::new(state.clone());
-    let line = ways.line(&machine.name, &machine.ssh, host, Asks::Person, Connection::Shared);
+    let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&cluster.name));
+    let ways = SshOptions::new(state.clone());
+    let line = ways.build_argv(&machine.name, &machine.ssh, host, Prompting::Person, Connection::Shared);
     line.map_err(|error| {
         let message = format!("could not write the host keys in {}", state.display());
         CliError::new(ErrorKind::File, message).because(error)

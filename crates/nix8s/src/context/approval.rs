@@ -43,7 +43,7 @@ impl ApprovalArgs {
         Self { max_affected: u32::try_from(nodes.len()).ok(), nodes, erase: Vec::new() }
     }
     /// Whether these flags allow erasing a machine.
-    fn erases(&self) -> bool {
+    fn allows_erasing(&self) -> bool {
         !self.erase.is_empty()
     }
 
@@ -130,7 +130,7 @@ pub fn list_reinstall_requests(history: &History) -> impl Iterator<Item = (&Mach
 /// The risks that policy forbids without a user to ask. Erasing a machine is approved by naming it, with `--erase` or
 /// `node reinstall`.
 pub fn list_denied_risks(policy: Policy, flags: &ApprovalArgs, history: &History) -> BTreeSet<Risk> {
-    let named = flags.erases() || list_reinstall_requests(history).next().is_some();
+    let named = flags.allows_erasing() || list_reinstall_requests(history).next().is_some();
     let allowed =
         [(Risk::Interrupts, policy.interrupt), (Risk::Removes, policy.remove), (Risk::Erases, named)];
     allowed.into_iter().filter(|(_, allowed)| !allowed).map(|(risk, _)| risk).collect()

@@ -41,7 +41,10 @@ pub fn list_config_changes(
 pub fn save_converged_config(cx: &Cx<'_>, configured: &Value, state: &StateDir) {
     let written = serde_json::to_vec(configured).map_err(io::Error::other);
     if let Err(error) = written.and_then(|bytes| state.write(FILE, &bytes)) {
-        cx.out.say(&format!("{} could not write {FILE}: {error}", cx.out.paint_err.yellow("warning:")));
+        cx.out.print_message(&format!(
+            "{} could not write {FILE}: {error}",
+            cx.out.paint_err.yellow("warning:")
+        ));
     }
 }
 

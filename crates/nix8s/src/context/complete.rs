@@ -20,11 +20,11 @@ use crate::context::state_dir;
 use crate::explain;
 
 /// The variable that marks a request for completions; the scripts of `completions` set it.
-pub const VARIABLE: &str = "COMPLETE";
+pub const COMPLETION_VARIABLE: &str = "COMPLETE";
 
 /// Names of the configured clusters. If the configuration is a flake or cannot be loaded, names of the clusters with state.
 pub fn list_clusters() -> Vec<CompletionCandidate> {
-    match Line::read_from_shell().load_fleet() {
+    match TypedOptions::read_from_shell().load_fleet() {
         Some(fleet) => to_candidates(fleet.clusters.keys().map(ToString::to_string)),
         None => list_recorded_clusters(),
     }
@@ -32,7 +32,9 @@ pub fn list_clusters() -> Vec<CompletionCandidate> {
 
 /// Names of clusters with state, for commands that do not read the configuration.
 pub fn list_recorded_clusters() -> Vec<CompletionCandidate> {
-    to_candidates(Line::read_from_shell().list_state_directories().into_iter().map(|(cluster, _)| cluster))
+    to_candidates(
+        TypedOptions::read_from_shell().list_state_directories().into_iter().map(|(cluster, _)| cluster),
+    )
 }
 
 /// Names of machines.
@@ -61,7 +63,7 @@ pub fn list_runs() -> Vec<CompletionCandidate> {
     }
     let text = |(_, directory): (String, PathBuf)| std::fs::read_to_string(directory.join(layout::LOG)).ok();
     let texts: Vec<String> =
-        Line::read_from_shell().list_state_directories().into_iter().filter_map(text).collect();
+        TypedOptions::read_from_shell().list_state_directories().into_iter().filter_map(text).collect();
     let events = texts
         .iter()
         .flat_map(|text| text.lines())
@@ -71,7 +73,7 @@ pub fn list_runs() -> Vec<CompletionCandidate> {
 
 /// Names of phases.
 pub fn list_phases() -> Vec<CompletionCandidate> {
-    let line = Line::read_from_shell();
+    let line = TypedOptions::read_from_shell();
     let clusters = || line.load_fleet().into_iter().flat_map(|fleet| fleet.clusters.into_values());
     let names: BTreeSet<String> = clusters()
         .flat_map(|cluster| {
@@ -97,7 +99,7 @@ pub fn list_pages() -> Vec<CompletionCandidate> {
 }
 
 fn collect_machine_names() -> Vec<String> {
-    let line = Line::read_from_shell();
+    let line = TypedOptions::read_from_shell();
     let mut names = BTreeSet::new();
     for cluster in line.load_fleet().iter().flat_map(|fleet| fleet.clusters.values()) {
         names.extend(cluster.machines.keys().map(ToString::to_string));
@@ -115,13 +117,13 @@ fn to_candidates(names: impl Iterator<Item = String>) -> Vec<CompletionCandidate
 
 /// The options on the typed line that determine where names are read from.
 #[derive(Default)]
-struct Line {
+struct TypedOptions {
     config: Option<PathBuf>,
     state: Option<PathBuf>,
     simulate: bool,
 }
 
-impl Line {
+impl TypedOptions {
     /// Reads the typed command line from the shell's request. The line follows `--`, and may be incomplete.
     fn read_from_shell() -> Self {
         let words: Vec<OsString> = std::env::args_os().collect();
@@ -195,11 +197,25 @@ mod tests {
 
     #[test]
     fn flags_are_read_from_an_incomplete_line() {
-        let line =
-            Line::parse_words(&["nix8s", "node", "show", "--config=a.yaml", "--simulate", "--state-dir"]);
+        let line = TypedOptions::parse_words(&[
+            "nix8s",
+            "node",
+            "show",
+            "--config=a.yaml",
+            "--simulate",
+            "--state-dir",
+        ]);
         assert_eq!((line.config, line.state, line.simulate), (Some("a.yaml".into()), None, true));
-        let line =
-            Line::parse_words(&["nix8s", "--config", "b", "--state-dir", "c", "apply", "--erase", "w"]);
+        let line = TypedOptions::parse_words(&[
+            "nix8s",
+            "--config",
+            "b",
+            "--state-dir",
+            "c",
+            "apply",
+            "--erase",
+            "w",
+        ]);
         assert_eq!((line.config, line.state), (Some("b".into()), Some("c".into())));
     }
 }

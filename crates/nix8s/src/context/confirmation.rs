@@ -12,7 +12,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 use nix8s_engine::converge::Answer;
-use nix8s_engine::converge::Approves;
+use nix8s_engine::converge::PlanApprover;
 use rustix::event::PollFd;
 use rustix::event::PollFlags;
 use rustix::event::Timespec;
@@ -39,7 +39,7 @@ pub enum Approver {
     Person,
     /// Policy: steps that policy and the flags do not allow are not planned in the first place.
     Policy,
-    /// Nobody can confirm, because there is no terminal.
+    /// The user cannot confirm, because there is no terminal.
     NoTerminal,
 }
 
@@ -47,7 +47,7 @@ pub enum Approver {
 type OfferedDisk = (MachineName, String, u64);
 
 /// Shows plans and asks for confirmation.
-pub struct Asker<'a> {
+pub struct PlanConfirmer<'a> {
     /// The output for the plans.
     pub out: &'a Output,
     pub cluster: &'a Cluster,
@@ -75,9 +75,9 @@ pub fn detect_terminal_approver() -> Approver {
 }
 
 #[async_trait]
-impl Approves for Asker<'_> {
+impl PlanApprover for PlanConfirmer<'_> {
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer {
-        self.show(plan, forecast, systems);
+        self.print_plan(plan, forecast, systems);
         match self.asked {
             Approver::NoTerminal => Answer::No,
             Approver::Policy => Answer::UpTo(Risk::Erases),
@@ -100,7 +100,7 @@ impl Approves for Asker<'_> {
     }
 }
 
-impl Asker<'_> {
+impl PlanConfirmer<'_> {
     fn list_offered_disks<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> BTreeSet<OfferedDisk> {
         let mut disks = BTreeSet::new();
         for step in steps.filter(|step| step.risk == Risk::Erases) {
@@ -119,17 +119,17 @@ impl Asker<'_> {
     }
 
     /// Prints a plan and the steps that are expected to follow.
-    pub fn show(&self, plan: &Plan, forecast: &[Step], systems: &[SystemChange]) {
+    pub fn print_plan(&self, plan: &Plan, forecast: &[Step], systems: &[SystemChange]) {
         let view = View { cluster: self.cluster, changed: self.changed, plan, forecast, systems };
         match self.out.format {
             Format::Text => {
                 let plan = plans::render(&[view], self.out.detail, self.out.paint);
                 // A single headline needs no empty line after it.
                 let gap = if self.out.detail == Detail::Quiet { "" } else { "\n" };
-                self.out.report(&format!("{plan}{gap}"));
+                self.out.print_report(&format!("{plan}{gap}"));
             }
             Format::Json => {
-                self.out.json_line(&Message::Plan {
+                self.out.print_json_line(&Message::Plan {
                     version: VERSION,
                     plan: Box::new(document::convert_plan(view)),
                 });
@@ -165,7 +165,7 @@ fn ask_about_erasure(out: &Output) -> Answer {
 }
 
 /// How often a prompt checks for Ctrl-C while it waits for an answer.
-const CHECK: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+const INTERRUPT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// A line that the user types at the terminal; empty after Ctrl-C.
 pub fn prompt_for_line(out: &Output, question: &str) -> String {
@@ -175,7 +175,7 @@ pub fn prompt_for_line(out: &Output, question: &str) -> String {
 /// A line that the user types at the terminal; `None` after Ctrl-C or Ctrl-D.
 pub fn prompt_for_answer(out: &Output, question: &str) -> Option<String> {
     out.hide_live_lines(|| {
-        out.ask(question);
+        out.print_prompt(question);
         read_answer()
     })
 }
@@ -185,7 +185,10 @@ fn read_answer() -> Option<String> {
     let stdin = std::io::stdin();
     // Lines of a pipe may have been read ahead, and nothing more would arrive.
     while stdin.is_terminal()
-        && matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&CHECK)), Ok(0) | Err(Errno::INTR))
+        && matches!(
+            poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&INTERRUPT_POLL_INTERVAL)),
+            Ok(0) | Err(Errno::INTR)
+        )
     {
         if signal::is_stop_requested() {
             return None;
@@ -196,7 +199,7 @@ fn read_answer() -> Option<String> {
 }
 
 /// The hint that explains `--yes` for commands in which policy approves the steps.
-pub const BY_POLICY: &str = "With `--yes`, nix8s runs the steps that `policy` in the configuration allows.";
+pub const POLICY_HINT: &str = "With `--yes`, nix8s runs the steps that `policy` in the configuration allows.";
 
 /// Asks for approval of a plan as a whole. `hint` says how to approve it if there is no user to ask.
 pub fn confirm_plan(out: &Output, asked: Approver, risk: Risk, hint: &str) -> Result<(), CliError> {
@@ -231,12 +234,12 @@ pub fn confirm_by_name(
 ) -> Result<(), CliError> {
     let why = match (confirm, detect_terminal_approver()) {
         (Some(given), _) if given == name => {
-            summary.iter().for_each(|line| out.say(line));
+            summary.iter().for_each(|line| out.print_message(line));
             return Ok(());
         }
         (Some(given), _) => format!("{name} was not {done}: --confirm must be {name}, but is {given:?}"),
         (None, Approver::Person) => {
-            summary.iter().for_each(|line| out.say(line));
+            summary.iter().for_each(|line| out.print_message(line));
             if prompt_for_line(out, &format!("{name} will be {done}. Type its name to confirm: ")) == name {
                 return Ok(());
             }
@@ -269,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_later_plan_needs_a_new_answer_if_it_erases_another_machine_or_disk() {
-        let mut cluster = sample::cluster(1, 1);
+        let mut cluster = sample::build_cluster(1, 1);
         cluster.machines.values_mut().for_each(|machine| {
             Arc::make_mut(&mut Arc::make_mut(machine).disks).main = Some("/dev/sda".to_owned());
         });
@@ -291,14 +294,14 @@ mod tests {
                 needs: None,
             };
             let steps =
-                vec![sample::step(effect, Risk::Erases, Purpose::EraseIsAllowed { os: String::new() })];
+                vec![sample::build_step(effect, Risk::Erases, Purpose::EraseIsAllowed { os: String::new() })];
             Plan { cluster: cluster.name.clone(), at: Timestamp::UNIX_EPOCH, steps, waits: Vec::new() }
         };
         let (out, offered) = (
             Output::new(Format::Text, Detail::Normal, Colour::Never),
             cluster.machines.keys().cloned().collect(),
         );
-        let mut asker = Asker {
+        let mut asker = PlanConfirmer {
             out: &out,
             cluster: &cluster,
             changed: &[],

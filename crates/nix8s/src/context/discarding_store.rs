@@ -19,8 +19,8 @@ impl Store for DiscardingStore {
         Ok(())
     }
 
-    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
-        self.0.events_after(place)
+    fn read_events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
+        self.0.read_events_after(place)
     }
 
     fn take_warnings(&self) -> Vec<String> {

@@ -90,7 +90,7 @@ impl Environment {
 
     /// Changes the simulation directly, if there is one.
     pub fn alter_simulation<T>(&self, change: impl FnOnce(&mut nix8s_sim::world::World) -> T) -> Option<T> {
-        self.simulation.as_ref().map(|simulation| simulation.with(change))
+        self.simulation.as_ref().map(|simulation| simulation.with_world(change))
     }
 
     /// Fails if the simulation has noticed a broken rule.
@@ -129,7 +129,7 @@ pub fn open_with_store(
     }
     askpass::ask_sudo_password(cx.global)?;
     let waits = || {
-        cx.out.say(
+        cx.out.print_message(
             "Terraform is still running from an earlier nix8s command. Waiting until Terraform has saved \
              its state.",
         );
@@ -138,7 +138,7 @@ pub fn open_with_store(
         .map_err(|error| state_dir::explain_io_error(state, error))?;
     if left > 0 {
         let what = names::pluralise(left, "program");
-        cx.out.say(&format!("Stopped {what}, left running by an earlier nix8s command."));
+        cx.out.print_message(&format!("Stopped {what}, left running by an earlier nix8s command."));
     }
     let world = open_real_world(cx, cluster, state, store, approval)?;
     Ok(Environment { world, simulation: None })
@@ -186,7 +186,7 @@ fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
         vault::open_vault(cx, &Arc::new(cluster.clone())).ok().map(vault::supply::accept_generated_host_keys);
     LoginCredentials {
         accept_host_key,
-        keys: Some(secrets::ask_logins(&cluster.name)),
+        keys: Some(secrets::request_login_keys(&cluster.name)),
         password: askpass::get_sudo_password(),
     }
 }
@@ -194,14 +194,14 @@ fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
 /// Prepares SSH access to a cluster's machines, for commands that need no other port.
 pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliError> {
     let base = state_dir::find_state_base(cx.global)?;
-    let state = base.join(StateKind::Real.directory(&cluster.name));
+    let state = base.join(StateKind::Real.directory_name(&cluster.name));
     known_hosts::update_addresses(&state, cluster)?;
     let made = || {
         let here = Processes::in_directory(std::path::absolute(sources::find_project_directory(cx)?)?);
         let machines = Machines::new(here, state);
         Ok(machines
             .with_environment(build_child_env(cx, Some(&base))?)
-            .logging_in(gather_credentials(cx, cluster)))
+            .with_credentials(gather_credentials(cx, cluster)))
     };
     made().map_err(|error: std::io::Error| {
         CliError::new(ErrorKind::File, "could not find the project directory").because(error)
@@ -255,7 +255,7 @@ pub fn open_for_reading(
     let options = build_simulation_options(cx.global);
     let kept =
         Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(state, error))?;
-    let mut world = kept.unwrap_or_else(|| make::world(cluster, options.seed, nix8s_sim::BEGINNING));
+    let mut world = kept.unwrap_or_else(|| make::create_world(cluster, options.seed, nix8s_sim::BEGINNING));
     make::add_missing_hosts(&mut world);
     let simulation = Simulation::new(world, options);
     let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
@@ -272,7 +272,7 @@ pub fn read_simulated_world(
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let stored =
         Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(&state, error))?;
-    Ok(stored.unwrap_or_else(|| make::world(cluster, SEED, nix8s_sim::BEGINNING)))
+    Ok(stored.unwrap_or_else(|| make::create_world(cluster, SEED, nix8s_sim::BEGINNING)))
 }
 
 /// Takes the lock for `command`, lets `work` change the cluster's environment, and saves the simulation if there is one.
@@ -282,7 +282,7 @@ pub fn change_environment<T>(
     command: &str,
     work: impl AsyncFnOnce(&Environment) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, command)?;
+    let state = state_dir::open_locked(cx, &cluster.name, command)?;
     build_runtime(cx.global)?.block_on(async {
         let environment = open_for_changes(cx, cluster, &state, Approval::default())?;
         let result = work(&environment).await;
@@ -313,7 +313,7 @@ fn open_simulated_world(
     store: Arc<dyn Store>,
     approval: Approval,
 ) -> std::io::Result<World> {
-    simulation.new_run(&approval);
+    simulation.start_run(&approval);
     // The checks need to know which machines the user has declared lost.
     let history = snapshot::read_history(&*store).map(|read| read.history).unwrap_or_default();
     let pending =
@@ -327,7 +327,7 @@ fn open_simulated_world(
         .filter(|(_, history)| history.lost)
         .map(|(name, _)| name.clone())
         .chain(pending);
-    simulation.with(|world| world.check.lost.extend(lost));
+    simulation.with_world(|world| world.check.lost.extend(lost));
     World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
 }
 

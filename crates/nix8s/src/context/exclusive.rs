@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
-use nix8s_engine::converge::Exclusive;
+use nix8s_engine::converge::ExclusiveLease;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
 use tokio::runtime::Builder;
@@ -19,7 +19,7 @@ use crate::output::escape_controls;
 
 /// Holds the cluster's Lease. Dropping this value releases the Lease.
 pub struct ExclusiveAccess {
-    lease: Option<Exclusive>,
+    lease: Option<ExclusiveLease>,
     /// Renews the Lease while the command works.
     runtime: Runtime,
 }
@@ -38,10 +38,16 @@ pub fn acquire_lease(
         let world = environment::open_for_changes(cx, cluster, state, Approval::default())?.world;
         let mut hear = |progress: &Progress| {
             if let Progress::Warning { text } = progress {
-                cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(text)));
+                cx.out.print_message(&format!(
+                    "{} {}",
+                    cx.out.paint_err.yellow("warning:"),
+                    escape_controls(text)
+                ));
             }
         };
-        Exclusive::wait(world, &mut hear).await.map_err(|error| state_dir::explain_io_error(state, error))
+        ExclusiveLease::acquire(world, &mut hear)
+            .await
+            .map_err(|error| state_dir::explain_io_error(state, error))
     })?;
     Ok(ExclusiveAccess { lease: Some(lease), runtime })
 }
@@ -49,7 +55,7 @@ pub fn acquire_lease(
 impl Drop for ExclusiveAccess {
     fn drop(&mut self) {
         if let Some(lease) = self.lease.take() {
-            self.runtime.block_on(lease.end());
+            self.runtime.block_on(lease.release());
         }
     }
 }

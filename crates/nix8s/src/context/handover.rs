@@ -14,7 +14,7 @@ use nix8s_engine::state::file;
 use nix8s_engine::state::layout;
 
 /// How often either side checks whether the other side has finished.
-pub const POLL: Duration = Duration::from_millis(200);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Creates the file which tells commands that this service can hand over its lock. The services of earlier releases cannot.
 pub fn offer_handover(state: &StateDir) -> io::Result<()> {
@@ -27,7 +27,7 @@ pub fn request_handover(state: &StateDir) -> io::Result<()> {
     let request = File::open(state.root().join(layout::HANDOVER))?;
     request.lock_shared()?;
     REQUESTS.lock().unwrap_or_else(PoisonError::into_inner).push(request);
-    state.write(layout::WAKE_ASKED, b"")
+    state.write(layout::WAKE_FOR_REQUEST, b"")
 }
 
 /// Whether a running command has asked for the lock.

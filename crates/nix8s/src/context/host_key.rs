@@ -24,12 +24,12 @@ use crate::report::table::Cell;
 
 /// A host key that the user accepts.
 #[derive(Debug, Clone)]
-pub struct Accepted {
+pub struct AcceptedHostKey {
     node: String,
     fingerprint: String,
 }
 
-impl Accepted {
+impl AcceptedHostKey {
     /// The cluster of the key's machine.
     pub fn find_cluster(&self, fleet: &Fleet) -> Result<Arc<Cluster>, CliError> {
         project::find_machine(fleet, &self.node).map(|found| found.cluster)
@@ -37,10 +37,10 @@ impl Accepted {
 }
 
 /// Parses the value of `--accept-host-key`.
-pub fn parse_accepted_key(text: &str) -> Result<Accepted, String> {
+pub fn parse_accepted_key(text: &str) -> Result<AcceptedHostKey, String> {
     match text.split_once('=') {
         Some((node, fingerprint)) if fingerprint.starts_with("SHA256:") => {
-            Ok(Accepted { node: node.to_owned(), fingerprint: fingerprint.to_owned() })
+            Ok(AcceptedHostKey { node: node.to_owned(), fingerprint: fingerprint.to_owned() })
         }
         Some(_) | None => Err("it must be NODE=SHA256:..., as shown by a plan or ssh-keygen -l".to_owned()),
     }
@@ -51,7 +51,7 @@ pub fn accept_host_keys(
     cx: &Cx<'_>,
     fleet: &Fleet,
     cluster: &Cluster,
-    accepted: &[Accepted],
+    accepted: &[AcceptedHostKey],
 ) -> Result<(), CliError> {
     if accepted.is_empty() {
         return Ok(());
@@ -60,23 +60,23 @@ pub fn accept_host_keys(
         let message = "--accept-host-key is for real machines: simulated ones have no host keys";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
-    let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
+    let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&cluster.name));
     let directory = sources::find_project_directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not find the project directory").because(error)
     })?;
     let machines = Machines::new(Processes::in_directory(directory), state);
-    for Accepted { node, fingerprint } in accepted {
+    for AcceptedHostKey { node, fingerprint } in accepted {
         let found = project::find_machine(fleet, node)?;
         if found.cluster.name != cluster.name {
             let message = format!("{node} is a machine of {}, not of {}", found.cluster.name, cluster.name);
             return Err(CliError::new(ErrorKind::Usage, message));
         }
         let Machine { name, ssh, .. } = &*found.machine;
-        real_time::block_on(machines.accept(name, ssh, fingerprint))?.map_err(|why| {
+        real_time::block_on(machines.accept_host_key(name, ssh, fingerprint))?.map_err(|why| {
             let message = format!("the host key of {name} was not accepted: {why}");
             CliError::new(ErrorKind::HostKey, message).hint("Nothing was done.")
         })?;
-        cx.out.say(&format!("{name}: host key {fingerprint} accepted"));
+        cx.out.print_message(&format!("{name}: host key {fingerprint} accepted"));
     }
     Ok(())
 }
@@ -87,7 +87,7 @@ pub fn ask_about_host_keys(out: &Output, keys: &[(String, String)]) -> bool {
         .iter()
         .map(|(machine, fingerprint)| vec![Cell::new(machine), Cell::new(escape_controls(fingerprint))])
         .collect();
-    out.say(&format!(
+    out.print_message(&format!(
         "\n{}\n",
         table::render(&["MACHINE", "HOST KEY"], &rows, "  ", out.paint_err).join("\n")
     ));

@@ -13,7 +13,7 @@ use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::layout;
-use nix8s_engine::state::lock::held_by;
+use nix8s_engine::state::lock::describe_current_holder;
 use nix8s_engine::state::newest_events::NewestEvents;
 use nix8s_engine::state::overview;
 use nix8s_engine::state::overview::Overview;
@@ -66,9 +66,9 @@ impl RecordedCluster {
     }
 
     /// Whether a process holds the cluster's lock now.
-    pub fn is_worked_on(&self) -> bool {
+    pub fn is_locked(&self) -> bool {
         // Only for the text output: unknown counts as no.
-        held_by(&self.state.root().join(layout::LOCK)).is_ok_and(|holder| holder.is_some())
+        describe_current_holder(&self.state.root().join(layout::LOCK)).is_ok_and(|holder| holder.is_some())
     }
 }
 
@@ -157,13 +157,13 @@ pub fn print_no_state(cx: &Cx<'_>) {
         return;
     }
     if !unseen.is_empty() {
-        let who = words::sentence_list(&unseen);
+        let who = words::format_sentence_list(&unseen);
         let have = if unseen.len() == 1 { "has" } else { "have" };
-        return cx.out.say(&format!("{who} {have} not been checked yet: run `nix8s apply`."));
+        return cx.out.print_message(&format!("{who} {have} not been checked yet: run `nix8s apply`."));
     }
-    cx.out.say("There is no state yet: run `nix8s apply` first.");
+    cx.out.print_message("There is no state yet: run `nix8s apply` first.");
     if !cx.global.simulate {
-        cx.out.say("For simulated clusters, add --simulate.");
+        cx.out.print_message("For simulated clusters, add --simulate.");
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nix8s_core::export::member::MemberFile;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::Machine;
@@ -34,14 +34,14 @@ pub struct RenderedFile {
 /// Renders a member's file in the language of the project.
 pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<RenderedFile, CliError> {
     if cx.global.simulate {
-        let state = state_dir::find_state_base(cx.global)?.join(StateKind::Simulated.directory(file.cluster));
+        let state =
+            state_dir::find_state_base(cx.global)?.join(StateKind::Simulated.directory_name(file.cluster));
         let path = state.join(SIMULATED_MEMBERS).join(format!("{}.yaml", file.member));
         let advice = "The machine exists only in this simulation, and your configuration is unchanged.";
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: Some(advice.to_owned()) });
     }
-    let directory = sources::find_project_directory(cx).map_err(|error| {
-        systems::explain_file_error("could not find the project directory", error)
-    })?;
+    let directory = sources::find_project_directory(cx)
+        .map_err(|error| systems::explain_file_error("could not find the project directory", error))?;
     if !sources::list_files(cx)?.iter().any(|path| path.ends_with("flake.nix")) {
         let path = directory.join(format!("{FRAGMENTS}/{}.yaml", file.member));
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: None });
@@ -72,7 +72,7 @@ impl InvalidMember {
 pub fn load_new_member(sources: &[Source], file: &MemberFile<'_>) -> Result<Arc<Machine>, InvalidMember> {
     let part = Source {
         name: format!("{FRAGMENTS}/{}.yaml", file.member),
-        at: At::Document,
+        at: DocumentPart::Document,
         bytes: file.render_yaml().into_bytes(),
     };
     let sources: Vec<Source> = sources.iter().cloned().chain([part]).collect();

@@ -20,11 +20,11 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The file with the directory of the project.
-const OWNER: &str = "project";
+const PROJECT_DIRECTORY_FILE: &str = "project";
 
 /// The file that stores the name of the configuration file, because a directory may contain several configurations. The name is
 /// empty for the configuration that commands find by default.
-const FILE: &str = "project-file";
+const CONFIG_NAME_FILE: &str = "project-file";
 
 /// The owner of a state directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
     let failed = |error| explain_io_error(state, error);
     let here =
         sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let recorded = state.read(OWNER).map_err(failed)?;
+    let recorded = state.read(PROJECT_DIRECTORY_FILE).map_err(failed)?;
     Ok(match recorded.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
         Some(directory) if Some(directory.as_str()) == here.to_str() => Owner::Here,
         Some(directory) if Path::new(&directory).exists() => Owner::Other(directory),
@@ -64,7 +64,7 @@ pub fn is_of_this_configuration(cx: &Cx<'_>, state: &StateDir) -> bool {
 /// The name of the configuration file that created this state.
 fn read_recorded_file_name(state: &StateDir) -> io::Result<String> {
     Ok(state
-        .read(FILE)?
+        .read(CONFIG_NAME_FILE)?
         .map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned())
         .unwrap_or_default())
 }
@@ -78,7 +78,8 @@ fn find_config_file_name(cx: &Cx<'_>) -> io::Result<String> {
 /// Makes this project the owner of the state. The lock must be held.
 pub fn take_ownership(cx: &Cx<'_>, state: &StateDir) -> Result<(), CliError> {
     let here = sources::find_project_directory(cx).and_then(|directory| directory.canonicalize());
-    let written = here.and_then(|here| state.write(OWNER, format!("{}\n", here.display()).as_bytes()));
+    let written =
+        here.and_then(|here| state.write(PROJECT_DIRECTORY_FILE, format!("{}\n", here.display()).as_bytes()));
     written.and_then(|()| record_file_name(cx, state)).map_err(|error| explain_io_error(state, error))
 }
 
@@ -87,7 +88,7 @@ fn record_file_name(cx: &Cx<'_>, state: &StateDir) -> io::Result<()> {
     if read_recorded_file_name(state)? == file {
         Ok(())
     } else {
-        state.write(FILE, format!("{file}\n").as_bytes())
+        state.write(CONFIG_NAME_FILE, format!("{file}\n").as_bytes())
     }
 }
 
@@ -96,14 +97,16 @@ pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
     let failed = |error| explain_io_error(state, error);
     let here =
         sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let recorded =
-        state.read(OWNER).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned());
+    let recorded = state
+        .read(PROJECT_DIRECTORY_FILE)
+        .map_err(failed)?
+        .map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned());
     if recorded.as_deref() == here.to_str() {
         return if state.is_locked() { record_file_name(cx, state).map_err(failed) } else { Ok(()) };
     }
     // State without installed machines may be taken over.
     // Damaged state is reported by the code that needs it.
-    let Ok(snapshot::Read { history, .. }) = snapshot::read_history(state) else { return Ok(()) };
+    let Ok(snapshot::LoadedHistory { history, .. }) = snapshot::read_history(state) else { return Ok(()) };
     let installed = history
         .machines
         .iter()

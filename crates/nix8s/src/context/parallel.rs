@@ -7,7 +7,7 @@ use std::thread;
 use crate::context::Cx;
 
 /// How many real clusters are observed at the same time: most of the time is spent waiting for machines.
-const WAITING: usize = 8;
+const REAL_CLUSTER_THREADS_MIN: usize = 8;
 
 /// Runs a function for each item, in as many threads as are useful. Messages and results are in the order of the items.
 pub fn map_in_parallel<T: Sync, R: Send>(
@@ -16,7 +16,8 @@ pub fn map_in_parallel<T: Sync, R: Send>(
     work: impl Fn(&Cx<'_>, &T) -> R + Sync,
 ) -> Vec<R> {
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    let threads = if cx.global.simulate { processors } else { processors.max(WAITING) }.min(items.len());
+    let threads = if cx.global.simulate { processors } else { processors.max(REAL_CLUSTER_THREADS_MIN) }
+        .min(items.len());
     if threads < 2 {
         return items.iter().map(|item| work(cx, item)).collect();
     }
@@ -27,7 +28,7 @@ pub fn map_in_parallel<T: Sync, R: Send>(
             loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(item) = items.get(at) else { return done };
-                let out = cx.out.kept();
+                let out = cx.out.fork_collecting();
                 let result = work(&Cx { global: cx.global, out: &out }, item);
                 done.push((at, out.into_messages(), result));
             }
@@ -38,7 +39,7 @@ pub fn map_in_parallel<T: Sync, R: Send>(
     });
     done.sort_by_key(|(at, ..)| *at);
     let tell = |(_, messages, result): (usize, Vec<String>, R)| {
-        messages.iter().for_each(|text| cx.out.say(text));
+        messages.iter().for_each(|text| cx.out.print_message(text));
         result
     };
     done.into_iter().map(tell).collect()

@@ -23,7 +23,7 @@ use crate::error::ErrorKind;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::diagnostic;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 /// Loads the configuration. Errors are printed to stderr and fail the call; warnings are only counted.
 pub fn load_fleet(cx: &Cx<'_>) -> Result<Fleet, CliError> {
@@ -45,7 +45,8 @@ pub fn ensure_valid<T>(
 ) -> Result<T, CliError> {
     let Some(value) = value else {
         let errors: Vec<_> = problems.into_iter().filter(|p| p.severity == Severity::Error).collect();
-        cx.out.say(diagnostic::render(&errors, sources, cx.out.detail, cx.out.paint_err).trim_end());
+        cx.out
+            .print_message(diagnostic::render(&errors, sources, cx.out.detail, cx.out.paint_err).trim_end());
         let counts = diagnostic::format_counts(&errors).unwrap_or_else(|| "problems".to_owned());
         let wrong = CliError::new(ErrorKind::Configuration, format!("the configuration has {counts}"));
         return Err(CliError { problems: errors, ..wrong });
@@ -54,7 +55,7 @@ pub fn ensure_valid<T>(
         && cx.out.detail != Detail::Quiet
     {
         let head = cx.out.paint_err.yellow("warning:");
-        cx.out.say(&format!("{head} the configuration has {counts}; `nix8s validate` shows them."));
+        cx.out.print_message(&format!("{head} the configuration has {counts}; `nix8s validate` shows them."));
     }
     Ok(value)
 }
@@ -183,7 +184,7 @@ pub fn find_machine(fleet: &Fleet, name: &str) -> Result<ConfiguredMachine, CliE
 pub fn explain_ambiguous_name<'n>(name: &str, machines: impl Iterator<Item = &'n MachineName>) -> CliError {
     let names: Vec<String> = machines.map(ToString::to_string).collect();
     let error = CliError::new(ErrorKind::Usage, format!("{name:?} matches several machines"));
-    error.hint(format!("Choose one: {}.", sentence_list(&names)))
+    error.hint(format!("Choose one: {}.", format_sentence_list(&names)))
 }
 
 /// Removes all clusters but one from the document.
@@ -199,8 +200,9 @@ pub fn retain_cluster(document: &mut Value, name: &str) -> Result<(), CliError> 
 }
 
 /// Tells the user that neither Nix nor Helm has checked the configuration, so that a success does not promise too much.
-pub fn mention_unchecked(cx: &Cx<'_>) {
+pub fn print_unchecked_notice(cx: &Cx<'_>) {
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say("Not checked: NixOS systems, charts and manifests. Run `nix8s validate --full`.");
+        cx.out
+            .print_message("Not checked: NixOS systems, charts and manifests. Run `nix8s validate --full`.");
     }
 }

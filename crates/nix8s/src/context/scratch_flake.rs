@@ -20,7 +20,7 @@ pub struct ScratchFlake {
 impl ScratchFlake {
     /// Finds or generates the flake. Without state, a generated flake describes the machines as if they were new.
     pub fn create(cx: &Cx<'_>, cluster: &Cluster) -> Result<Self, CliError> {
-        if !systems::is_generated(cx, cluster) && cluster.systems_from.is_none() {
+        if !systems::is_flake_generated(cx, cluster) && cluster.systems_from.is_none() {
             // For the user's own flake, this call writes nothing. It only refuses private keys that Nix would copy to its store.
             systems::prepare_flake(cx, cluster, &History::default())?;
             return Ok(Self { reference: systems::find_flake_reference(cx, cluster)?, _directory: None });

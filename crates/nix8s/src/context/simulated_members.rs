@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_written_document;
 use nix8s_engine::state::dir::StateKind;
@@ -29,8 +29,8 @@ pub fn add_simulated_members(cx: &Cx<'_>, mut sources: Vec<Source>) -> Result<Ve
     let document = load_written_document(&sources).0.map(|written| written.document).unwrap_or_default();
     let clusters =
         document["clusters"].as_object().into_iter().flatten().filter_map(|(name, _)| name.parse().ok());
-    let directories =
-        clusters.map(|cluster| base.join(StateKind::Simulated.directory(&cluster)).join(SIMULATED_MEMBERS));
+    let directories = clusters
+        .map(|cluster| base.join(StateKind::Simulated.directory_name(&cluster)).join(SIMULATED_MEMBERS));
     for path in directories
         .flat_map(|directory| list_directory(&directory))
         .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
@@ -39,7 +39,7 @@ pub fn add_simulated_members(cx: &Cx<'_>, mut sources: Vec<Source>) -> Result<Ve
         let bytes = std::fs::read(&path).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not read {name}")).because(error)
         })?;
-        sources.push(Source { name, at: At::Document, bytes });
+        sources.push(Source { name, at: DocumentPart::Document, bytes });
     }
     Ok(sources)
 }

@@ -13,7 +13,7 @@ use nix8s_core::tool::nix::Refusal;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::source;
 use nix8s_engine::source::ConfigLocation;
-use nix8s_engine::source::Found;
+use nix8s_engine::source::FoundConfiguration;
 use nix8s_engine::source::Search;
 use nix8s_engine::source::SourceError;
 use nix8s_engine::source::evaluate::EvaluateError;
@@ -29,7 +29,7 @@ use crate::output::Detail;
 
 /// Finds and reads the sources of the configuration.
 pub fn read_sources(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
-    add_simulated_members(cx, read_found(find_sources(cx)?)?)
+    add_simulated_members(cx, read_found_sources(find_sources(cx)?)?)
 }
 
 /// Finds and reads the sources of the configuration, and prints which files are ignored.
@@ -37,22 +37,22 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
     let found = find_sources(cx)?;
     if let (Some(flake), Detail::Verbose) = (&found.passed_over, cx.out.detail) {
         let flake = flake.display();
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{flake} is ignored: the YAML file in the same directory has priority. To use the flake, pass \
              `--config {flake}`."
         ));
     }
     if !found.manifests.is_empty() && cx.out.detail != Detail::Quiet {
         let manifests = suggest::abbreviate_names(found.manifests.iter().cloned());
-        cx.out.say(&match found.manifests.len() {
+        cx.out.print_message(&match found.manifests.len() {
             1 => format!("{manifests} is ignored: it is a Kubernetes manifest."),
             _ => format!("{manifests} are ignored: they are Kubernetes manifests."),
         });
     }
-    add_simulated_members(cx, read_found(found)?)
+    add_simulated_members(cx, read_found_sources(found)?)
 }
 
-fn read_found(mut found: Found) -> Result<Vec<Source>, CliError> {
+fn read_found_sources(mut found: FoundConfiguration) -> Result<Vec<Source>, CliError> {
     found.texts.extend(found.hive.as_deref().map(derived::read_hive).transpose()?);
     let beside = found.flake.clone().map(|flake| (flake, found.texts.clone()));
     let read = real_time::block_on(source::read_sources(found, &real_time::open_local_exec()))?;
@@ -80,9 +80,9 @@ pub fn list_files(cx: &Cx<'_>) -> Result<Vec<PathBuf>, CliError> {
         .collect())
 }
 
-fn find_sources(cx: &Cx<'_>) -> Result<Found, CliError> {
+fn find_sources(cx: &Cx<'_>) -> Result<FoundConfiguration, CliError> {
     /// The content of standard input, which can be read only once.
-    static STDIN: OnceLock<Found> = OnceLock::new();
+    static STDIN: OnceLock<FoundConfiguration> = OnceLock::new();
     let from = std::env::current_dir().map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;

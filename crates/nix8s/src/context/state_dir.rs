@@ -62,7 +62,7 @@ pub fn resolve_state_base(
     let project = place.map_or(here, |place| place.dir);
     let project = project.canonicalize().unwrap_or(project);
     let name = project.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let digest = nix8s_core::digest::of(project.as_os_str().as_encoded_bytes());
+    let digest = nix8s_core::digest::short_sha256(project.as_os_str().as_encoded_bytes());
     Some(base.join(SIMULATED).join(format!("{name}-{}", &digest[..8])))
 }
 
@@ -70,17 +70,17 @@ pub fn resolve_state_base(
 const SIMULATED: &str = "simulated.d";
 
 /// The command that `nix8s run`, the service, writes into the lock file.
-pub const SERVICE: &str = "run";
+pub const SERVICE_COMMAND: &str = "run";
 
 /// The commands that the service would undo or work against when it continues.
-const NEED_STOPPED_SERVICE: [&str; 5] = [SERVICE, "operator", "destroy", "lima down", "state push"];
+const NEED_STOPPED_SERVICE: [&str; 5] = [SERVICE_COMMAND, "operator", "destroy", "lima down", "state push"];
 
 /// Opens a cluster's state for planning, which takes its lock. If `nix8s run` holds the lock, the service is asked to hand the
 /// lock over.
-pub fn open_to_plan(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result<Arc<StateDir>, CliError> {
+pub fn open_locked(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result<Arc<StateDir>, CliError> {
     let mut has_asked = false;
     loop {
-        let access = Access::Plan(Holder::this(command, Timestamp::now()));
+        let access = Access::Plan(Holder::for_this_process(command, Timestamp::now()));
         let error =
             match StateDir::open(&find_state_base(cx.global)?, cluster, choose_state_kind(cx.global), access)
             {
@@ -88,27 +88,28 @@ pub fn open_to_plan(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result
                 Err(error) => error,
             };
         // The service empties the lock file just before it releases the lock.
-        let is_service = matches!(&error, OpenError::Lock(LockError::Held(holder)) if holder.as_ref().map_or(has_asked, |holder| holder.command == SERVICE));
+        let is_service = matches!(&error, OpenError::Lock(LockError::Held(holder)) if holder.as_ref().map_or(has_asked, |holder| holder.command == SERVICE_COMMAND));
         if !is_service || NEED_STOPPED_SERVICE.contains(&command) {
             return Err(explain_open_error(cluster, error));
         }
         if !std::mem::replace(&mut has_asked, true) {
             handover::request_handover(&*open_to_read(cx, cluster)?)
                 .map_err(|_| explain_open_error(cluster, error))?;
-            cx.out
-                .say(&format!("Waiting for the service of {cluster} to finish its current steps and pause."));
+            cx.out.print_message(&format!(
+                "Waiting for the service of {cluster} to finish its current steps and pause."
+            ));
         }
-        std::thread::sleep(handover::POLL);
+        std::thread::sleep(handover::POLL_INTERVAL);
     }
 }
 
 /// Opens a cluster's state for planning; `None` if another process holds the lock.
-pub fn try_to_plan(
+pub fn try_open_locked(
     cx: &Cx<'_>,
     cluster: &ClusterName,
     command: &str,
 ) -> Result<Option<Arc<StateDir>>, CliError> {
-    let access = Access::Plan(Holder::this(command, Timestamp::now()));
+    let access = Access::Plan(Holder::for_this_process(command, Timestamp::now()));
     let opened = StateDir::open(&find_state_base(cx.global)?, cluster, choose_state_kind(cx.global), access);
     match opened {
         Ok(state) => Ok(Some(Arc::new(state))),
@@ -131,7 +132,7 @@ fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
             let wrong = CliError::new(ErrorKind::File, format!("could not work on {cluster}")).because(error);
             return hint.into_iter().fold(wrong, CliError::hint);
         }
-        OpenError::Lock(LockError::Held(Some(holder))) if holder.command == SERVICE => (
+        OpenError::Lock(LockError::Held(Some(holder))) if holder.command == SERVICE_COMMAND => (
             ErrorKind::State,
             "Stop the service first: this command cannot run while the service is running.",
         ),
@@ -154,7 +155,7 @@ pub fn read_history(state: &StateDir) -> Result<History, CliError> {
 /// Prints the warnings of a state directory.
 pub fn print_warnings(cx: &Cx<'_>, state: &StateDir) {
     for text in state.take_warnings() {
-        cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(&text)));
+        cx.out.print_message(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(&text)));
     }
 }
 

@@ -62,7 +62,7 @@ pub fn abbreviate_names(names: impl ExactSizeIterator<Item = String>) -> String 
     if rest > 0 {
         names.push(format!("{rest} more"));
     }
-    words::sentence_list(&names)
+    words::format_sentence_list(&names)
 }
 
 /// The hint for a file name where no command accepts one.
@@ -80,8 +80,11 @@ mod tests {
     fn the_nearest_name_is_suggested() {
         let known = vec!["prod".to_owned(), "staging".to_owned()];
         assert_eq!(explain_unknown_name("cluster", "pord", known.clone()).hints, ["Did you mean prod?"]);
-        assert_eq!(explain_unknown_name("cluster", "x", known).hints, ["There are prod and staging."]);
-        assert_eq!(explain_unknown_name("cluster", "x", vec!["prod".to_owned()]).hints, ["There is prod."]);
+        assert_eq!(explain_unknown_name("cluster", "x", known).hints, ["The choices are prod and staging."]);
+        assert_eq!(
+            explain_unknown_name("cluster", "x", vec!["prod".to_owned()]).hints,
+            ["The only choice is prod."]
+        );
         assert!(explain_unknown_name("cluster", "x", Vec::new()).hints.is_empty());
     }
 

@@ -14,14 +14,14 @@ use nix8s_core::input::check::module;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::project_flake;
-use nix8s_core::project_flake::GIVES_SYSTEMS;
-use nix8s_core::project_flake::LOCK;
-use nix8s_core::project_flake::PROGRAMS;
-use nix8s_core::project_flake::PROJECT;
+use nix8s_core::project_flake::BINARIES_DIRECTORY;
+use nix8s_core::project_flake::LOCK_FILE;
+use nix8s_core::project_flake::PROJECT_DIRECTORY;
+use nix8s_core::project_flake::SYSTEM_FLAKE_MARKERS;
 use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
-use nix8s_engine::observe::observed_machines;
+use nix8s_engine::observe::list_observed_machines;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::programs::Programs;
@@ -49,7 +49,7 @@ pub fn find_user_flake(cx: &Cx<'_>) -> io::Result<Option<PathBuf>> {
     let Ok(text) = fs::read_to_string(directory.join("flake.nix")) else { return Ok(None) };
     let is_read =
         sources::list_files(cx).is_ok_and(|files| files.iter().any(|file| file.ends_with("flake.nix")));
-    let gives = is_read || GIVES_SYSTEMS.iter().any(|word| text.contains(word));
+    let gives = is_read || SYSTEM_FLAKE_MARKERS.iter().any(|word| text.contains(word));
     Ok(gives.then_some(directory))
 }
 
@@ -60,7 +60,7 @@ pub fn find_source_directory(cx: &Cx<'_>) -> Option<PathBuf> {
 }
 
 /// Whether nix8s generates the flake with a cluster's systems.
-pub fn is_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
+pub fn is_flake_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
     cluster.flake.is_none()
         && cluster.systems_from.is_none()
         && find_user_flake(cx).is_ok_and(|flake| flake.is_none())
@@ -68,7 +68,7 @@ pub fn is_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
 
 /// The directory of a cluster's generated flake.
 pub fn locate_generated_flake(cx: &Cx<'_>, cluster: &ClusterName) -> Result<PathBuf, CliError> {
-    let dir = find_state_base(cx.global)?.join(StateKind::Real.directory(cluster)).join(layout::FLAKE);
+    let dir = find_state_base(cx.global)?.join(StateKind::Real.directory_name(cluster)).join(layout::FLAKE);
     std::path::absolute(dir).map_err(|error| explain_file_error("could not find the state directory", error))
 }
 
@@ -131,7 +131,7 @@ pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, Cl
 /// Generates the flake of a cluster from the current configuration, if the user has none. A cluster without a machine
 /// to manage needs none.
 pub fn prepare_systems(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
-    if cx.global.simulate || observed_machines(cluster, history).is_empty() {
+    if cx.global.simulate || list_observed_machines(cluster, history).is_empty() {
         return Ok(());
     }
     prepare_flake(cx, cluster, history)
@@ -157,7 +157,7 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
     }
     let project = require_project_directory(cx)?;
     let dir = locate_generated_flake(cx, &cluster.name)?;
-    let lock = project.join(LOCK);
+    let lock = project.join(LOCK_FILE);
     write_flake(cx, cluster, history, &project, &dir)?;
     if fs::read_to_string(&lock).is_ok_and(|text| !project_flake::locks_other_branch(&text, &cluster.nixpkgs))
     {
@@ -176,7 +176,10 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
     let text = fs::read_to_string(&made)
         .map_err(|error| explain_file_error(format!("could not read {}", made.display()), error))?;
     user_file::replace_file(&lock, text.as_bytes())?;
-    cx.out.say(&format!("Wrote {LOCK}: {}. Commit it with the configuration.", describe_lock(&text)));
+    cx.out.print_message(&format!(
+        "Wrote {LOCK_FILE}: {}. Commit it with the configuration.",
+        describe_lock(&text)
+    ));
     Ok(())
 }
 
@@ -219,7 +222,7 @@ fn ensure_keys_stay_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Res
         list_key_files(cluster).map(|name| project.join(name).display().to_string()).collect();
     let mut exposed = source::exposed::find_exposed_keys(flake);
     exposed.extend(source::exposed::find_exposed_named_keys(flake, named.iter().map(String::as_str)));
-    source::keep_private(&exposed).map_err(sources::explain_source_error)
+    source::ensure_no_exposed_keys(&exposed).map_err(sources::explain_source_error)
 }
 
 /// Finds the nix8s-node programs that are installed with this nix8s.
@@ -238,7 +241,7 @@ pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError>
         return Ok(());
     }
     let programs = find_node_programs()?;
-    let directory = locate_generated_flake(cx, &cluster.name)?.join(PROGRAMS);
+    let directory = locate_generated_flake(cx, &cluster.name)?.join(BINARIES_DIRECTORY);
     fs::create_dir_all(&directory)
         .map_err(|error| explain_file_error(format!("could not create {}", directory.display()), error))?;
     let mut number = 0;
@@ -262,7 +265,7 @@ pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError>
 pub fn find_lock_file(cx: &Cx<'_>) -> Option<PathBuf> {
     sources::find_project_directory(cx)
         .ok()
-        .map(|directory| directory.join(LOCK))
+        .map(|directory| directory.join(LOCK_FILE))
         .filter(|lock| lock.is_file())
 }
 
@@ -310,27 +313,28 @@ pub fn write_flake(
     }
     // `nix/lib/machine.nix` imports this file to get the directory as a path.
     files.insert(
-        Path::new(PROJECT).join("README"),
+        Path::new(PROJECT_DIRECTORY).join("README"),
         b"# The files of the project that the configuration names.\n./.\n".to_vec(),
     );
     for name in named {
         let from = project.join(&name);
-        read_tree(&from, &Path::new(PROJECT).join(&name), &mut files)
+        read_tree(&from, &Path::new(PROJECT_DIRECTORY).join(&name), &mut files)
             .map_err(|error| explain_file_error(format!("could not read {}", from.display()), error))?;
     }
     // There may be a key next to a module, and every user can read the Nix store.
-    let keys: Vec<PathBuf> = list_key_files(cluster).map(|key| Path::new(PROJECT).join(key)).collect();
+    let keys: Vec<PathBuf> =
+        list_key_files(cluster).map(|key| Path::new(PROJECT_DIRECTORY).join(key)).collect();
     files.retain(|path, bytes| {
-        let is_users = path.starts_with(PROJECT);
-        !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_lossy(bytes))))
+        let is_users = path.starts_with(PROJECT_DIRECTORY);
+        !(is_users && (keys.contains(path) || source::exposed::contains_private_key(&decode_lossy(bytes))))
     });
     let named_files =
         files.iter().map(|(path, bytes)| (path.to_string_lossy().into_owned(), bytes.as_slice()));
     let sources = project_flake::digest_sources(&document, cluster, &named_files.collect());
     files.insert(SOURCES_FILE.into(), serde_json::to_vec(&sources).expect("digests are plain data"));
-    if let Ok(lock) = fs::read(project.join(LOCK)) {
+    if let Ok(lock) = fs::read(project.join(LOCK_FILE)) {
         if let Err(error) = serde_json::from_slice::<serde_json::Value>(&lock) {
-            return Err(CliError::new(ErrorKind::Configuration, format!("{LOCK} is damaged: {error}")).hint(
+            return Err(CliError::new(ErrorKind::Configuration, format!("{LOCK_FILE} is damaged: {error}")).hint(
                 "Restore the file from Git. If you delete the file instead, the next plan updates nixpkgs on all machines.",
             ));
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nix8s_core::history::History;
 use nix8s_core::input;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
@@ -110,8 +110,11 @@ fn reconstruct_cluster(found: &RecordedCluster) -> Result<Arc<Cluster>, CliError
     })?;
     let kind = json!({ "distribution": overview.distribution, "version": overview.version.to_string(), "members": {} });
     let document = json!({ "clusters": { name.as_str(): kind } });
-    let source =
-        Source { name: name.to_string(), at: At::Document, bytes: document.to_string().into_bytes() };
+    let source = Source {
+        name: name.to_string(),
+        at: DocumentPart::Document,
+        bytes: document.to_string().into_bytes(),
+    };
     let loaded = input::load(&[source]);
     let cluster = loaded.fleet.and_then(|fleet| fleet.clusters.into_values().next());
     cluster.ok_or_else(|| {

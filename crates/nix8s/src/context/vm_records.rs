@@ -28,13 +28,13 @@ pub fn add_vm_addresses(cx: &Cx<'_>, mut fleet: Fleet) -> Fleet {
             *digest = hash_terraform_files(&project.join(dir)).ok();
         }
         let state = state_dir::find_state_base(cx.global).ok();
-        let state =
-            state.map(|base| base.join(state_dir::choose_state_kind(cx.global).directory(&cluster.name)));
-        let record = state.and_then(|state| created::read_in(&state).ok()).unwrap_or_default();
+        let state = state
+            .map(|base| base.join(state_dir::choose_state_kind(cx.global).directory_name(&cluster.name)));
+        let record = state.and_then(|state| created::read_from_directory(&state).ok()).unwrap_or_default();
         if cx.global.simulate {
             assign_simulated_addresses(Arc::make_mut(cluster));
         }
-        if let Some(located) = record.locate(cluster) {
+        if let Some(located) = record.apply_addresses(cluster) {
             *cluster = Arc::new(located);
         }
     }
@@ -74,11 +74,14 @@ fn hash_terraform_files(dir: &Path) -> io::Result<String> {
             if entry.file_type()?.is_dir() && !name.starts_with('.') {
                 left.push(entry.path());
             } else if is_read {
-                all.push_str(&format!("{name} {}\n", digest::sha256_of(std::fs::File::open(entry.path())?)?));
+                all.push_str(&format!(
+                    "{name} {}\n",
+                    digest::sha256_from_reader(std::fs::File::open(entry.path())?)?
+                ));
             }
         }
     }
-    Ok(digest::of(all.as_bytes()))
+    Ok(digest::short_sha256(all.as_bytes()))
 }
 
 #[cfg(test)]

@@ -23,13 +23,13 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 
 /// Changes within this time are shown together, because a step writes several files.
-const SETTLE: Duration = Duration::from_millis(100);
+const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// If there are changes all the time, they are shown at least this often.
-const AT_LEAST: Duration = Duration::from_secs(1);
+const DEBOUNCE_MAX: Duration = Duration::from_secs(1);
 
 /// Why the watch wakes up.
-enum News {
+enum WatchEvent {
     /// A state directory has changed.
     Changed,
     /// Ctrl-C, or a termination signal.
@@ -50,25 +50,25 @@ pub fn watch_state(
         // The watch starts before the files are read: a change in between is shown twice rather than missed.
         watched.update_watches(cx)?;
         observation()?;
-        if cx.out.is_unread() {
+        if cx.out.has_write_failed() {
             return Ok(Exit::Done);
         }
         match wait_for_change(&hear) {
-            News::Ended => return Ok(Exit::Done),
-            News::Lost(error) => return Err(explain_watch_error(error)),
-            News::Changed => {}
+            WatchEvent::Ended => return Ok(Exit::Done),
+            WatchEvent::Lost(error) => return Err(explain_watch_error(error)),
+            WatchEvent::Changed => {}
         }
     }
 }
 
 /// Waits for a change, and then until there are no more for a moment.
-fn wait_for_change(hear: &mpsc::Receiver<News>) -> News {
-    let mut news = hear.recv().unwrap_or(News::Ended);
+fn wait_for_change(hear: &mpsc::Receiver<WatchEvent>) -> WatchEvent {
+    let mut news = hear.recv().unwrap_or(WatchEvent::Ended);
     let began = Instant::now();
-    while let News::Changed = news
-        && began.elapsed() < AT_LEAST
+    while let WatchEvent::Changed = news
+        && began.elapsed() < DEBOUNCE_MAX
     {
-        match hear.recv_timeout(SETTLE) {
+        match hear.recv_timeout(DEBOUNCE) {
             Ok(more) => news = more,
             Err(_) => break,
         }
@@ -102,13 +102,13 @@ impl Watched {
     }
 }
 
-fn create_watcher(tell: mpsc::Sender<News>) -> Result<RecommendedWatcher, CliError> {
+fn create_watcher(tell: mpsc::Sender<WatchEvent>) -> Result<RecommendedWatcher, CliError> {
     notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
         let news = match event {
             // Access events are ignored, because this command's own reads cause them.
             Ok(event) if matches!(event.kind, EventKind::Access(_)) => return,
-            Ok(_) => News::Changed,
-            Err(error) => News::Lost(error),
+            Ok(_) => WatchEvent::Changed,
+            Err(error) => WatchEvent::Lost(error),
         };
         // The receiver is gone when the command has ended.
         let _ = tell.send(news);
@@ -122,13 +122,13 @@ fn explain_watch_error(error: notify::Error) -> CliError {
         .hint("Leave out --watch or --follow. Too many watches may be in use (fs.inotify.max_user_watches).")
 }
 
-fn listen_for_end(tell: mpsc::Sender<News>) -> Result<(), CliError> {
+fn listen_for_end(tell: mpsc::Sender<WatchEvent>) -> Result<(), CliError> {
     let mut signals = signal::catch_signals(&[SIGINT, SIGTERM])
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not listen for Ctrl-C").because(error))?;
     // The thread lives as long as the process: it is never joined.
     thread::spawn(move || {
         for _ in signals.forever() {
-            let _ = tell.send(News::Ended);
+            let _ = tell.send(WatchEvent::Ended);
         }
     });
     Ok(())

@@ -1,6 +1,6 @@
 //! The defaults of keys, read from the resolved form of small documents.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_resolved_document;
 use nix8s_core::setting::Key;
@@ -19,22 +19,22 @@ pub struct Defaults([Value; 2]);
 
 impl Defaults {
     /// Resolves the documents.
-    pub fn resolved() -> Self {
+    pub fn resolve() -> Self {
         Self(DOCUMENTS.map(|text| {
             let bytes = text.as_bytes().to_vec();
-            let source = Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes };
+            let source = Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes };
             let (document, problems) = load_resolved_document(&[source]);
             document.unwrap_or_else(|| panic!("{problems:#?}"))
         }))
     }
 
     /// The default of a key: the schema's default, or else the value that both minimal documents resolve to.
-    pub fn of(&self, path: &str, key: &Key) -> Option<String> {
-        key.default.map(str::to_owned).or_else(|| self.resolved_at(path))
+    pub fn find_default(&self, path: &str, key: &Key) -> Option<String> {
+        key.default.map(str::to_owned).or_else(|| self.find_resolved_value(path))
     }
 
-    fn resolved_at(&self, path: &str) -> Option<String> {
-        let [first, second] = self.0.each_ref().map(|document| at(document, path));
+    fn find_resolved_value(&self, path: &str) -> Option<String> {
+        let [first, second] = self.0.each_ref().map(|document| find_value(document, path));
         let found = first.filter(|value| second == Some(*value))?;
         match found {
             Value::String(text) => Some(text.clone()),
@@ -45,7 +45,7 @@ impl Defaults {
 }
 
 /// The value at a path of the schema. A `*` matches the first entry: a cluster, a member.
-fn at<'d>(document: &'d Value, path: &str) -> Option<&'d Value> {
+fn find_value<'d>(document: &'d Value, path: &str) -> Option<&'d Value> {
     path.split('.').try_fold(document, |value, part| match part {
         "*" => value.as_object()?.values().next(),
         part => value.get(part),
@@ -54,9 +54,9 @@ fn at<'d>(document: &'d Value, path: &str) -> Option<&'d Value> {
 
 #[test]
 fn defaults_are_those_of_resolution() {
-    let defaults = Defaults::resolved();
-    assert_eq!(defaults.resolved_at("clusters.*.upgrade.drainTimeout").as_deref(), Some("5m"));
-    assert_eq!(defaults.resolved_at("clusters.*.members.*.ssh.port").as_deref(), Some("22"));
-    assert_eq!(defaults.resolved_at("clusters.*.ha.mode"), None);
-    assert_eq!(defaults.resolved_at("clusters.*.members.*.ip"), None);
+    let defaults = Defaults::resolve();
+    assert_eq!(defaults.find_resolved_value("clusters.*.upgrade.drainTimeout").as_deref(), Some("5m"));
+    assert_eq!(defaults.find_resolved_value("clusters.*.members.*.ssh.port").as_deref(), Some("22"));
+    assert_eq!(defaults.find_resolved_value("clusters.*.ha.mode"), None);
+    assert_eq!(defaults.find_resolved_value("clusters.*.members.*.ip"), None);
 }

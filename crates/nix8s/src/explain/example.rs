@@ -1,7 +1,7 @@
 //! Examples: a document with wrong lines and the lines that fix them, or the output that a user sees and the commands
 //! that help.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 
 /// The start of most documents: `|*` in the sources of pages.
@@ -85,7 +85,7 @@ impl Example {
     }
 
     /// The sources of one version; none if the example has no documents.
-    pub fn sources(&self, side: Side) -> Vec<Source> {
+    pub fn build_sources(&self, side: Side) -> Vec<Source> {
         let Self::Documents(documents) = self else { return Vec::new() };
         let text = |lines: &[Line]| {
             let mut out = String::new();
@@ -105,7 +105,7 @@ impl Example {
         };
         let source = |(name, lines): &(String, Vec<Line>)| Source {
             name: name.clone(),
-            at: At::Document,
+            at: DocumentPart::Document,
             bytes: text(lines).into_bytes(),
         };
         documents.iter().map(source).filter(|source| !source.bytes.is_empty()).collect()

@@ -3,14 +3,14 @@
 use nix8s_core::input::schema::keys;
 use nix8s_core::input::schema::keys::KeyAtPath;
 use nix8s_core::input::schema::validate;
-use nix8s_core::setting::Note;
+use nix8s_core::setting::KeyStatus;
 use nix8s_core::syntax::parse::parse_source;
 use nix8s_core::syntax::report::Report;
 use nix8s_core::syntax::tree::Tree;
 
+use super::DEPRECATED_KEY_TITLE;
 use super::Defaults;
 use super::Example;
-use super::OLDER;
 use super::Page;
 use super::PageKind;
 
@@ -18,27 +18,27 @@ use super::PageKind;
 const EVERY_KEY: &str = include_str!("../../../../examples/every-key.yaml");
 
 /// The first provisioner in the example.
-const FIRST: &str = "nixos-anywhere";
+const FIRST_PROVISIONER: &str = "nixos-anywhere";
 
 /// The start of the sentence about a default.
-const DEFAULT: &str = "Default:";
+const DEFAULT_PREFIX: &str = "Default:";
 
 /// How many lines of an excerpt are printed after its key before it is cut off.
 const LINES_MAX: usize = 8;
 
 /// A page for each key.
 pub fn build_pages() -> Vec<Page> {
-    let mut report = Report::on(vec![Some(String::new())]);
+    let mut report = Report::for_files(vec![Some(String::new())]);
     let tree = parse_source(0, EVERY_KEY.as_bytes(), &mut report);
-    let defaults = Defaults::resolved();
-    keys::list_keys().into_iter().map(|known| page(&known, tree.as_ref(), &defaults)).collect()
+    let defaults = Defaults::resolve();
+    keys::list_keys().into_iter().map(|known| build_page(&known, tree.as_ref(), &defaults)).collect()
 }
 
 /// The pages of the keys whose path ends with `word`. Names that users choose match the schema's wildcards.
 pub fn find_pages(word: &str) -> Vec<Page> {
     let wanted: Vec<&str> = word.split('.').collect();
     let mut found: Vec<Page> =
-        build_pages().into_iter().filter(|page| ends_like(&page.id, &wanted)).collect();
+        build_pages().into_iter().filter(|page| has_path_suffix(&page.id, &wanted)).collect();
     // For a single word, prefer the keys of clusters and machines, and among those the least nested key: `version` means a
     // cluster's version rather than a chart's.
     let rank = |page: &Page| {
@@ -56,7 +56,7 @@ pub fn find_pages(word: &str) -> Vec<Page> {
 fn merge_pages(found: Vec<Page>) -> Vec<Page> {
     // The same key may have a default in one place and none in another.
     let says = |page: &Page| -> Vec<String> {
-        page.text.iter().filter(|text| !text.starts_with(DEFAULT)).cloned().collect()
+        page.text.iter().filter(|text| !text.starts_with(DEFAULT_PREFIX)).cloned().collect()
     };
     let mut pages: Vec<Page> = Vec::new();
     for page in found {
@@ -81,7 +81,7 @@ pub fn list_path_suffixes(parts: usize) -> impl Iterator<Item = String> {
     })
 }
 
-fn ends_like(path: &str, wanted: &[&str]) -> bool {
+fn has_path_suffix(path: &str, wanted: &[&str]) -> bool {
     let parts: Vec<String> = path.split('.').map(|part| part.trim_end_matches("[]").to_lowercase()).collect();
     let Some(start) = parts.len().checked_sub(wanted.len()) else { return false };
     // A whole path starts with a top-level key; a part of one must end with the key itself.
@@ -89,39 +89,39 @@ fn ends_like(path: &str, wanted: &[&str]) -> bool {
         && parts.last().is_some_and(|last| last != "*")
 }
 
-fn page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, defaults: &Defaults) -> Page {
+fn build_page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, defaults: &Defaults) -> Page {
     let mut text = Vec::new();
     let mut see = Vec::new();
     match key.note {
-        Note::Older(now) => {
+        KeyStatus::Older(now) => {
             text.push(format!(
                 "An older spelling of `{now}`. If both keys are set, nix8s uses the current key (N8S-0106)."
             ));
             see.push(now.to_owned());
         }
-        Note::Secret => text.push("nix8s never prints this value or writes it to a file.".to_owned()),
-        Note::Now => {}
+        KeyStatus::Secret => text.push("nix8s never prints this value or writes it to a file.".to_owned()),
+        KeyStatus::Now => {}
     }
     text.push(format!("Value: {}.", validate::describe_kind(&key.kind)));
-    text.extend(defaults.of(path, key).map(|value| format!("{DEFAULT} {value}.")));
+    text.extend(defaults.find_default(path, key).map(|value| format!("{DEFAULT_PREFIX} {value}.")));
     let keys = keys::list_keys_below(&key.kind);
     if !keys.is_empty() {
         text.push(format!("Nested keys: {}.", keys.join(", ")));
     }
-    let title = about.unwrap_or(OLDER).to_owned();
-    let example = tree.and_then(|tree| excerpt(tree, path)).map(Example::Excerpt);
+    let title = about.unwrap_or(DEPRECATED_KEY_TITLE).to_owned();
+    let example = tree.and_then(|tree| extract_excerpt(tree, path)).map(Example::Excerpt);
     Page { kind: PageKind::Key, id: path.clone(), title, text, example, see }
 }
 
 /// The lines of the example with a key, after the lines of its parents.
-fn excerpt(tree: &Tree, path: &str) -> Option<Vec<String>> {
+fn extract_excerpt(tree: &Tree, path: &str) -> Option<Vec<String>> {
     // The example uses an alias for the `ssh` of all provisioners but the first, which would be unreadable in an
     // excerpt.
     if let Some((kind, rest)) = path.strip_prefix("provisioning.").and_then(|rest| rest.split_once(".ssh."))
-        && kind != FIRST
+        && kind != FIRST_PROVISIONER
     {
-        let lines = excerpt(tree, &format!("provisioning.{FIRST}.ssh.{rest}"))?;
-        return Some(lines.into_iter().map(|line| line.replace(FIRST, kind)).collect());
+        let lines = extract_excerpt(tree, &format!("provisioning.{FIRST_PROVISIONER}.ssh.{rest}"))?;
+        return Some(lines.into_iter().map(|line| line.replace(FIRST_PROVISIONER, kind)).collect());
     }
     let lines: Vec<&str> = EVERY_KEY.lines().collect();
     let parts: Vec<&str> = path.split('.').collect();

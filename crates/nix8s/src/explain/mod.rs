@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::report::waits::cause_name;
+use crate::report::waits::format_cause;
 pub use defaults::Defaults;
 pub use example::Example;
 pub use example::Line;
@@ -25,7 +25,7 @@ pub use example::Side;
 use section::Section;
 
 /// The title of the pages of deprecated keys, which are not listed for people.
-pub const OLDER: &str = "an older spelling.";
+pub const DEPRECATED_KEY_TITLE: &str = "an older spelling.";
 
 /// The subject of a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -84,12 +84,12 @@ pub struct Page {
 
 /// Every page.
 pub fn build_all_pages() -> Vec<Page> {
-    let mut pages = codes();
-    pages.extend(errors());
-    pages.extend(rules());
-    pages.extend(waits());
-    pages.extend(stages());
-    pages.extend(exits());
+    let mut pages = build_code_pages();
+    pages.extend(build_error_pages());
+    pages.extend(build_rule_pages());
+    pages.extend(build_wait_pages());
+    pages.extend(build_stage_pages());
+    pages.extend(build_exit_pages());
     pages.extend(key::build_pages());
     pages
 }
@@ -98,14 +98,15 @@ pub fn build_all_pages() -> Vec<Page> {
 /// key's path.
 pub fn find_pages(word: &str) -> Vec<Page> {
     let word = word.trim().to_lowercase();
-    let mut found: Vec<Page> = build_all_pages().into_iter().filter(|page| is_called(page, &word)).collect();
+    let mut found: Vec<Page> =
+        build_all_pages().into_iter().filter(|page| matches_word(page, &word)).collect();
     if found.is_empty() {
         found = key::find_pages(&word);
     }
     found
 }
 
-fn is_called(page: &Page, word: &str) -> bool {
+fn matches_word(page: &Page, word: &str) -> bool {
     let id = page.id.to_lowercase();
     match page.kind {
         PageKind::Code | PageKind::Error => {
@@ -131,7 +132,7 @@ fn is_called(page: &Page, word: &str) -> bool {
                 || page.title == word
         }
         PageKind::Wait => {
-            id == word || serde_json::from_value(word.into()).is_ok_and(|cause| id == cause_name(cause))
+            id == word || serde_json::from_value(word.into()).is_ok_and(|cause| id == format_cause(cause))
         }
         PageKind::Stage | PageKind::Key => id == word,
     }
@@ -146,7 +147,7 @@ pub fn list_page_names(word: &str) -> Vec<String> {
     names
 }
 
-fn codes() -> Vec<Page> {
+fn build_code_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("codes.txt"));
     let page = |code: &code::Code| {
         let more = texts.get(code.id);
@@ -164,7 +165,7 @@ fn codes() -> Vec<Page> {
     code::ALL.iter().map(page).collect()
 }
 
-fn errors() -> Vec<Page> {
+fn build_error_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("errors.txt"));
     let page = |kind: &ErrorKind| {
         let Section { text, example, .. } = texts.get(kind.code()).cloned().unwrap_or_default();
@@ -175,7 +176,7 @@ fn errors() -> Vec<Page> {
     ErrorKind::ALL.iter().map(page).collect()
 }
 
-fn rules() -> Vec<Page> {
+fn build_rule_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("rules.txt"));
     let held = |held: &EnforcedBy| match held {
         EnforcedBy::Plan => "on every plan before the plan runs",
@@ -186,7 +187,7 @@ fn rules() -> Vec<Page> {
         let Section { mut text, example, .. } =
             texts.get(row.number.to_string().as_str()).cloned().unwrap_or_default();
         let places: Vec<String> = row.held.iter().map(|place| held(place).to_owned()).collect();
-        text.push(format!("This rule is enforced {}.", crate::report::words::sentence_list(&places)));
+        text.push(format!("This rule is enforced {}.", crate::report::words::format_sentence_list(&places)));
         Page {
             kind: PageKind::Rule,
             id: format!("rule {}", row.number),
@@ -199,9 +200,9 @@ fn rules() -> Vec<Page> {
     RULES.iter().map(page).collect()
 }
 
-fn waits() -> Vec<Page> {
+fn build_wait_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("waits.txt"));
-    let ends = |cause: Cause| match cause.ends() {
+    let ends = |cause: Cause| match cause.resolved_by() {
         nix8s_core::effect::ResolvedBy::Info => "Information only.",
         nix8s_core::effect::ResolvedBy::Time => "No action is needed.",
         nix8s_core::effect::ResolvedBy::Outside => "The step continues when the problem is fixed.",
@@ -210,13 +211,13 @@ fn waits() -> Vec<Page> {
     let page = |name: &&str| {
         let cause: Cause = serde_json::from_value((*name).into()).expect("a test walks the list");
         let Section { title, mut text, example } = texts.get(*name).cloned().unwrap_or_default();
-        if cause_name(cause) != *name {
+        if format_cause(cause) != *name {
             text.push(format!("In JSON and metrics, this cause is called `{name}`."));
         }
         text.push(ends(cause).to_owned());
         Page {
             kind: PageKind::Wait,
-            id: cause_name(cause),
+            id: format_cause(cause),
             title: title.unwrap_or_default().to_owned(),
             text,
             example,
@@ -226,12 +227,12 @@ fn waits() -> Vec<Page> {
     section::list_ids(include_str!("waits.txt")).iter().map(page).collect()
 }
 
-fn stages() -> Vec<Page> {
+fn build_stage_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("stages.txt"));
     let page = |name: &&str| {
         let stage: Stage = serde_json::from_value((*name).into()).expect("a test walks the list");
         let Section { title, mut text, example } = texts.get(*name).cloned().unwrap_or_default();
-        let limit = stage.limit().filter(|limit| !limit.is_zero());
+        let limit = stage.time_limit().filter(|limit| !limit.is_zero());
         text.extend(limit.map(|limit| {
             format!("After {} in this stage, a machine is reported as stuck.", format_duration(limit))
         }));
@@ -247,7 +248,7 @@ fn stages() -> Vec<Page> {
     section::list_ids(include_str!("stages.txt")).iter().map(page).collect()
 }
 
-fn exits() -> Vec<Page> {
+fn build_exit_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("exits.txt"));
     let page = |exit: &Exit| {
         let code = exit.code().to_string();

@@ -45,7 +45,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
                     let _ = writeln!(out, "{}", text.trim_end());
                 }
             }
-            out.push_str(&validation_output(page, paint));
+            out.push_str(&render_validation_output(page, paint));
         }
         Some(Example::Scene { shows, mends }) => {
             for (heading, lines) in [("Example:", shows), ("What to do:", mends)] {
@@ -69,9 +69,9 @@ pub fn render(page: &Page, paint: Paint) -> String {
 }
 
 /// The output of `validate` for the wrong document: created now, so that it is always up to date.
-fn validation_output(page: &Page, paint: Paint) -> String {
+fn render_validation_output(page: &Page, paint: Paint) -> String {
     let Some(example) = &page.example else { return String::new() };
-    let sources = example.sources(Side::Wrong);
+    let sources = example.build_sources(Side::Wrong);
     let problems: Vec<_> =
         load(&sources).diagnostics.into_iter().filter(|problem| problem.code == page.id).collect();
     let text = diagnostic::render(&problems, &sources, Detail::Normal, paint);
@@ -100,7 +100,7 @@ pub fn render_list(pages: &[Page], paint: Paint) -> String {
 /// Converts a page to its JSON form.
 pub fn convert_to_json(page: &Page) -> PageJson<'_> {
     let texts = |example: &Example, side| {
-        let sources = example.sources(side).into_iter();
+        let sources = example.build_sources(side).into_iter();
         sources.map(|s| (s.name, String::from_utf8_lossy(&s.bytes).into_owned())).collect()
     };
     let example = page.example.as_ref().map(|example| match example {

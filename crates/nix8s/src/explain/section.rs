@@ -19,22 +19,22 @@ pub struct Section {
 /// Every section of a file by its id.
 pub fn parse(text: &'static str) -> BTreeMap<&'static str, Section> {
     let named = |(heading, lines): (&'static str, Vec<&'static str>)| {
-        let (id, title) = split(heading);
-        (id, section(title, &lines))
+        let (id, title) = split_heading(heading);
+        (id, parse_section(title, &lines))
     };
-    sections(text).map(named).collect()
+    split_into_sections(text).map(named).collect()
 }
 
 /// The ids in their order.
 pub fn list_ids(text: &'static str) -> Vec<&'static str> {
-    sections(text).map(|(heading, _)| split(heading).0).collect()
+    split_into_sections(text).map(|(heading, _)| split_heading(heading).0).collect()
 }
 
-fn split(heading: &'static str) -> (&'static str, Option<&'static str>) {
+fn split_heading(heading: &'static str) -> (&'static str, Option<&'static str>) {
     heading.split_once(": ").map_or((heading, None), |(id, title)| (id, Some(title)))
 }
 
-fn sections(text: &'static str) -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
+fn split_into_sections(text: &'static str) -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
     let mut all: Vec<(&str, Vec<&str>)> = Vec::new();
     for line in text.lines() {
         match (line.strip_prefix("# "), all.last_mut()) {
@@ -46,7 +46,7 @@ fn sections(text: &'static str) -> impl Iterator<Item = (&'static str, Vec<&'sta
     all.into_iter()
 }
 
-fn section(title: Option<&'static str>, lines: &[&'static str]) -> Section {
+fn parse_section(title: Option<&'static str>, lines: &[&'static str]) -> Section {
     let mut text: Vec<String> = Vec::new();
     let (mut example, mut broken) = (Vec::new(), true);
     for line in lines {

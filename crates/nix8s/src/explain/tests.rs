@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::input::load_in_project;
@@ -18,7 +18,7 @@ fn codes_of(sources: &[Source]) -> BTreeSet<&'static str> {
 }
 
 fn source(bytes: impl Into<Vec<u8>>) -> Vec<Source> {
-    vec![Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: bytes.into() }]
+    vec![Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes: bytes.into() }]
 }
 
 /// The files that the commands in the examples of these codes create: too large for a page, or not text.
@@ -46,14 +46,18 @@ fn made(code: &str) -> Option<Vec<Source>> {
 
 #[test]
 fn the_wrong_example_of_each_code_has_the_problem_and_the_fixed_one_has_none() {
-    for page in codes() {
+    for page in build_code_pages() {
         let example = page.example.as_ref().unwrap_or_else(|| panic!("{} has no example", page.id));
         match example {
             Example::Documents(_) => {
-                let wrong = codes_of(&example.sources(Side::Wrong));
+                let wrong = codes_of(&example.build_sources(Side::Wrong));
                 assert!(wrong.contains(page.id.as_str()), "{}: the wrong one has {wrong:?}", page.id);
-                assert!(!codes_of(&example.sources(Side::Right)).contains(page.id.as_str()), "{}", page.id);
-                let right = load(&example.sources(Side::Right));
+                assert!(
+                    !codes_of(&example.build_sources(Side::Right)).contains(page.id.as_str()),
+                    "{}",
+                    page.id
+                );
+                let right = load(&example.build_sources(Side::Right));
                 assert!(right.diagnostics.is_empty(), "{}: {:#?}", page.id, right.diagnostics);
                 assert!(right.fleet.is_some(), "{}", page.id);
             }
@@ -76,7 +80,7 @@ fn every_page_says_why_and_has_an_example() {
         let older = page.kind == PageKind::Key && !page.see.is_empty();
         let inline = page.id.starts_with("clusters.*.members.*.node.");
         let elsewhere = ["provisioning.terraform.dir"].contains(&page.id.as_str());
-        let below_older = page.title == OLDER;
+        let below_older = page.title == DEPRECATED_KEY_TITLE;
         assert!(page.example.is_some() || older || inline || elsewhere || below_older, "{}", page.id);
     }
 }
@@ -86,17 +90,17 @@ fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
     let source = include_str!("../../../nix8s-core/src/effect/cause.rs");
     let list = source.split("pub enum Cause {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
-    assert_eq!(waits().len(), variants);
+    assert_eq!(build_wait_pages().len(), variants);
     for name in section::list_ids(include_str!("waits.txt")) {
         let cause: Cause = serde_json::from_value(name.into()).unwrap();
         // A cause is found by the name that it has in text, and by the one in JSON.
-        let page = find_pages(&cause_name(cause)).remove(0);
+        let page = find_pages(&format_cause(cause)).remove(0);
         assert_eq!((page.kind, page.id), (PageKind::Wait, find_pages(name).remove(0).id));
     }
     let source = include_str!("../../../nix8s-core/src/lifecycle.rs");
     let list = source.split("pub enum Stage {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
-    assert_eq!(stages().len(), variants);
+    assert_eq!(build_stage_pages().len(), variants);
     let codes: Vec<&str> = code::ALL.iter().map(|code| code.id).collect();
     assert_eq!(section::list_ids(include_str!("codes.txt")), codes);
     let errors: Vec<&str> = ErrorKind::ALL.iter().map(|kind| kind.code()).collect();
@@ -124,7 +128,7 @@ fn has_form(sentence: &str, form: &str) -> bool {
 
 #[test]
 fn examples_of_waits_are_sentences_of_plans() {
-    let causes: Vec<String> = waits().into_iter().map(|page| page.id).collect();
+    let causes: Vec<String> = build_wait_pages().into_iter().map(|page| page.id).collect();
     let texts = [include_str!("waits.txt"), include_str!("rules.txt")];
     let examples = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix("|!- "));
     let examples_of_causes = examples

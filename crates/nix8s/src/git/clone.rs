@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
-use super::ASK;
-use super::FETCH;
+use super::COMMAND_TIMEOUT;
+use super::FETCH_TIMEOUT;
 use super::Repository;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -28,18 +28,20 @@ impl UserClone {
     /// Opens the clone, and makes sure that its working tree may be deployed.
     pub fn open(directory: PathBuf, branch: &str, signers: Option<PathBuf>) -> Result<Self, CliError> {
         let mut repository = Repository { url: "origin".to_owned(), reference: None, credentials: None };
-        let url = repository.run(&directory, &["remote", "get-url", "origin"], ASK).map_err(|error| {
-            CliError::new(
-                ErrorKind::Usage,
-                "--branch needs a project in a Git clone with the remote `origin`",
-            )
-            .with_output(error.output)
-            .hint("Run `git clone`, and start nix8s in the clone.")
-        })?;
+        let url = repository.run(&directory, &["remote", "get-url", "origin"], COMMAND_TIMEOUT).map_err(
+            |error| {
+                CliError::new(
+                    ErrorKind::Usage,
+                    "--branch needs a project in a Git clone with the remote `origin`",
+                )
+                .with_output(error.output)
+                .hint("Run `git clone`, and start nix8s in the clone.")
+            },
+        )?;
         url.trim().clone_into(&mut repository.url);
         let invalid = |_| CliError::new(ErrorKind::Usage, format!("{branch:?} is not the name of a branch"));
         repository
-            .run(&directory, &["check-ref-format", &format!("refs/heads/{branch}")], ASK)
+            .run(&directory, &["check-ref-format", &format!("refs/heads/{branch}")], COMMAND_TIMEOUT)
             .map_err(invalid)?;
         let clone = Self { repository, directory, branch: branch.to_owned(), signers };
         // A server that is down must not keep the service from repairing the cluster, but a mistyped branch must.
@@ -77,7 +79,7 @@ impl UserClone {
     /// Verifies the working tree, and checks its submodules out.
     pub fn prepare_working_tree(&self) -> Result<(), CliError> {
         self.verify_working_tree()?;
-        self.repository.run(&self.directory, UPDATE_SUBMODULES, FETCH).map(drop)
+        self.repository.run(&self.directory, UPDATE_SUBMODULES, FETCH_TIMEOUT).map(drop)
     }
 
     /// Fails unless the working tree is exactly a commit with the required signature. A person may have run Git in the clone, and a
@@ -123,7 +125,7 @@ impl UserClone {
         self.repository.run(
             &self.directory,
             &["fetch", "--quiet", "--no-tags", "origin", &refspec],
-            FETCH,
+            FETCH_TIMEOUT,
         )?;
         self.run(&["rev-parse", &tracking])
     }
@@ -151,7 +153,7 @@ impl UserClone {
         // Unlike a second clone, a worktree also works for a shallow or partial clone. Earlier copies have been deleted.
         self.run(&["worktree", "prune"])?;
         self.run(&["worktree", "add", "--quiet", "--detach", &copy.to_string_lossy(), commit])?;
-        self.repository.run(copy, UPDATE_SUBMODULES, FETCH)?;
+        self.repository.run(copy, UPDATE_SUBMODULES, FETCH_TIMEOUT)?;
         Ok(copy.join(self.run(&["rev-parse", "--show-prefix"])?))
     }
 
@@ -175,7 +177,7 @@ impl UserClone {
 
     fn run(&self, arguments: &[&str]) -> Result<String, CliError> {
         let verb = arguments.iter().find(|word| !word.starts_with('-')).unwrap_or(&"");
-        let stdout = self.repository.run(&self.directory, arguments, ASK).map_err(|error| {
+        let stdout = self.repository.run(&self.directory, arguments, COMMAND_TIMEOUT).map_err(|error| {
             CliError::new(error.kind, format!("`git {verb}` failed in {}", self.directory.display()))
                 .with_output(error.output)
         })?;

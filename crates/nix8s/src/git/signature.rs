@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::ASK;
+use super::COMMAND_TIMEOUT;
 use super::Repository;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -24,10 +24,11 @@ impl Repository {
             CliError::new(ErrorKind::Computer, "could not prepare the keys of the signers").because(error)
         };
         ensure_lists_keys(signers)?;
-        let object = self.run(directory, &["cat-file", "commit", commit], ASK).map_err(|error| {
-            CliError::new(ErrorKind::File, format!("could not read the commit {commit:.12}"))
-                .with_output(error.output)
-        })?;
+        let object =
+            self.run(directory, &["cat-file", "commit", commit], COMMAND_TIMEOUT).map_err(|error| {
+                CliError::new(ErrorKind::File, format!("could not read the commit {commit:.12}"))
+                    .with_output(error.output)
+            })?;
         let has_signature =
             object.lines().take_while(|line| !line.is_empty()).any(|line| line.starts_with("gpgsig"));
         let keyring = tempfile::tempdir().map_err(failed)?;
@@ -41,10 +42,10 @@ impl Repository {
                 .map_err(|error| CliError::new(ErrorKind::NoProgram, "could not run gpg").because(error))?;
         }
         let allowed = format!("gpg.ssh.allowedSignersFile={}", file.display());
-        let verified = self.run_with(
+        let verified = self.run_with_environment(
             directory,
             &["-c", &allowed, "verify-commit", commit],
-            ASK,
+            COMMAND_TIMEOUT,
             &[("GNUPGHOME", keyring.path())],
         );
         verified.map(drop).map_err(|error| {

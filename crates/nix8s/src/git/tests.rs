@@ -26,9 +26,13 @@ fn only_a_path_in_a_nix_file_imports_a_secret() {
     let (repository, root) = (repository(directory.path()), directory.path());
     fs::write(root.join("a.nix"), "[ ../token /etc/key ./key.pub ] # ./key").unwrap();
     fs::write(root.join("README.md"), "./key").unwrap();
-    repository.run(root, &["add", "."], ASK).unwrap();
+    repository.run(root, &["add", "."], COMMAND_TIMEOUT).unwrap();
     repository
-        .run(root, &["-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-m", "a"], ASK)
+        .run(
+            root,
+            &["-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-m", "a"],
+            COMMAND_TIMEOUT,
+        )
         .unwrap();
     assert_eq!(["token", "key"].map(|name| repository.is_imported(root, name)), [true, false]);
 }

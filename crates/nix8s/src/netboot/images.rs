@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use nix8s_boot::image::ANY;
+use nix8s_boot::image::GENERIC_IMAGE;
 use nix8s_core::model::Fleet;
 use nix8s_core::tool::boot_image;
 use nix8s_engine::port::Exec;
@@ -36,7 +36,7 @@ pub fn build_images(
     if wanted.is_empty() {
         let cluster = project::select_cluster(fleet, cluster)?;
         let configuration = format!("{}-discovery", cluster.name);
-        wanted.push((cluster, configuration, ANY.to_owned()));
+        wanted.push((cluster, configuration, GENERIC_IMAGE.to_owned()));
     }
     let directory = server::locate_boot_directory(cx)?;
     std::fs::create_dir_all(&directory).map_err(|error| {
@@ -49,9 +49,9 @@ pub fn build_images(
             &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
         )?;
         systems::add_node_programs(cx, &cluster)?;
-        cx.out.say(&format!("Building the image {name}, which takes minutes."));
+        cx.out.print_message(&format!("Building the image {name}, which takes minutes."));
         build_image(&systems::find_flake_reference(cx, &cluster)?, &configuration, &directory.join(&name))?;
-        cx.out.say(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
+        cx.out.print_message(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::output::escape_controls;
 use crate::report::lines::format_time_of_day;
 
 /// A message is printed again after this time.
-const REPEATED: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How many messages are remembered.
 const MESSAGES_MAX: NonZeroUsize = NonZeroUsize::new(8192).expect("it is not zero");
@@ -36,7 +36,7 @@ impl RecentMessages {
             (Some(problem), None) => format!("{} {} {}", <&str>::from(problem), news.asked, news.got),
             (Some(_), Some(_)) | (None, _) => format_line(news),
         };
-        let is_new = self.last.get(&key).is_none_or(|at| now.duration_since(*at) >= REPEATED);
+        let is_new = self.last.get(&key).is_none_or(|at| now.duration_since(*at) >= REPEAT_INTERVAL);
         if is_new {
             self.last.put(key, now);
         }
@@ -70,12 +70,15 @@ mod tests {
     #[test]
     fn a_problem_of_many_unknown_senders_is_printed_once_a_minute() {
         let (mut recent, begin) = (RecentMessages::default(), Instant::now());
-        let news =
-            |last| News::new("a DHCP client", "no address", "").of(MacAddr::new([2, 0, 0, 0, 0, last]), None);
+        let news = |last| {
+            News::new("a DHCP client", "no address", "")
+                .with_machine(MacAddr::new([2, 0, 0, 0, 0, last]), None)
+        };
         let mut is_new =
             |news: News, second: u8| recent.is_new(&news, begin + Duration::from_secs(second.into()));
-        let seconds: Vec<u8> =
-            (0..150).filter(|second| is_new(news(*second).is(Problem::NoAddress), *second)).collect();
+        let seconds: Vec<u8> = (0..150)
+            .filter(|second| is_new(news(*second).with_problem(Problem::NoAddress), *second))
+            .collect();
         assert_eq!(seconds, [0, 60, 120]);
         assert_eq!([1, 1, 2].map(|last| is_new(news(last), 150)), [true, false, true]);
     }

@@ -44,11 +44,11 @@ use crate::netboot::server;
 use crate::report::words;
 
 /// The smallest disk that is selected for the system by default. Smaller disks in servers have other purposes.
-const SYSTEM_MIN: u64 = 30_000_000_000;
+const SYSTEM_DISK_MIN_BYTES: u64 = 30_000_000_000;
 
 /// The requested settings for a new machine. Missing ones are derived from the configuration and the machine.
 #[derive(Debug, Clone)]
-pub struct Wish {
+pub struct MemberRequest {
     /// The MAC address of the machine's network card.
     pub mac: MacAddr,
     /// The machine's member name.
@@ -76,8 +76,8 @@ pub struct Draft {
 }
 
 /// Drafts the configuration file that makes a discovered machine a member.
-pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
-    let Wish { mac, name, cluster, template, ip } = wish;
+pub fn draft_member(cx: &Cx<'_>, wish: &MemberRequest) -> Result<Draft, CliError> {
+    let MemberRequest { mac, name, cluster, template, ip } = wish;
     let sources = sources::read_sources(cx)?;
     let fleet = project::load_fleet(cx)?;
     refuse_configured(&fleet, *mac)?;
@@ -91,7 +91,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
     let template = match template {
         Some(template) => template.clone(),
         None => reports::match_template(&fleet, &found)?.ok_or_else(|| {
-            let there = words::sentence_list(&list_templates(&sources));
+            let there = words::format_sentence_list(&list_templates(&sources));
             CliError::new(ErrorKind::Usage, format!("no rule assigns a template to {mac}"))
                 .hint(format!("Choose one with --template: {there}."))
                 .hint("`provisioning.pxe.discovery.rules` assigns templates by hardware.")
@@ -103,7 +103,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         return Err(CliError::new(ErrorKind::Exists, message));
     }
     ip.map_or(Ok(()), |ip| refuse_reserved_address(&fleet, ip))?;
-    let wanted = Wanted {
+    let wanted = MemberSettings {
         cluster: &cluster,
         name: &name,
         template: &template,
@@ -175,10 +175,11 @@ impl Draft {
             // A running service watches the project and this file, but not the directory with the simulated members.
             let state = state_dir::open_to_read(cx, &self.cluster)?;
             return state
-                .write(layout::WAKE_ASKED, b"")
+                .write(layout::WAKE_FOR_REQUEST, b"")
                 .map_err(|error| state_dir::explain_io_error(&state, error));
         }
-        let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&self.cluster));
+        let state =
+            state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&self.cluster));
         let key = self.found.report.host_key.as_str();
         known_hosts::edit_known_hosts(&state, |existing| add_installer_key(existing, &self.machine, key))
     }
@@ -196,7 +197,7 @@ pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<Ma
         if !is_wanted || !tried.insert(mac) {
             continue;
         }
-        let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };
+        let wish = MemberRequest { mac, name: None, cluster: None, template: None, ip: None };
         let written = draft_member(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft));
         messages.push(match written {
             Ok(Draft { machine, next, .. }) => {
@@ -228,7 +229,7 @@ pub fn derive_member_name(mac: MacAddr) -> MemberName {
 }
 
 /// The complete settings for a new machine.
-struct Wanted<'a> {
+struct MemberSettings<'a> {
     cluster: &'a Arc<Cluster>,
     name: &'a MemberName,
     template: &'a str,
@@ -241,7 +242,7 @@ struct Wanted<'a> {
 /// role and a disk only if the template does not set them.
 fn find_valid_fragment<'a>(
     cx: &Cx<'_>,
-    wanted: &Wanted<'a>,
+    wanted: &MemberSettings<'a>,
     sources: &[Source],
 ) -> Result<(MemberFile<'a>, Arc<Machine>), CliError> {
     let hardware = &wanted.found.report.hardware;
@@ -284,5 +285,5 @@ fn has_disk(hardware: &Discovered, machine: &Machine) -> bool {
 /// The smallest disk with room for a system, or the largest one.
 fn choose_system_disk(hardware: &Discovered) -> Option<&Disk> {
     // Disks are sorted by size.
-    hardware.disks.iter().find(|disk| disk.size >= SYSTEM_MIN).or(hardware.disks.last())
+    hardware.disks.iter().find(|disk| disk.size >= SYSTEM_DISK_MIN_BYTES).or(hardware.disks.last())
 }

@@ -22,24 +22,24 @@ use nix8s_core::model::Discovery;
 use nix8s_core::model::MacAddr;
 
 use crate::netboot::reports;
-use crate::netboot::reports::Current;
+use crate::netboot::reports::SharedFleet;
 
 /// How many seconds a machine may take to show its host key.
-const PATIENCE: &str = "5";
+const SCAN_TIMEOUT_S: &str = "5";
 
 /// The periodic check of discovered machines.
 pub struct Presence {
     /// The server, which has the reports.
     pub server: Arc<Server>,
     /// The current configuration, whose machines do not count as discovered.
-    pub fleet: Current,
+    pub fleet: SharedFleet,
     /// How often discovered machines are probed, and how long they are remembered.
     pub settings: Discovery,
 }
 
 /// The state of a discovered machine, according to the time since its last answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stay {
+enum PresenceState {
     Here,
     Gone,
     Forgotten,
@@ -47,7 +47,7 @@ enum Stay {
 
 impl Presence {
     /// Probes the machines in a background thread, until the returned sender is dropped.
-    pub fn watch(self) -> mpsc::Sender<()> {
+    pub fn start_probing(self) -> mpsc::Sender<()> {
         let (stop, stopped) = mpsc::channel();
         thread::spawn(move || {
             let (mut answered, mut gone) = (BTreeMap::new(), BTreeSet::new());
@@ -88,20 +88,21 @@ impl Presence {
                 *last = now;
             }
             let news = |got: &str, why: String| {
-                self.server.tell(News::new("a discovered machine", got, why).of(report.mac, None));
+                self.server
+                    .report_news(News::new("a discovered machine", got, why).with_machine(report.mac, None));
             };
             match classify_absence(*last, now, &self.settings) {
-                Stay::Here => {
+                PresenceState::Here => {
                     gone.remove(&report.mac);
                 }
-                Stay::Gone => {
+                PresenceState::Gone => {
                     if gone.insert(report.mac) {
                         news("no more answers", format!("no machine at {} has its host key", report.ip));
                     }
                 }
-                Stay::Forgotten => {
+                PresenceState::Forgotten => {
                     // If that cannot be stored, the report stays and expires again.
-                    drop(self.server.change(Change::Forgotten(report.mac)));
+                    drop(self.server.record_change(Change::Forgotten(report.mac)));
                     news(
                         "forgotten",
                         "the machine has not answered within provisioning.pxe.discovery.ttl".to_owned(),
@@ -114,15 +115,15 @@ impl Presence {
     }
 }
 
-fn classify_absence(answered: Timestamp, now: Timestamp, settings: &Discovery) -> Stay {
+fn classify_absence(answered: Timestamp, now: Timestamp, settings: &Discovery) -> PresenceState {
     let away = now.duration_since(answered);
     let is_over = |limit| SignedDuration::try_from(limit).is_ok_and(|limit| away >= limit);
     if is_over(settings.ttl) {
-        Stay::Forgotten
+        PresenceState::Forgotten
     } else if is_over(settings.heartbeat.timeout) {
-        Stay::Gone
+        PresenceState::Gone
     } else {
-        Stay::Here
+        PresenceState::Here
     }
 }
 
@@ -134,7 +135,7 @@ fn scan_host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(I
         return Some(BTreeSet::new());
     }
     let mut scan = Command::new("ssh-keyscan");
-    scan.args(["-T", PATIENCE, "-t", "ed25519", "-f", "-"]);
+    scan.args(["-T", SCAN_TIMEOUT_S, "-t", "ed25519", "-f", "-"]);
     let mut running = scan.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
     let mut input = running.stdin.take()?;
     // A thread writes the input, because ssh-keyscan starts printing before it has read a long list.
@@ -171,9 +172,9 @@ mod tests {
         };
         let at = |seconds| Timestamp::from_second(seconds).unwrap();
         let after = |seconds: i64| classify_absence(at(1000), at(1000 + seconds), &settings);
-        assert_eq!([0, 299].map(after), [Stay::Here; 2]);
-        assert_eq!([300, 3599].map(after), [Stay::Gone; 2]);
-        assert_eq!(after(3600), Stay::Forgotten);
-        assert_eq!(after(-5), Stay::Here, "the clock was set back");
+        assert_eq!([0, 299].map(after), [PresenceState::Here; 2]);
+        assert_eq!([300, 3599].map(after), [PresenceState::Gone; 2]);
+        assert_eq!(after(3600), PresenceState::Forgotten);
+        assert_eq!(after(-5), PresenceState::Here, "the clock was set back");
     }
 }

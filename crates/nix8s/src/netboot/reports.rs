@@ -34,14 +34,14 @@ use crate::error::ErrorKind;
 use crate::netboot::server;
 
 /// The journal with the reports of simulated machines, next to the journal for real machines.
-const SIMULATED: &str = "simulated.jsonl";
+const SIMULATED_REPORTS: &str = "simulated.jsonl";
 
 /// The current configuration, shared with other threads.
-pub type Current = Arc<Mutex<Fleet>>;
+pub type SharedFleet = Arc<Mutex<Fleet>>;
 
 /// Returns the callback that accepts the host keys that configured machines report. A report can be trusted because it contains a
 /// token that only the machine's installer received.
-pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliError> {
+pub fn build_trust_callback(cx: &Cx<'_>, fleet: &SharedFleet) -> Result<Trust, CliError> {
     let (base, fleet) = (state_dir::find_state_base(cx.global)?, Arc::clone(fleet));
     Ok(Box::new(move |changes| {
         let last: BTreeMap<MacAddr, Option<&AcceptedReport>> = changes
@@ -53,7 +53,7 @@ pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliEr
             .collect();
         let clusters = lock(&fleet).clusters.clone();
         clusters.values().try_for_each(|cluster| {
-            update_host_keys(&base.join(StateKind::Real.directory(&cluster.name)), cluster, &last)
+            update_host_keys(&base.join(StateKind::Real.directory_name(&cluster.name)), cluster, &last)
         })
     }))
 }
@@ -93,7 +93,8 @@ fn update_host_keys(
 /// Stores the report of a simulated machine.
 pub fn write_simulated_report(cx: &Cx<'_>, accepted: &AcceptedReport) -> Result<(), CliError> {
     let directory = server::locate_boot_directory(cx)?;
-    let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED)));
+    let journal =
+        file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED_REPORTS)));
     let change = Change::Reported(Arc::new(accepted.clone()));
     journal.and_then(|mut journal| reports::record_changes(&mut journal, &[change])).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write to {}", directory.display())).because(error)
@@ -102,12 +103,13 @@ pub fn write_simulated_report(cx: &Cx<'_>, accepted: &AcceptedReport) -> Result<
 
 /// Reads the boot reports of all machines, one for each MAC address.
 pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
-    let path = server::locate_boot_directory(cx)?.join(if cx.global.simulate { SIMULATED } else { REPORTS });
+    let path =
+        server::locate_boot_directory(cx)?.join(if cx.global.simulate { SIMULATED_REPORTS } else { REPORTS });
     let reports = Reports::read(&path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
     if reports.was_damaged {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{} has damaged lines. If a discovered machine is missing, reboot that machine.",
             path.display()
         ));
@@ -119,7 +121,7 @@ pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
 pub fn build_unconfigured_filter(fleet: &Fleet) -> impl Fn(&AcceptedReport) -> bool + use<> {
     let machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
     let known: BTreeSet<MacAddr> = machines.filter_map(|machine| machine.mac).collect();
-    move |accepted| accepted.cards().all(|mac| !known.contains(&mac))
+    move |accepted| accepted.macs().all(|mac| !known.contains(&mac))
 }
 
 /// Lists the reports of machines that are not in the configuration.

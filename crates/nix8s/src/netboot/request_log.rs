@@ -27,7 +27,7 @@ const MACHINES_MAX: NonZeroUsize = NonZeroUsize::new(2000).expect("it is not zer
 
 /// The last request of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct BootRequest {
     /// The machine's MAC address.
     pub mac: MacAddr,
     /// The time of the request.
@@ -41,7 +41,7 @@ pub struct Asked {
 /// The recorded requests, and their file.
 pub struct Log {
     path: PathBuf,
-    all: LruCache<MacAddr, Asked>,
+    all: LruCache<MacAddr, BootRequest>,
     is_written: bool,
 }
 
@@ -58,7 +58,7 @@ impl Log {
     /// Records a request.
     pub fn record_request(&mut self, news: &News, now: Timestamp) {
         let Some(mac) = news.mac else { return };
-        self.all.put(mac, Asked { mac, at: now, got: news.got.clone(), why: news.why.clone() });
+        self.all.put(mac, BootRequest { mac, at: now, got: news.got.clone(), why: news.why.clone() });
         self.is_written = false;
     }
 
@@ -81,7 +81,7 @@ fn locate_log(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 }
 
 /// Reads the last request of each machine. The requests are only displayed, so an invalid file counts as empty.
-pub fn read_requests(cx: &Cx<'_>) -> Result<Vec<Asked>, CliError> {
+pub fn read_requests(cx: &Cx<'_>) -> Result<Vec<BootRequest>, CliError> {
     let path = locate_log(cx)?;
     match std::fs::read(&path) {
         Ok(bytes) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),

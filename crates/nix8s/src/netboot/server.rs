@@ -14,7 +14,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use ipnet::Ipv4Net;
 use nix8s_boot::dhcp;
-use nix8s_boot::image::ANY;
+use nix8s_boot::image::GENERIC_IMAGE;
 use nix8s_boot::interface;
 use nix8s_boot::interface::Interface;
 use nix8s_boot::interface::NoInterface;
@@ -48,10 +48,10 @@ use crate::error::ErrorKind;
 const DIRECTORY: &str = "boot.d";
 /// The certificate and the key of the HTTPS server.
 const IDENTITY: &str = "tls.pem";
-/// The name of the subdirectory with boot loaders, both in the image directory and in its subdirectory [`ANY`].
+/// The name of the subdirectory with boot loaders, both in the image directory and in its subdirectory [`GENERIC_IMAGE`].
 const LOADERS: &str = "ipxe";
 /// Where Debian's package `ipxe` installs the boot loaders.
-const PACKAGED: &str = "/usr/lib/ipxe";
+const PACKAGED_LOADERS: &str = "/usr/lib/ipxe";
 
 /// Returns the boot server's directory, which is the default location of boot loaders and images.
 pub fn locate_boot_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
@@ -62,8 +62,9 @@ pub fn locate_boot_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 /// package comes last.
 pub fn read_loaders(images: &Path) -> Result<Loaders, CliError> {
     let mut loaders = Loaders::default();
-    for directory in [images.join(LOADERS), images.join(ANY).join(LOADERS), PACKAGED.into()] {
-        loaders.read(&directory).map_err(|error| {
+    for directory in [images.join(LOADERS), images.join(GENERIC_IMAGE).join(LOADERS), PACKAGED_LOADERS.into()]
+    {
+        loaders.add_directory(&directory).map_err(|error| {
             CliError::new(
                 ErrorKind::File,
                 format!("could not read the boot loaders in {}", directory.display()),
@@ -97,11 +98,11 @@ pub fn lock_directory(directory: &Path) -> Result<LockedFile, CliError> {
 pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, CliError> {
     let path = directory.join(IDENTITY);
     match std::fs::read(&path)
-        .and_then(|pem| Identity::of(&Redacted::new(text::decode_lossy(&pem).into_owned())))
+        .and_then(|pem| Identity::from_pem(&Redacted::new(text::decode_lossy(&pem).into_owned())))
     {
         Ok(kept) => return Ok(kept),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(_) => cx.out.say(&format!(
+        Err(_) => cx.out.print_message(&format!(
             "{} is damaged and will be replaced. Reboot any machine that is booting now.",
             path.display()
         )),
@@ -111,7 +112,7 @@ pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, Cl
             certificate::create_unrelated_authority("nix8s boot server").map_err(io::Error::other)?;
         let pem = Redacted::new(certificate + key.expose());
         file::replace_private_files(&[(path.clone(), pem.expose().as_bytes())], Durability::Fsync)?;
-        Identity::of(&pem)
+        Identity::from_pem(&pem)
     };
     made().map_err(|error| explain_write_error(&path, error))
 }
@@ -126,7 +127,7 @@ pub fn explain_write_error(path: &Path, error: io::Error) -> CliError {
 /// Chooses the network interface on which the boot server listens.
 pub fn choose_interface(pxe: &Pxe) -> Result<Interface, CliError> {
     let ip = pxe.ip.map(|ip| require_ipv4("server.ip", ip)).transpose()?;
-    interface::find(pxe.interface.as_deref(), ip).map_err(|error| {
+    interface::find_interface(pxe.interface.as_deref(), ip).map_err(|error| {
         let kind = if matches!(error, NoInterface::List(_)) {
             ErrorKind::Computer
         } else {
@@ -235,7 +236,7 @@ pub fn read_known_machines(
     for cluster in fleet.clusters.values() {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         owner::check_ownership(cx, cluster, &state)?;
-        all.add(cluster, &state_dir::read_history(&state)?, approved);
+        all.add_cluster(cluster, &state_dir::read_history(&state)?, approved);
     }
     Ok(all)
 }
@@ -243,6 +244,6 @@ pub fn read_known_machines(
 /// Reads the public deploy key, with which nix8s logs in; `None` if the key has not been generated yet.
 pub fn read_deploy_key(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Option<PublicKey>, CliError> {
     let vault = vault::open_vault(cx, cluster)?;
-    let publics = vault.derive_public_keys(&vault.read()?.all())?;
+    let publics = vault.derive_public_keys(&vault.read()?.merge_secrets())?;
     Ok(publics.get(&Secret::DeployKey).and_then(|key| PublicKey::try_from(key.now.to_string()).ok()))
 }

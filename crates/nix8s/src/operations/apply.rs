@@ -23,7 +23,7 @@ use crate::context::Cx;
 use crate::context::changed;
 use crate::context::confirmation;
 use crate::context::confirmation::Approver;
-use crate::context::confirmation::Asker;
+use crate::context::confirmation::PlanConfirmer;
 use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -52,7 +52,7 @@ pub struct RunApproval {
 
 impl RunApproval {
     /// The approval of a run that the user has already confirmed up to this risk.
-    pub fn confirmed(approval: Approval, risk: Risk) -> Self {
+    pub fn for_confirmed_risk(approval: Approval, risk: Risk) -> Self {
         Self { approval, asked: Approver::Policy, covered: Some(risk), saved_plan: None }
     }
 }
@@ -75,13 +75,13 @@ pub fn converge_cluster(
         (task.map_or("apply", Task::as_str), PATIENCE)
     };
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
-    let mut stop = signal::stop_on_signal(screen.teller())?;
+    let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
     let report = environment::build_runtime(cx.global)?.block_on(async {
         let mut environment = environment::open_for_changes(cx, cluster, state, approval)?;
         environment.world.saved_plan = saved_plan;
         let world = &environment.world;
         let settings = Settings { command: command.to_owned(), covered, patience };
-        let mut asker = Asker {
+        let mut asker = PlanConfirmer {
             out: cx.out,
             cluster,
             changed: &changed,
@@ -92,7 +92,7 @@ pub fn converge_cluster(
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
         if let Err(error) = environment.close() {
-            cx.out.say(&format!(
+            cx.out.print_message(&format!(
                 "{} could not save the simulation: {error}",
                 cx.out.paint_err.yellow("warning:")
             ));
@@ -119,7 +119,7 @@ pub fn converge_cluster(
             state,
             is_specific: is_saved || task.is_some(),
         };
-        summary::print(cx.out, &run);
+        summary::print_summary(cx.out, &run);
         if report.ending == Ending::Converged
             && task.is_none()
             && state_dir::read_history(state)?.hold.is_none()
@@ -136,7 +136,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
     let name = &cluster.name;
     match &report.ending {
         Ending::Interrupted => Ok(Exit::Interrupted),
-        Ending::Refused { .. } => Err(confirmation::explain_refusal(asked, confirmation::BY_POLICY)),
+        Ending::Refused { .. } => Err(confirmation::explain_refusal(asked, confirmation::POLICY_HINT)),
         Ending::Outdated { differences } => Err(explain_outdated_plan(name, differences)),
         Ending::Bug { violations } => {
             let broken: Vec<String> = violations
@@ -160,7 +160,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
             if names.is_empty() {
                 return Ok(Exit::Done);
             }
-            let names = words::sentence_list(&names);
+            let names = words::format_sentence_list(&names);
             Err(CliError::new(
                 ErrorKind::NotConverged,
                 format!("everything is as configured, but {names} failed"),

@@ -22,7 +22,7 @@ use crate::context::approval::ApprovalArgs;
 use crate::context::confirmation;
 use crate::context::confirmation::Approver;
 use crate::context::host_key;
-use crate::context::host_key::Accepted;
+use crate::context::host_key::AcceptedHostKey;
 use crate::context::own_authority;
 use crate::context::project;
 use crate::context::state_dir;
@@ -58,7 +58,7 @@ pub struct Request {
     /// The only phase whose steps are started.
     pub phase: Option<String>,
     /// The SSH host keys that the user accepts.
-    pub accept_host_key: Vec<Accepted>,
+    pub accept_host_key: Vec<AcceptedHostKey>,
     /// The flags that approve changes.
     pub approval: ApprovalArgs,
     /// The saved plans that the runs must stay within.
@@ -69,7 +69,7 @@ pub struct Request {
 pub fn apply_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
     let exit = select_and_apply(cx, args, fleet)?;
     if cx.global.simulate && exit == Exit::Done {
-        project::mention_unchecked(cx);
+        project::print_unchecked_notice(cx);
     }
     Ok(exit)
 }
@@ -86,11 +86,11 @@ pub fn preview_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Ex
 /// Prints plans as text or as JSON lines.
 pub fn print_plans(cx: &Cx<'_>, views: &[View<'_>]) {
     match cx.out.format {
-        Format::Text => cx.out.report(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
+        Format::Text => cx.out.print_report(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
         Format::Json => {
             for view in views {
                 let plan = document::convert_plan(*view);
-                cx.out.json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
+                cx.out.print_json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
             }
         }
     }
@@ -168,7 +168,7 @@ impl Job {
         if let Some(timeout) = timeout {
             Arc::make_mut(&mut cluster).reconciler.timeout = *timeout;
         }
-        let state = state_dir::open_to_plan(cx, &cluster.name, "apply")?;
+        let state = state_dir::open_locked(cx, &cluster.name, "apply")?;
         catch_up::prepare_run(cx, &cluster, &state)?;
         let history = state_dir::read_history(&state)?;
         own_authority::ensure_authority_is_usable(cx, &cluster, &history)?;
@@ -210,9 +210,9 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
             forecast: &forecast,
             systems: &systems,
         };
-        cx.out.report(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
+        cx.out.print_report(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
-        confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
+        confirmation::confirm_plan(cx.out, asked, risk, confirmation::POLICY_HINT)?;
         run.approval.max_affected = Some(count);
         let report = converge_cluster(cx, &cluster, &state, RunApproval { covered: Some(risk), ..run })?;
         return choose_exit_code(&report, asked, &cluster);
@@ -245,7 +245,7 @@ fn apply_several(
             failure::print_error(cx.out, &error);
             error.kind.exit()
         });
-        gravest = gravest.graver(exit);
+        gravest = gravest.max_by_severity(exit);
         exit
     };
     let mut jobs = Vec::new();
@@ -281,7 +281,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
     print_plans(cx, &views);
     let steps = || plans.iter().flat_map(|planned| planned.plan.steps.iter().chain(&planned.forecast));
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
-    confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
+    confirmation::confirm_plan(cx.out, asked, risk, confirmation::POLICY_HINT)?;
     for (job, planned) in jobs.iter_mut().zip(&plans) {
         job.run.approval.max_affected = planned.over_limit.or(job.run.approval.max_affected);
     }

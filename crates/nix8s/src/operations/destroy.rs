@@ -27,14 +27,18 @@ const MACHINES_MAX: usize = 40;
 
 /// Takes the lock, and removes Kubernetes from every machine that answers.
 pub fn destroy_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Arc<StateDir>, Report), CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, "destroy")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "destroy")?;
     if cluster.machines.is_empty() {
         // Without a configured machine, the owner cannot be determined; the user has named the cluster.
         owner::take_ownership(cx, &state)?;
     }
     let approval = Approval { destroy: true, ..Approval::default() };
-    let report =
-        apply::converge_cluster(cx, cluster, &state, apply::RunApproval::confirmed(approval, Risk::Removes))?;
+    let report = apply::converge_cluster(
+        cx,
+        cluster,
+        &state,
+        apply::RunApproval::for_confirmed_risk(approval, Risk::Removes),
+    )?;
     Ok((state, report))
 }
 

@@ -61,7 +61,7 @@ async fn run_in_parallel(
         let (machines, turns, mut stop) = (Arc::clone(&machines), Arc::clone(&turns), stop.clone());
         running.spawn(async move {
             let _turn = turns.acquire().await;
-            let stopped = Box::pin(async move { stop.reaches(Level::AfterRunning).await });
+            let stopped = Box::pin(async move { stop.wait_for_level(Level::AfterRunning).await });
             let outcome =
                 match tokio::time::timeout(command.timeout, machines.run_until(&command, stopped)).await {
                     Ok(None) => Outcome::Stopped,

@@ -30,10 +30,10 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// How many machines are probed at once.
-const PARALLEL: usize = 64;
+const PARALLEL_PROBES_MAX: usize = 64;
 
 /// The TCP connect timeout. It is short because the plan reports unreachable machines anyway.
-const CONNECT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks about the unknown host keys of new machines. Returns the new machines that the plan may offer to erase.
 pub fn meet_new_machines(
@@ -75,7 +75,7 @@ pub fn meet_new_machines(
             && ask_about_host_keys(cx.out, &unknown.iter().map(describe).collect::<Vec<_>>())
         {
             for (Machine { name, ssh, .. }, fingerprint) in unknown {
-                let accepted = exec.accept(name, ssh, &fingerprint).await;
+                let accepted = exec.accept_host_key(name, ssh, &fingerprint).await;
                 accepted.map_err(|why| {
                     CliError::new(
                         ErrorKind::HostKey,
@@ -103,7 +103,10 @@ async fn probe_machines(exec: &Machines, machines: &[&Machine]) -> Vec<Option<Re
             .filter(|_| machine.ssh.jump.is_none())
             .and_then(|host| host.parse::<IpAddr>().ok());
         if let Some(ip) = direct {
-            tokio::time::timeout(CONNECT, TcpStream::connect((ip, machine.ssh.port))).await.ok()?.ok()?;
+            tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect((ip, machine.ssh.port)))
+                .await
+                .ok()?
+                .ok()?;
         }
         let output = match exec.run(&on_node::probe(machine)).await {
             Ok(output) => output,
@@ -113,5 +116,5 @@ async fn probe_machines(exec: &Machines, machines: &[&Machine]) -> Vec<Option<Re
         machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
         Some(Ok(probe))
     };
-    stream::iter(machines).map(probe_machine).buffered(PARALLEL).collect().await
+    stream::iter(machines).map(probe_machine).buffered(PARALLEL_PROBES_MAX).collect().await
 }

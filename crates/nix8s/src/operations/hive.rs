@@ -11,13 +11,13 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::KNOWN_HOSTS;
-use nix8s_core::tool::SHORT;
+use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::colmena;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
-use nix8s_engine::real::private::Private;
+use nix8s_engine::real::private::PrivateDir;
 
 use crate::catch_up;
 use crate::computer::real_time;
@@ -45,13 +45,14 @@ const CONFIG: &str = "ssh_config";
 
 /// Writes the SSH configuration and the `known_hosts` files with which colmena logs in. Without these files, colmena would accept
 /// any unknown host key.
-fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
+fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<PrivateDir, CliError> {
     let cannot = |error| {
         CliError::new(ErrorKind::File, "could not write the SSH configuration for colmena").because(error)
     };
     let try_login = async |machine: &Machine| {
-        let outcome = machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT)).await;
-        (outcome.err(), machines.agent_for(&machine.name).await)
+        let outcome =
+            machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT_TIMEOUT)).await;
+        (outcome.err(), machines.find_agent_socket(&machine.name).await)
     };
     let tried = real_time::block_on(join_all(all.iter().map(|machine| try_login(machine))))?;
     // Machines behind one address have one entry in the configuration, so they share a file.
@@ -63,13 +64,13 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
             let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
             return Err(CliError::new(ErrorKind::HostKey, message));
         }
-        let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;
+        let accepted = machines.read_host_keys(&machine.ssh).map_err(cannot)?;
         keys.entry(format!("{}/{KNOWN_HOSTS}", directory(machine)))
             .or_default()
             .push_str(&format!("{accepted}\n"));
     }
     let keys = keys.into_iter().map(|(path, keys)| (path, File::private(keys))).collect();
-    let files = Private::holding(&keys).map_err(cannot)?;
+    let files = PrivateDir::with_files(&keys).map_err(cannot)?;
     let logins = all.iter().zip(tried).map(|(machine, (_, agent))| colmena::Login {
         ssh: &machine.ssh,
         files: files.root().join(directory(machine)).display().to_string(),
@@ -83,7 +84,7 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
 
 /// Whether only nix8s knows a machine's address, because the address was assigned when the machine was created, or because the
 /// machine is behind a port of this computer.
-fn is_hidden(machine: &Machine) -> bool {
+fn has_runtime_address(machine: &Machine) -> bool {
     machine.ssh.host.is_none() || machine.provisioner == Provisioner::Lima
 }
 
@@ -105,11 +106,13 @@ pub fn run_colmena(
     args: &[String],
 ) -> Result<Exit, CliError> {
     // The state directory holds the lock, so no other nix8s process works on these machines while colmena runs.
-    let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "hive")?;
     catch_up::import_latest_record(cx, cluster, &state)?;
     systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
     let flake = systems::find_flake_directory(cx, cluster)?;
-    if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
+    if let ("apply", Some(machine)) =
+        (verb, cluster.machines.values().find(|it| !it.skip && has_runtime_address(it)))
+    {
         let message =
             format!("colmena cannot reach {}, whose address is not in the configuration", machine.name);
         return Err(CliError::new(ErrorKind::Usage, message).hint("Deploy with `nix8s apply` instead."));
@@ -123,7 +126,7 @@ pub fn run_colmena(
     };
     let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
     if verb == "apply" {
-        super::refusal::ensure_none_is_unfinished(cx, cluster)?;
+        super::refusal::ensure_no_procedure_is_unfinished(cx, cluster)?;
     }
     let version = real_time::block_on(real_time::open_local_exec().run(&colmena::print_version()))?
         .map_err(missing)?

@@ -17,7 +17,7 @@ use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::objects::source;
-use crate::operations::objects::source::Places;
+use crate::operations::objects::source::RenderContext;
 use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::SetErrorCause;
 
@@ -45,7 +45,7 @@ pub fn list_images(
 ) -> Result<BTreeSet<ImageName>, CliError> {
     let mut images: BTreeSet<ImageName> =
         cluster.images.extra_images.iter().filter_map(|name| name.parse().ok()).collect();
-    let places = Places {
+    let places = RenderContext {
         project: systems::require_project_directory(cx)?,
         charts,
         secrets: Resolver::new(cx, cluster),
@@ -70,7 +70,7 @@ fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<Ima
     let doing = format!("could not list the images of {}", cluster.distribution);
     let build = nix::build_part(flake, &cluster.name, &machine.name, &cluster.version, "nix8sImages");
     let program = systems::run_nix(&build, &doing)?;
-    let output = source::run_for_stdout(&Command::here([program.trim()], Duration::from_secs(120))).map_err(|error| {
+    let output = source::run_for_stdout(&Command::local([program.trim()], Duration::from_secs(120))).map_err(|error| {
         let hint = "This computer must be able to run programs of the control planes' architecture. With k3s, it must also reach github.com.";
         CliError::new(ErrorKind::ProgramFailed, &doing).with_output(vec![error.message]).hint(hint)
     })?;

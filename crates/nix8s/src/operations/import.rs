@@ -3,11 +3,11 @@
 use std::io::Read;
 use std::path::Path;
 
-use nix8s_core::import::Design;
-use nix8s_core::input::At;
+use nix8s_core::import::SourceFormat;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Earlier;
+use nix8s_core::tool::nix::ImportSource;
 use nix8s_core::tool::nix::Refusal;
 use nix8s_engine::source;
 use nix8s_engine::source::evaluate;
@@ -19,9 +19,9 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Reads the configuration from a file, a directory or stdin, and returns it as JSON.
-pub fn read_document(design: Design, path: &Path) -> Result<Source, CliError> {
+pub fn read_document(design: SourceFormat, path: &Path) -> Result<Source, CliError> {
     let name = path.display().to_string();
-    let source = |bytes| Source { name: name.clone(), at: At::Document, bytes };
+    let source = |bytes| Source { name: name.clone(), at: DocumentPart::Document, bytes };
     if path == Path::new("-") {
         return Ok(Source {
             name: "<stdin>".to_owned(),
@@ -36,19 +36,19 @@ pub fn read_document(design: Design, path: &Path) -> Result<Source, CliError> {
         return evaluate_directory(design, &full).map(source);
     }
     if full.extension().is_some_and(|end| end == "nix") {
-        return evaluate_with_nix(Earlier::File(&full.display().to_string())).map(source);
+        return evaluate_with_nix(ImportSource::File(&full.display().to_string())).map(source);
     }
     let mut file = std::fs::File::open(&full).map_err(fail)?;
     read_nonempty(&mut file, &name).map(source)
 }
 
 /// Reads the document in a directory. The name of its file depends on the tool.
-fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
+fn evaluate_directory(design: SourceFormat, dir: &Path) -> Result<Vec<u8>, CliError> {
     let file = |name: &str| dir.join(name).display().to_string();
     match design {
-        Design::ClusterConfig => {
+        SourceFormat::ClusterConfig => {
             // Nix evaluates a copy of the flake, so paths point into the Nix store and must be mapped back.
-            let json = evaluate_with_nix(Earlier::Flake(&format!("{}#clusterConfig", dir.display())))?;
+            let json = evaluate_with_nix(ImportSource::Flake(&format!("{}#clusterConfig", dir.display())))?;
             let json = String::from_utf8_lossy(&json);
             if !json.contains("-source/") {
                 return Ok(json.as_bytes().to_vec());
@@ -64,18 +64,20 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
             };
             Ok(shorten_paths(json.split_inclusive('"').map(restore).collect()))
         }
-        Design::ClusterNix => evaluate_with_nix(Earlier::File(&file("cluster.nix"))),
-        Design::Hive if dir.join("hive.nix").is_file() => evaluate_with_nix(Earlier::File(&file("hive.nix"))),
-        Design::Hive if dir.join("nixConfigs").is_dir() => {
-            evaluate_with_nix(Earlier::Directory(&file("nixConfigs")))
+        SourceFormat::ClusterNix => evaluate_with_nix(ImportSource::File(&file("cluster.nix"))),
+        SourceFormat::Hive if dir.join("hive.nix").is_file() => {
+            evaluate_with_nix(ImportSource::File(&file("hive.nix")))
         }
-        Design::Hive => evaluate_with_nix(Earlier::Directory(&dir.display().to_string())),
+        SourceFormat::Hive if dir.join("nixConfigs").is_dir() => {
+            evaluate_with_nix(ImportSource::Directory(&file("nixConfigs")))
+        }
+        SourceFormat::Hive => evaluate_with_nix(ImportSource::Directory(&dir.display().to_string())),
     }
 }
 
 /// Evaluates a document with Nix. Paths below the current directory become relative, as users would write them.
-fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
-    let command = nix::read_earlier(what);
+fn evaluate_with_nix(what: ImportSource<'_>) -> Result<Vec<u8>, CliError> {
+    let command = nix::evaluate_import_source(what);
     let evaluated = real_time::block_on(evaluate::run_evaluation(&command, &real_time::open_local_exec()))?;
     let text = evaluated.map_err(|error| {
         let hints = match &error {

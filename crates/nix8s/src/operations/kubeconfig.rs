@@ -38,7 +38,7 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
         match kubeconfig::merge_entries(&theirs, &text) {
             Ok(merged) if merged != theirs && kubeconfig::has_cluster(&theirs, cluster) => {
                 // A failed write is only a warning, because a restore or a rotation must not stop halfway.
-                cx.out.say(&match write_kubeconfig(&choose_backup_path(&path), &theirs)
+                cx.out.print_message(&match write_kubeconfig(&choose_backup_path(&path), &theirs)
                     .and_then(|()| write_kubeconfig(&path, &merged))
                 {
                     Ok(()) => {
@@ -60,7 +60,7 @@ pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> 
     let mut hints = Vec::new();
     let mut silent = None;
     for machine in world.cluster.managed_control_planes() {
-        match runtime.block_on(execute::fetched_kubeconfig(world, &machine.name)) {
+        match runtime.block_on(execute::read_admin_kubeconfig(world, &machine.name)) {
             Ok(text) => {
                 let seen = runtime.block_on(real::check_kubeconfig(Some(text.as_bytes()), &world.cluster));
                 if !matches!(seen, Ok(KubeconfigSeen::Away(_))) {
@@ -112,7 +112,7 @@ pub fn find_merge_target() -> Result<PathBuf, CliError> {
 }
 
 /// A kubeconfig file of the user into which a cluster's entries were merged.
-pub struct Merged {
+pub struct MergedFile {
     /// The path of the file.
     pub path: PathBuf,
     /// The file's content.
@@ -123,11 +123,11 @@ pub struct Merged {
 
 /// Finds the files into which the saved kubeconfig was merged. Unreadable files are skipped, because kubectl cannot use them
 /// either.
-pub fn find_merged_files(kept: &str) -> Vec<Merged> {
+pub fn find_merged_files(kept: &str) -> Vec<MergedFile> {
     let merged = |path: PathBuf| {
         let text = fs::read_to_string(&path).ok()?;
         let without = kubeconfig::remove_entries(&text, kept).ok()??;
-        Some(Merged { path, text, without })
+        Some(MergedFile { path, text, without })
     };
     list_kubectl_files().into_iter().filter_map(merged).collect()
 }
@@ -172,7 +172,7 @@ pub fn check_saved_kubeconfig(cx: &Cx<'_>, cluster: &Cluster) -> Result<Kubeconf
 }
 
 /// A kubeconfig from a control plane.
-pub struct Fetched {
+pub struct FetchedKubeconfig {
     /// The kubeconfig's content.
     pub text: String,
     /// The kubeconfig that was saved before; empty if there was none.
@@ -186,8 +186,8 @@ pub fn fetch_and_save(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     target: Option<&Path>,
-) -> Result<Fetched, CliError> {
-    let keeper = state_dir::try_to_plan(cx, &cluster.name, "kubeconfig")?;
+) -> Result<FetchedKubeconfig, CliError> {
+    let keeper = state_dir::try_open_locked(cx, &cluster.name, "kubeconfig")?;
     let reader = state_dir::open_to_read(cx, &cluster.name)?;
     let text =
         fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, &reader, Approval::default())?)?;
@@ -195,7 +195,7 @@ pub fn fetch_and_save(
     let keeper = match keeper {
         // Another run holds the lock. The lock is only needed if the saved kubeconfig differs and there is no other target.
         None if target.is_none() && kept.as_deref() != Some(text.as_bytes()) => {
-            Some(state_dir::open_to_plan(cx, &cluster.name, "kubeconfig")?)
+            Some(state_dir::open_locked(cx, &cluster.name, "kubeconfig")?)
         }
         keeper => keeper,
     };
@@ -204,7 +204,7 @@ pub fn fetch_and_save(
         kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
     }
     let previous = String::from_utf8_lossy(&kept.unwrap_or_default()).into_owned();
-    Ok(Fetched { text, previous, path: reader.root().join(KUBECONFIG) })
+    Ok(FetchedKubeconfig { text, previous, path: reader.root().join(KUBECONFIG) })
 }
 
 /// Merges `managed` into the user's file; `kept` is the kubeconfig that was fetched before. Returns lines for the user.

@@ -24,7 +24,7 @@ use crate::error::ErrorKind;
 
 /// Shuts the running virtual machines of a cluster down, and returns their number.
 pub fn stop_vms(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<usize, CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, "lima down")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "lima down")?;
     environment::build_runtime(cx.global)?.block_on(async {
         let environment = environment::open_for_changes(cx, cluster, &state, Approval::default())?;
         let all = list_vms(&environment.world).await?;
@@ -33,7 +33,7 @@ pub fn stop_vms(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<usize, CliError> 
             list_lima_machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs))
         {
             run_limactl(&environment.world, &lima::stop_vm(&machine.name)).await?;
-            cx.out.say(&format!("{} is shut down", machine.name));
+            cx.out.print_message(&format!("{} is shut down", machine.name));
             stopped += 1;
         }
         environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;

@@ -63,7 +63,7 @@ pub fn refuse_existing_state(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliEr
 }
 
 fn refuse_events(state: &nix8s_engine::state::dir::StateDir, cluster: &Cluster) -> Result<(), CliError> {
-    let events = state.events().map_err(|error| state_dir::explain_io_error(state, error))?;
+    let events = state.read_events().map_err(|error| state_dir::explain_io_error(state, error))?;
     if events.is_empty() {
         return Ok(());
     }
@@ -75,7 +75,7 @@ fn refuse_events(state: &nix8s_engine::state::dir::StateDir, cluster: &Cluster) 
 
 /// Records the imported state as the first event of a cluster.
 pub fn record_migration(cx: &Cx<'_>, cluster: &Cluster, migration: &Migration) -> Result<(), CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, "state migrate")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "state migrate")?;
     refuse_events(&state, cluster)?;
     // The simulation's time has a fixed start.
     let now = if cx.global.simulate { get_simulation_start() } else { Timestamp::now() };

@@ -6,12 +6,12 @@ use std::time::Duration;
 use nix8s_core::approval::Approval;
 use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ApiSeen;
+use nix8s_core::observed::ObservedApi;
 use nix8s_engine::execute;
-use nix8s_engine::execute::NotPaused;
+use nix8s_engine::execute::PauseError;
 use nix8s_engine::port::KubeError;
 use nix8s_engine::state::overview;
-use nix8s_engine::world::REQUEST;
+use nix8s_engine::world::API_REQUEST_TIMEOUT;
 use nix8s_engine::world::World;
 
 use crate::catch_up;
@@ -27,15 +27,15 @@ pub fn drain_machine(
     cx: &Cx<'_>,
     found: &ConfiguredMachine,
     timeout: Duration,
-) -> Result<(Option<String>, Option<ApiSeen>), CliError> {
+) -> Result<(Option<String>, Option<ObservedApi>), CliError> {
     let name = &found.machine.name;
-    super::refusal::ensure_none_is_unfinished(cx, &found.cluster)?;
+    super::refusal::ensure_no_procedure_is_unfinished(cx, &found.cluster)?;
     run_in_world(cx, found, async |world| {
-        let held = |why: &str| cx.out.say(&format!("{name}: {why}"));
+        let held = |why: &str| cx.out.print_message(&format!("{name}: {why}"));
         let note = execute::pause_node(world, name, timeout, held)
             .await
             .map_err(|failure| explain_failed_drain(name, failure))?;
-        Ok((note, world.kube(REQUEST, world.ports.kube.inspect()).await.ok()))
+        Ok((note, world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.inspect()).await.ok()))
     })
 }
 
@@ -43,7 +43,7 @@ pub fn drain_machine(
 pub fn uncordon_machine(cx: &Cx<'_>, found: &ConfiguredMachine) -> Result<(), CliError> {
     let name = &found.machine.name;
     run_in_world(cx, found, async |world| {
-        let done = world.kube(REQUEST, world.ports.kube.set_paused(name, false)).await;
+        let done = world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.set_paused(name, false)).await;
         done.map_err(|error| explain_api_error(name, "could not be uncordoned", &error))
     })
 }
@@ -51,7 +51,7 @@ pub fn uncordon_machine(cx: &Cx<'_>, found: &ConfiguredMachine) -> Result<(), Cl
 /// Records whether a machine is paused, for `nix8s status`. Does nothing if another process holds the lock, because that process
 /// soon observes the machines anyway.
 pub fn record_paused(cx: &Cx<'_>, found: &ConfiguredMachine, is_paused: bool) -> Result<(), CliError> {
-    let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, "node")? else { return Ok(()) };
+    let Some(state) = state_dir::try_open_locked(cx, &found.cluster.name, "node")? else { return Ok(()) };
     overview::set_paused(&*state, &found.machine.name, is_paused)
         .map_err(|error| state_dir::explain_io_error(&state, error))
 }
@@ -70,7 +70,7 @@ fn run_in_world<T>(
             work(&environment::open_read_only(cx, cluster, &state, Approval::default())?).await
         });
     }
-    let state = state_dir::open_to_plan(cx, &cluster.name, "node")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "node")?;
     environment::build_runtime(cx.global)?.block_on(async {
         let environment =
             environment::open_for_changes(cx, cluster, &Arc::clone(&state), Approval::default())?;
@@ -81,12 +81,12 @@ fn run_in_world<T>(
 }
 
 /// The error of an incomplete drain, which says whether the machine is cordoned.
-fn explain_failed_drain(name: &MachineName, failure: NotPaused) -> CliError {
+fn explain_failed_drain(name: &MachineName, failure: PauseError) -> CliError {
     let (Failure { message, hint, .. }, state) = match failure {
-        NotPaused::Cordon(failure) => {
+        PauseError::Cordon(failure) => {
             (failure, format!("No pod was evicted. `nix8s node drain {name}` tries again."))
         }
-        NotPaused::Drain(failure) => (
+        PauseError::Drain(failure) => (
             failure,
             format!(
                 "The node stays cordoned. To continue, run `nix8s node drain {name}`, with --timeout for \
@@ -104,7 +104,7 @@ fn explain_api_error(name: &MachineName, what: &str, error: &KubeError) -> CliEr
 }
 
 /// Returns a warning if etcd would lose its quorum, and the API would be unavailable, while this machine is switched off.
-pub fn predict_api_outage(api: &ApiSeen, name: &MachineName) -> Option<String> {
+pub fn predict_api_outage(api: &ObservedApi, name: &MachineName) -> Option<String> {
     if !api.nodes.get(name)?.control_plane {
         return None;
     }

@@ -19,8 +19,8 @@ use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::reconcile;
 use nix8s_core::saved_plan::SavedCluster;
+use nix8s_engine::observe::list_observed_machines;
 use nix8s_engine::observe::observe;
-use nix8s_engine::observe::observed_machines;
 use nix8s_engine::observe::recall_last_observation;
 use nix8s_engine::observe::system_changes::describe_system_changes;
 use nix8s_engine::progress::Progress;
@@ -92,8 +92,8 @@ impl PlannedCluster {
     }
 
     /// Whether the cluster differs from its configuration, even if nothing can be done about that now.
-    pub fn differs(&self) -> bool {
-        let waits = self.plan.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
+    pub fn has_differences(&self) -> bool {
+        let waits = self.plan.waits.iter().any(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
         waits || !self.plan.steps.is_empty() || !self.forecast.is_empty()
     }
 }
@@ -181,22 +181,25 @@ pub fn plan_offline(
     let seen = format!("{} as observed at {:.0}", cluster.name, observation.at);
     match begun {
         0 if cx.out.detail == Detail::Quiet => {}
-        0 => cx.out.say(&format!("{seen}.")),
-        begun => cx.out.say(&format!(
+        0 => cx.out.print_message(&format!("{seen}.")),
+        begun => cx.out.print_message(&format!(
             "{} {seen}: this plan does not include the results of {} started since then.",
             cx.out.paint_err.yellow("warning:"),
             pluralise(begun, "step")
         )),
     }
     let history = state_dir::read_history(&state)?;
-    let unseen = observed_machines(cluster, &history)
+    let unseen = list_observed_machines(cluster, &history)
         .into_iter()
         .filter(|name| !observation.machines.contains_key(*name));
     let unseen: Vec<String> = unseen.map(ToString::to_string).collect();
     if !unseen.is_empty() {
         let warning = cx.out.paint_err.yellow("warning:");
         let have = if unseen.len() == 1 { "has" } else { "have" };
-        cx.out.say(&format!("{warning} {} {have} not been checked yet.", words::sentence_list(&unseen)));
+        cx.out.print_message(&format!(
+            "{warning} {} {have} not been checked yet.",
+            words::format_sentence_list(&unseen)
+        ));
     }
     plan_cluster(
         cx,
@@ -228,11 +231,11 @@ fn plan_cluster(
             Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unreadable)?;
         let mut sharing = Sharing::open(&world, &journal, Direction::Import).map_err(unreadable)?;
         journal.record([What::RunStarted { command: "plan".to_owned() }]).map_err(unreadable)?;
-        marker::take_in(&*ports.store, cluster, &mut journal)
+        marker::record_markers(&*ports.store, cluster, &mut journal)
             .and_then(|()| journal.record(requests))
             .map_err(unreadable)?;
         let warn = |text: &str| {
-            cx.out.say(&format!(
+            cx.out.print_message(&format!(
                 "{} {}: {}",
                 cx.out.paint_err.yellow("warning:"),
                 cluster.name,
@@ -247,7 +250,7 @@ fn plan_cluster(
             } else if let Progress::Observing { cluster, activity } = progress
                 && let Some(line) = activities.format_line(cluster, activity).filter(|_| shows_activity)
             {
-                cx.out.say(&line);
+                cx.out.print_message(&line);
             }
         };
         let asks_machines = !matches!(mode, Mode::Recall(_)) && !cx.global.simulate;
@@ -306,13 +309,13 @@ async fn record_plan(
     })?;
     if seen.wanted_version.minor < version.minor {
         let next = &seen.wanted_version;
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "The saved plan takes {name} to Kubernetes {next}. Each further minor release needs a new plan."
         ));
     }
     let steps: Vec<&Step> = steps.collect();
     for gap in list_gaps(&world.cluster, &seen, &steps) {
-        cx.out.say(&format!("{} {gap}", cx.out.paint_err.yellow("warning:")));
+        cx.out.print_message(&format!("{} {gap}", cx.out.paint_err.yellow("warning:")));
     }
     Ok(SavedCluster::record(&seen, steps, settings, sources))
 }
@@ -320,10 +323,10 @@ async fn record_plan(
 /// Describes the parts of a change that a saved plan cannot contain, and at which `apply --plan` may therefore stop.
 fn list_gaps(cluster: &Cluster, seen: &Observed, steps: &[&Step]) -> Vec<String> {
     let has_system =
-        |name: &MachineName| seen.wanted.known().is_some_and(|systems| systems.contains_key(name));
+        |name: &MachineName| seen.wanted.as_option().is_some_and(|systems| systems.contains_key(name));
     let managed = cluster.machines.values().filter(|machine| !machine.skip).map(|machine| &machine.name);
-    let without_system = List::of(managed.filter(|name| !has_system(name)));
-    let mut sets = seen.api.known().into_iter().flat_map(|api| api.objects.values());
+    let without_system = List::new(managed.filter(|name| !has_system(name)));
+    let mut sets = seen.api.as_option().into_iter().flat_map(|api| api.objects.values());
     let has_step = |kind| steps.iter().any(|step| step.effect.kind() == kind);
     let mut gaps = Vec::new();
     if !without_system.is_empty() {

@@ -16,7 +16,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Fails while a procedure is unfinished, for commands that change machines without a plan.
-pub fn ensure_none_is_unfinished(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(), CliError> {
+pub fn ensure_no_procedure_is_unfinished(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(), CliError> {
     refuse_unfinished(cx, cluster, |_| true)
 }
 

@@ -12,7 +12,7 @@ use nix8s_sim::rehearse;
 use nix8s_sim::rehearse::Settings;
 use nix8s_sim::rehearse::Start;
 use nix8s_sim::rehearse::recorded;
-use nix8s_sim::rehearse::recorded::Like;
+use nix8s_sim::rehearse::recorded::RecordedWorld;
 use nix8s_sim::rehearse::run::Run;
 use nix8s_sim::rehearse::tally;
 use nix8s_sim::rehearse::tally::Rehearsal;
@@ -57,12 +57,12 @@ pub fn rehearse_clusters(
         let replay = |seed: u64| format_replay_command(cx, cluster, approval, faults, seed);
         if cx.out.format == Format::Text {
             if !rehearsals.is_empty() {
-                cx.out.data("\n");
+                cx.out.print_data("\n");
             }
             if cx.out.detail == Detail::Verbose {
                 print_worst_run(cx, &start, settings, &ended, &stop);
             }
-            cx.out.report(&rehearsal::render(&rehearsal, &replay, cx.out.detail, cx.out.paint));
+            cx.out.print_report(&rehearsal::render(&rehearsal, &replay, cx.out.detail, cx.out.paint));
         }
         if let Some(worst) = &mut rehearsal.worst {
             worst.replay = replay(worst.seed);
@@ -87,7 +87,7 @@ pub fn prepare_start(
         && let Some(like) = recorded::build_world_from_records(cluster, &*state, seed)
             .map_err(|error| state_dir::explain_io_error(&state, error))?
     {
-        let Like { world, store, assumed } = like;
+        let RecordedWorld { world, store, assumed } = like;
         let cluster = Arc::clone(cluster);
         return Ok(Start { cluster, approval, world: Some(world), store, assumed: Some(assumed) });
     }
@@ -125,10 +125,10 @@ fn create_progress_bar(out: &Output, start: &Start, settings: Settings) -> Progr
 fn print_worst_run(cx: &Cx<'_>, start: &Start, settings: Settings, runs: &[Run], stop: &Stop) {
     let Some(worst) = tally::find_worst_run(runs) else { return };
     let at = u32::try_from(worst.seed.wrapping_sub(settings.seed)).expect("a run's seed follows the first");
-    cx.out.data(&format!("The run of seed {}:\n", worst.seed));
+    cx.out.print_data(&format!("The run of seed {}:\n", worst.seed));
     let screen = Screen::new(cx.out, Time::Jumps);
     rehearse::rehearse_once(start, settings, at, stop, &mut ScreenObserver(&screen));
-    cx.out.data("\n");
+    cx.out.print_data("\n");
 }
 
 /// Returns the command that replays the run with this seed.
@@ -196,7 +196,7 @@ mod tests {
     use crate::report::sample;
 
     fn rehearsal(ends: Vec<End>) -> Rehearsal {
-        let cluster = Arc::new(sample::cluster(1, 1));
+        let cluster = Arc::new(sample::build_cluster(1, 1));
         let start = Start {
             cluster,
             approval: Approval::default(),
@@ -209,7 +209,7 @@ mod tests {
             seed,
             end,
             rolled_back: ["w1".parse().unwrap()].into(),
-            ..Run::of(seed)
+            ..Run::new(seed)
         };
         let runs: Vec<Run> = (5..).zip(ends).map(run).collect();
         tally::summarise_runs(&start, settings, &runs)

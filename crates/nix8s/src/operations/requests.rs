@@ -37,7 +37,7 @@ pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
         is.is_some_and(|is| is.role == Some(Role::ControlPlane) && is.version.is_some())
     };
     if is_server(machine) && !overview.machines.keys().any(|other| other != machine && is_server(other)) {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{machine} is the only control plane, and has the only copy of the cluster's data. While the machine works, nix8s erases it \
              only after another control plane has joined. If its disk is lost, `apply` installs the machine and stops: then run \
              `nix8s restore {} --from newest`.",
@@ -105,7 +105,9 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
         let hint = format!("`nix8s node undelete {machine}` adds it again with the next `apply`.");
         (format!("{machine} was removed from its cluster"), hint)
     };
-    let then = format!("If `apply` reports that other hardware has taken its place, run `nix8s node replace {machine}`.");
+    let then = format!(
+        "If `apply` reports that other hardware has taken its place, run `nix8s node replace {machine}`."
+    );
     Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
 }
 
@@ -132,7 +134,7 @@ fn record_requests(
     command: &str,
     whats: Vec<What>,
 ) -> Result<(), CliError> {
-    let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, command)? else {
+    let Some(state) = state_dir::try_open_locked(cx, &found.cluster.name, command)? else {
         // Enough digits for names that sort by time until the year 2286.
         let name = format!("{:020}-{}", Timestamp::now().as_nanosecond(), std::process::id());
         let state = &found.cluster.state;
@@ -172,13 +174,13 @@ impl Clock for FixedClock {
 /// Prints what was recorded.
 pub fn print_request(cx: &Cx<'_>, found: &RecordedMachine, kind: &str, text: &str) {
     match cx.out.format {
-        Format::Json => cx.out.json(&RequestOutput {
+        Format::Json => cx.out.print_json(&RequestOutput {
             version: VERSION,
             cluster: &found.cluster.name,
             machine: &found.machine,
             done: kind,
         }),
         Format::Text if cx.out.detail == Detail::Quiet => {}
-        Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(&found.machine))),
+        Format::Text => cx.out.print_data(&format!("{} {text}.\n", cx.out.paint.bold(&found.machine))),
     }
 }

@@ -12,7 +12,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::kubeconfig;
-use crate::operations::kubeconfig::Merged;
+use crate::operations::kubeconfig::MergedFile;
 use crate::report::names::pluralise;
 
 /// The local state of a cluster.
@@ -22,7 +22,7 @@ pub struct LocalState {
     /// A description of the state, line by line.
     pub about: Vec<String>,
     /// The user's kubeconfigs that contain the cluster.
-    pub merged: Vec<Merged>,
+    pub merged: Vec<MergedFile>,
 }
 
 /// Moves the recorded state into a new sibling of the state directory, and returns the new path. If `machines` is set, the
@@ -32,7 +32,7 @@ pub fn move_state_aside(state: &StateDir, memory: &LocalState, machines: bool) -
     // The simulation is in the same directory.
     let put_aside = match machines {
         true => std::fs::rename(state.root(), &directory),
-        false => forget::put_aside(state, &directory).map(|_| ()),
+        false => forget::move_state_to(state, &directory).map(|_| ()),
     };
     put_aside.map_err(|error| {
         let message = format!(
@@ -62,7 +62,7 @@ pub fn inspect_local_state(state: &StateDir) -> Result<LocalState, CliError> {
     let files = forget::list_entries_to_move(state).map_err(unreadable)?;
     let mut about = Vec::new();
     // A damaged log is one more reason to reset the state.
-    match state.events() {
+    match state.read_events() {
         Ok(events) => about.push(format!("events.jsonl: {}", pluralise(events.len(), "event"))),
         Err(error) => about.push(format!("events.jsonl: {error}")),
     }

@@ -28,7 +28,7 @@ use crate::report::status::format_date;
 /// The whole event log.
 pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
     state
-        .events_after(StoreLocation::default())
+        .read_events_after(StoreLocation::default())
         .map(|(events, _)| events)
         .map_err(|error| state_dir::explain_io_error(state, error))
 }
@@ -39,7 +39,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     let LockedCluster { cluster, state, history } = locked;
     locked.ensure_not_shut_down()?;
     if let Some(hold) = history.hold.as_ref().filter(|_| number.is_none()) {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{} is already held at run {}. `--to` chooses another run.",
             cluster.name, hold.run
         ));
@@ -70,7 +70,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         return Err(CliError::new(ErrorKind::Rule, message)
             .hint("Restore the earlier configuration, and run `nix8s apply`."));
     }
-    cx.out.say(&format!("Returning to run {} of {}.", run.number, format_date(run.at)));
+    cx.out.print_message(&format!("Returning to run {} of {}.", run.number, format_date(run.at)));
     let overview = overview::read(&**state).map_err(|error| state_dir::explain_io_error(state, error))?;
     let last_seen =
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);

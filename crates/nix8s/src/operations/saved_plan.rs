@@ -116,7 +116,7 @@ pub fn open_plan(
         return Err(refuse("was saved with other values for --node and --erase".to_owned()).hint(hint));
     }
     if let Some(name) = named.iter().find(|name| plan.clusters.keys().all(|saved| saved.as_str() != *name)) {
-        return Err(refuse(format!("has no plan for {name}, only for {}", List::of(plan.clusters.keys()))));
+        return Err(refuse(format!("has no plan for {name}, only for {}", List::new(plan.clusters.keys()))));
     }
     plan.clusters.retain(|name, _| named.is_empty() || named.contains(&name.to_string()));
     for (name, saved) in &plan.clusters {

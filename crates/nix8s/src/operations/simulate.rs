@@ -58,7 +58,7 @@ pub fn simulate_incident(
         return Err(CliError::new(ErrorKind::NotKnownYet, message)
             .hint(format!("`nix8s apply {} --simulate` creates and installs them.", cluster.name)));
     }
-    let state = state_dir::open_to_plan(cx, &cluster.name, "simulate")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "simulate")?;
     let text = environment::build_runtime(cx.global)?.block_on(async {
         let environment =
             environment::open_for_changes(cx, &cluster, &Arc::clone(&state), Approval::default())?;
@@ -72,7 +72,7 @@ pub fn simulate_incident(
 
 /// How much simulated time passes after an incident: enough for machines to boot, and for the API server to notice which machines
 /// are gone.
-const PASSES: i64 = 180 * SECOND;
+const SETTLE_TIME: i64 = 180 * SECOND;
 
 /// Finds a configured machine. Unless the incident replaces hardware, also finds a machine that has left the configuration but
 /// still exists.
@@ -117,11 +117,11 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
             "can be reached again"
         }
         Incident::Replace => {
-            replace_hardware(world, name, alter::replace_blank);
+            replace_hardware(world, name, alter::replace_with_blank_machine);
             "was replaced by a machine with blank disks, which runs an installer"
         }
         Incident::NewDisk => {
-            replace_hardware(world, name, alter::new_system_disk);
+            replace_hardware(world, name, alter::replace_system_disk);
             "has a new system disk, and runs an installer"
         }
         Incident::Hardware(quirks) => {
@@ -129,7 +129,7 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
             if quirks.is_empty() { "has ordinary hardware" } else { "has other hardware now" }
         }
         Incident::OtherLinux => {
-            alter::foreign_os(world, name, "Debian GNU/Linux 13");
+            alter::install_foreign_os(world, name, "Debian GNU/Linux 13");
             "runs Debian"
         }
         Incident::BootInstaller => {
@@ -137,7 +137,7 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
             "runs an installer"
         }
     };
-    world.advance(world.now + PASSES);
+    world.advance(world.now + SETTLE_TIME);
     text
 }
 
@@ -145,7 +145,7 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
 fn replace_hardware(world: &mut World, name: &MachineName, change: fn(&mut World, &Machine)) {
     // The API server notices that the machine is gone.
     alter::power_off(world, name);
-    world.advance(world.now + PASSES);
+    world.advance(world.now + SETTLE_TIME);
     if let Some(machine) = world.fleet.machines.get(name).cloned() {
         change(world, &machine);
     }

@@ -62,7 +62,7 @@ pub struct LockedCluster {
 
 /// Locks the state of a cluster for a task. A running `nix8s run` pauses to release the lock.
 pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<LockedCluster, CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, task.as_str())?;
+    let state = state_dir::open_locked(cx, &cluster.name, task.as_str())?;
     catch_up::import_latest_record(cx, &cluster, &state)?;
     let history = state_dir::read_history(&state)?;
     // `start` skips this check: while a cluster is shut down, a new computer cannot import the history from its machines.
@@ -128,7 +128,8 @@ pub fn run_task(
         )?;
     }
     record_events(state, planned.plan.at, task.as_str(), events)?;
-    let report = converge_cluster(cx, cluster, state, RunApproval::confirmed(approval, Risk::Interrupts))?;
+    let report =
+        converge_cluster(cx, cluster, state, RunApproval::for_confirmed_risk(approval, Risk::Interrupts))?;
     let mut exit = choose_exit_code(&report, asked, cluster)?;
     if exit == Exit::Done {
         let history = state_dir::read_history(state)?;
@@ -140,7 +141,7 @@ pub fn run_task(
         }
     }
     if exit == Exit::Done && cx.out.format == Format::Text {
-        cx.out.data(&format!("{closing_line}\n"));
+        cx.out.print_data(&format!("{closing_line}\n"));
     }
     Ok(exit)
 }

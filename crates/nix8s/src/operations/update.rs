@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use nix8s_core::project_flake::LOCK;
+use nix8s_core::project_flake::LOCK_FILE;
 use nix8s_core::tool::nix;
 
 use crate::computer::nix_failure;
@@ -16,8 +16,7 @@ use crate::error::ErrorKind;
 
 /// Updates nix8s.lock. Returns its previous content, if it existed, and its new content.
 pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
-    let unfound =
-        |error| systems::explain_file_error("could not find the project directory", error);
+    let unfound = |error| systems::explain_file_error("could not find the project directory", error);
     if let Some(directory) = systems::find_user_flake(cx).map_err(unfound)? {
         let message = format!("the systems are in your own flake, {}", directory.display());
         return Err(CliError::new(ErrorKind::Usage, message).hint("`nix flake update` updates its inputs."));
@@ -34,7 +33,7 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
     let dir = systems::locate_generated_flake(cx, &cluster.name)?;
     let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
     systems::write_flake(cx, cluster, &history, &project, &dir)?;
-    let lock = project.join(LOCK);
+    let lock = project.join(LOCK_FILE);
     let before = fs::read_to_string(&lock).ok();
     systems::run_nix(
         &nix::update_inputs(&nix::format_directory_url(&dir.display().to_string())),

@@ -11,7 +11,7 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::find_unquoted_value;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Evaluates;
+use nix8s_core::tool::nix::SystemEvaluation;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use schemars::JsonSchema;
@@ -28,7 +28,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::objects::source;
-use crate::operations::objects::source::Places;
+use crate::operations::objects::source::RenderContext;
 use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::SetErrorCause;
 use crate::output::Detail;
@@ -70,7 +70,7 @@ pub fn check_fleet(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<ValidationCheck>, C
     let mut checks = Vec::new();
     for cluster in fleet.clusters.values() {
         checks.extend(evaluate_systems(cx, cluster)?);
-        let places = Places {
+        let places = RenderContext {
             project: project.clone(),
             charts: charts.path().to_owned(),
             secrets: Resolver::new(cx, cluster),
@@ -88,17 +88,21 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
         return Ok(Vec::new());
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&format!("Evaluating {} of {}.", pluralise(names.len(), "system"), cluster.name));
+        cx.out.print_message(&format!(
+            "Evaluating {} of {}.",
+            pluralise(names.len(), "system"),
+            cluster.name
+        ));
     }
     let flake = ScratchFlake::create(cx, cluster)?;
-    let systems = Evaluates::of_cluster(&flake.reference, cluster, &cluster.version);
+    let systems = SystemEvaluation::for_cluster(&flake.reference, cluster, &cluster.version);
     let mut checks = Vec::new();
     for group in names.chunks(MACHINES_PER_EVALUATOR) {
-        let group_error = find_error(&systems, group)?;
+        let group_error = find_evaluation_error(&systems, group)?;
         for name in group {
             // Nix stops at the first error, and does not say which machine has it.
             let message = match &group_error {
-                Some(_) if group.len() > 1 => find_error(&systems, slice::from_ref(name))?,
+                Some(_) if group.len() > 1 => find_evaluation_error(&systems, slice::from_ref(name))?,
                 error => error.clone(),
             };
             let (result, exit) = if message.is_some() {
@@ -120,16 +124,19 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
 }
 
 /// Returns Nix's error message if the system of one of these machines does not evaluate.
-fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<String>, CliError> {
+fn find_evaluation_error(
+    systems: &SystemEvaluation,
+    machines: &[MachineName],
+) -> Result<Option<String>, CliError> {
     let doing = "could not evaluate the systems";
-    let output = real_time::block_on(real_time::open_local_exec().run(&systems.check(machines)))?.map_err(
-        |error| match error {
+    let output =
+        real_time::block_on(real_time::open_local_exec().run(&systems.evaluate_without_locking(machines)))?
+            .map_err(|error| match error {
             ExecError::Missing { .. } => {
                 CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE)
             }
             _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
-        },
-    )?;
+        })?;
     if output.status == 0 {
         return Ok(nix::parse_systems(&output.stdout).err().map(|error| error.to_string()));
     }
@@ -142,15 +149,16 @@ fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<St
 }
 
 /// Renders every set, and checks its objects as far as that is possible without an API server.
-fn render_objects(cluster: &Cluster, places: &Places) -> Vec<ValidationCheck> {
+fn render_objects(cluster: &Cluster, places: &RenderContext) -> Vec<ValidationCheck> {
     let find_problem = |object: &Value| {
-        ObjectId::of(object).map_or_else(|why| Some(why.to_string()), |_| find_unquoted_value(object))
+        ObjectId::from_object(object)
+            .map_or_else(|why| Some(why.to_string()), |_| find_unquoted_value(object))
     };
     let check = |set: &ObjectSet| {
         let error = match source::render_set(set, cluster, places) {
             Ok(objects) => objects
                 .iter()
-                .filter(|made| set.as_chart().is_none() || !Hook::is(&made.object))
+                .filter(|made| set.as_chart().is_none() || !Hook::is_hook(&made.object))
                 .find_map(|made| find_problem(&made.object))
                 .map(SetError::from),
             Err(error) => Some(error),

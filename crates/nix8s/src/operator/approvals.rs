@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_core::operator::RETRY;
+use nix8s_core::operator::RETRY_ANNOTATION;
 use nix8s_core::operator::annotation;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
@@ -25,7 +25,7 @@ const APPROVALS: &str = "approvals.json";
 /// The file in the state directory with the last value of the retry annotation that was handled.
 const RETRIED: &str = "retried";
 
-fn read_baselines(state: &StateDir) -> annotation::Before {
+fn read_baselines(state: &StateDir) -> annotation::ApprovalBaselines {
     let kept = state.read(APPROVALS).ok().flatten();
     kept.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
 }
@@ -47,7 +47,7 @@ pub fn list_unused_approvals(
 }
 
 /// Whether one of the approvals that [`list_unused_approvals`] returned was used since.
-pub fn has_used(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
+pub fn has_used_approval(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
     annotation::remove_used_words(open, &mut read_baselines(state), history) != *open
 }
 
@@ -58,7 +58,7 @@ pub fn request_retry(
     history: &History,
     annotations: &BTreeMap<String, String>,
 ) -> Result<(), CliError> {
-    let Some(value) = annotations.get(RETRY).map(String::as_bytes) else { return Ok(()) };
+    let Some(value) = annotations.get(RETRY_ANNOTATION).map(String::as_bytes) else { return Ok(()) };
     let ask = || {
         if state.read(RETRIED)?.as_deref() == Some(value) {
             return Ok(());

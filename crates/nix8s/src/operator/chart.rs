@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::operator::names::choose_default_image;
 
 /// The placeholder for each of the watched namespaces.
-const EACH: &str = "{{ . }}";
+const WATCHED_NAMESPACE: &str = "{{ . }}";
 
 /// The files of the chart, by path.
 pub fn render_chart_files() -> [(&'static str, String); 3] {
@@ -31,7 +31,7 @@ fn render_template() -> String {
     let all = manifests::build_objects(&Settings {
         namespace: "{{ $.Release.Namespace }}".to_owned(),
         image: "{{ $.Values.image }}".to_owned(),
-        watched: vec![EACH.to_owned()],
+        watched: vec![WATCHED_NAMESPACE.to_owned()],
         replicas: "{{ $.Values.replicas }}".into(),
         unattended: true,
         git_repo: None,
@@ -46,7 +46,7 @@ fn render_object(mut object: Value) -> String {
         // Otherwise an uninstallation would delete every cluster.
         object["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep".into();
     }
-    let is_for_each = object["metadata"]["namespace"] == EACH;
+    let is_for_each = object["metadata"]["namespace"] == WATCHED_NAMESPACE;
     let mut text = String::new();
     for line in yaml::render(&object).lines() {
         let indent = &line[..line.len() - line.trim_start().len()];
@@ -100,7 +100,7 @@ mod tests {
         let mut helm = std::process::Command::new("helm");
         helm.args(["template", "nix8s", "--namespace", "nix8s-system"]).arg(directory.path());
         let Ok(output) = helm.output() else {
-            nix8s_lab::skipped("there is no helm on the PATH");
+            nix8s_lab::report_skipped("there is no helm on the PATH");
             return;
         };
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -36,8 +36,8 @@ pub fn build_spec(cluster: &KubernetesCluster, machine: &str) -> NixosConfigurat
 
 /// Builds a machine's NixosConfiguration for server-side apply.
 pub fn build_object(cluster: &KubernetesCluster, machine: &str, role: &str) -> Value {
-    let row = Kind::NixosConfiguration.row();
-    let owner = Kind::KubernetesCluster.row();
+    let row = Kind::NixosConfiguration.names();
+    let owner = Kind::KubernetesCluster.names();
     let metadata = &cluster.metadata;
     json!({
         "apiVersion": format!("{}/{VERSION}", row.group),
@@ -82,7 +82,7 @@ pub fn build_status(
     status.target_machine = Some(child.spec.machine_ref.name.clone());
     let finding = match has {
         Some(commit) => {
-            status.has(commit, &child.spec, now);
+            status.record_applied(commit, &child.spec, now);
             Finding::new("Applied", true, "Success", "")
         }
         None => Finding::new("Applied", false, "Changing", "The cluster's conditions show the progress."),

@@ -8,7 +8,7 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::status::format_configuration_name;
-use nix8s_engine::operator::requests::Requests;
+use nix8s_engine::operator::requests::RequestCounts;
 use nix8s_engine::progress::Progress;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -18,32 +18,32 @@ use prometheus_client::registry::Registry;
 /// Names and values of labels.
 pub type Labels = Vec<(&'static str, String)>;
 type Counters = Family<Labels, Counter<u64, AtomicU64>>;
-type Times = Family<Labels, Histogram, fn() -> Histogram>;
+type Histograms = Family<Labels, Histogram, fn() -> Histogram>;
 
 /// The kinds of steps that build systems or deploy them to machines.
-const SYSTEMS: [EffectKind; 3] = [EffectKind::Build, EffectKind::Install, EffectKind::Switch];
+const SYSTEM_STEP_KINDS: [EffectKind; 3] = [EffectKind::Build, EffectKind::Install, EffectKind::Switch];
 
 /// The operator's counters and histograms. Clones share the same values.
 #[derive(Clone)]
 pub struct Counts {
     reconciled: Counters,
     not_reconciled: Counters,
-    reconciling: Times,
+    reconciling: Histograms,
     created: Counters,
     deleted: Counters,
     published: Counters,
     not_published: Counters,
     applied: Counters,
     not_applied: Counters,
-    applying: Times,
+    applying: Histograms,
     failures: Counters,
     systems: Counters,
-    systems_took: Times,
+    systems_took: Histograms,
     asked: Counters,
     fetched: Counters,
-    fetching: Times,
+    fetching: Histograms,
     /// Requests to the API server.
-    requests: Requests,
+    requests: RequestCounts,
 }
 
 /// Converts pairs of names and values into the labels of a metric.
@@ -55,13 +55,13 @@ fn describe_result(is_well: bool) -> &'static str {
     if is_well { "success" } else { "failure" }
 }
 
-fn create_histograms(buckets: fn() -> Histogram) -> Times {
+fn create_histograms(buckets: fn() -> Histogram) -> Histograms {
     Family::new_with_constructor(buckets)
 }
 
 impl Counts {
     /// Creates empty metrics around the existing counter of API requests.
-    pub fn new(requests: Requests) -> Self {
+    pub fn new(requests: RequestCounts) -> Self {
         let hours = || Histogram::new([10.0, 60.0, 120.0, 300.0, 600.0, 1200.0, 1800.0, 3600.0, 7200.0]);
         Self {
             reconciled: Family::default(),
@@ -142,7 +142,10 @@ impl Counts {
             _ => return,
         };
         let kind_of_step = step.effect.kind();
-        let Some(machine) = step.effect.machine().filter(|_| SYSTEMS.contains(&kind_of_step)) else { return };
+        let Some(machine) = step.effect.machine().filter(|_| SYSTEM_STEP_KINDS.contains(&kind_of_step))
+        else {
+            return;
+        };
         let machine = machine.to_string();
         let configuration = match kind {
             Kind::KubernetesCluster => format_configuration_name(&owner.name, &machine),
@@ -177,7 +180,9 @@ impl Counts {
         }
         all.register("rest_client_requests", "Requests to the API server", requests);
         self.counters().into_iter().for_each(|(name, help, family)| all.register(name, help, family.clone()));
-        self.times().into_iter().for_each(|(name, help, family)| all.register(name, help, family.clone()));
+        self.histograms()
+            .into_iter()
+            .for_each(|(name, help, family)| all.register(name, help, family.clone()));
     }
 
     /// Lists each counter with its name, which lacks the suffix `_total`, and its help text.
@@ -210,7 +215,7 @@ impl Counts {
         ]
     }
 
-    fn times(&self) -> [(&'static str, &'static str, &Times); 4] {
+    fn histograms(&self) -> [(&'static str, &'static str, &Histograms); 4] {
         [
             ("nico_cluster_reconcile_duration_seconds", "Duration of reconciling", &self.reconciling),
             ("nio_reconcile_duration_seconds", "Duration of deploying a system to a machine", &self.applying),
@@ -240,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_systems_of_a_clusters_machines_are_counted() {
-        let counts = Counts::new(Requests::default());
+        let counts = Counts::new(RequestCounts::default());
         let owner =
             Metadata { name: "prod".to_owned(), namespace: "default".to_owned(), ..Metadata::default() };
         let owner = (Kind::KubernetesCluster, owner);
@@ -252,7 +257,7 @@ mod tests {
         };
         let (at, step) = (
             Timestamp::UNIX_EPOCH,
-            Arc::new(sample::step(effect, Risk::None, nix8s_core::plan::Purpose::HealthChecks)),
+            Arc::new(sample::build_step(effect, Risk::None, nix8s_core::plan::Purpose::HealthChecks)),
         );
         let failure =
             Failure { class: FailureClass::Permanent, message: String::new(), hint: None, bad_system: None };
@@ -279,9 +284,9 @@ mod tests {
     #[test]
     fn the_manual_lists_everything_that_is_counted() {
         let (counts, page) =
-            (Counts::new(Requests::default()), include_str!("../../../../docs/guides/operator.md"));
+            (Counts::new(RequestCounts::default()), include_str!("../../../../docs/guides/operator.md"));
         let counters = counts.counters().map(|(name, _, _)| format!("`{name}_total`"));
-        let times = counts.times().map(|(name, _, _)| format!("`{name}`"));
+        let times = counts.histograms().map(|(name, _, _)| format!("`{name}`"));
         for name in counters.iter().chain(&times) {
             assert!(page.contains(name), "{name} is not in docs/guides/operator.md");
         }

@@ -38,7 +38,7 @@ use crate::output::Output;
 use crate::output::log_line;
 
 /// Where a configuration was written.
-pub struct Written {
+pub struct WrittenConfig {
     pub place: PathBuf,
     /// The Git commit that the configuration comes from.
     pub commit: Option<String>,
@@ -52,7 +52,7 @@ pub fn write_config(
     global: &Global,
     order: &Order,
     counts: &Counts,
-) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+) -> Result<Result<WrittenConfig, Vec<Refusal>>, CliError> {
     let check_out = |from: &Repository| check_out(workspace, order, from, counts);
     match &order.wanted {
         Wanted::Cluster(cluster, claim) => {
@@ -69,13 +69,14 @@ fn write_cluster_config(
     global: &Global,
     order: &Order,
     (cluster, claim): (&KubernetesCluster, &Claim),
-    check_out: impl Fn(&Repository) -> Result<Written, CliError>,
-) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+    check_out: impl Fn(&Repository) -> Result<WrittenConfig, CliError>,
+) -> Result<Result<WrittenConfig, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
     let mut base = None;
-    let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
+    let mut written =
+        WrittenConfig { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
     let last = workspace.locate_last_config(&cluster.metadata.name);
-    if cluster.is_leaving() {
+    if cluster.is_being_deleted() {
         base = std::fs::read(&last).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
     } else if let Some(repository) = &order.repository {
         written = check_out(repository)?;
@@ -142,7 +143,7 @@ pub fn write_release_config(
     let (Wanted::Cluster(cluster, claim), Some(repository)) = (&order.wanted, &order.repository) else {
         return Err(refuse("the Git repository or its credentials no longer exist".to_owned()));
     };
-    let Written { place, .. } = check_out(workspace, order, repository, counts)?;
+    let WrittenConfig { place, .. } = check_out(workspace, order, repository, counts)?;
     inject_files(workspace, order, (cluster, claim), &Checkout { repository, place: &place })?
         .map_err(|refusal| refuse(refusal.to_string()))?;
     let base = evaluate_repository(workspace, global, &place, workspace::read_repository_config)?;
@@ -163,15 +164,15 @@ fn write_system_config(
     global: &Global,
     order: &Order,
     (configuration, files): (&NixosConfiguration, &BTreeMap<String, Redacted>),
-    check_out: impl Fn(&Repository) -> Result<Written, CliError>,
-) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+    check_out: impl Fn(&Repository) -> Result<WrittenConfig, CliError>,
+) -> Result<Result<WrittenConfig, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
     let mut base = None;
-    let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
-    if order.repository.is_none() && !global.simulate && !configuration.is_leaving() {
-        let message =
-            "no Git repository is set for the machine's system: set this field, or start the operator with --default-git-repo";
-        return Ok(Err(vec![Refusal::own("spec.gitRepo", message)]));
+    let mut written =
+        WrittenConfig { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
+    if order.repository.is_none() && !global.simulate && !configuration.is_being_deleted() {
+        let message = "no Git repository is set for the machine's system: set this field, or start the operator with --default-git-repo";
+        return Ok(Err(vec![Refusal::new("spec.gitRepo", message)]));
     }
     let output = standalone::find_flake_output(configuration);
     if let Some((repository, output)) = order.repository.as_ref().zip(output) {
@@ -234,7 +235,7 @@ fn check_out(
     order: &Order,
     from: &Repository,
     counts: &Counts,
-) -> Result<Written, CliError> {
+) -> Result<WrittenConfig, CliError> {
     file::make_directory(&workspace.project)
         .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
     let began = Instant::now();
@@ -249,7 +250,11 @@ fn check_out(
         counts.count_fetch(namespace, &from.redact_url(), fetched.is_ok(), began.elapsed());
     }
     let (commit, outage, _) = fetched?;
-    Ok(Written { place: workspace.locate_in_checkout(from, order.subdir())?, commit: Some(commit), outage })
+    Ok(WrittenConfig {
+        place: workspace.locate_in_checkout(from, order.subdir())?,
+        commit: Some(commit),
+        outage,
+    })
 }
 
 /// Reads the repository's own nix8s configuration with `read`.

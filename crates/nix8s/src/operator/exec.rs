@@ -5,19 +5,19 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use nix8s_core::operator::EXEC;
+use nix8s_core::operator::EXEC_ANNOTATION;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
-use nix8s_core::operator::annotation::ANNOTATION;
+use nix8s_core::operator::annotation::APPROVE_ANNOTATION;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::condition::Condition;
 use nix8s_core::operator::condition::Truth;
-use nix8s_engine::operator::resources::About;
 use nix8s_engine::operator::resources::Change;
+use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::resources::Resources;
 use nix8s_engine::operator::state;
-use nix8s_engine::operator::state::Opening;
 use nix8s_engine::operator::state::SavedState;
+use nix8s_engine::operator::state::StateOptions;
 use nix8s_engine::port::KubeError;
 use tokio::runtime::Handle;
 
@@ -30,7 +30,7 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operator;
 use crate::operator::document;
-use crate::operator::known::Known;
+use crate::operator::known::ResourceCache;
 use crate::operator::local_copy::LocalCopy;
 use crate::operator::order::Order;
 use crate::operator::reconcile::Operator;
@@ -58,10 +58,10 @@ pub fn execute_command(cx: &Cx<'_>, args: &Request) -> Result<Exit, CliError> {
     // This process must survive Ctrl-C. The command receives the signal too, and reports how it stops.
     signal::stop_on_signal(|_| {})?;
     let runtime = environment::build_runtime(cx.global)?;
-    let taken = runtime.block_on(Taken::new(cx, args))?;
-    let order = runtime.block_on(taken.fetch());
+    let taken = runtime.block_on(BorrowedCluster::new(cx, args))?;
+    let order = runtime.block_on(taken.fetch_order_and_state());
     let ended = order.and_then(|(operator, order)| taken.run_command(&operator, &order));
-    runtime.block_on(taken.give_back()).map_err(|error| {
+    runtime.block_on(taken.return_to_operator()).map_err(|error| {
         error
             .hint(format!("{} stays paused: run `nix8s operator exec` again on this computer.", args.cluster))
     })?;
@@ -69,7 +69,7 @@ pub fn execute_command(cx: &Cx<'_>, args: &Request) -> Result<Exit, CliError> {
 }
 
 /// A cluster that is borrowed from the operator, with the local copy of its state.
-struct Taken<'a> {
+struct BorrowedCluster<'a> {
     cx: &'a Cx<'a>,
     args: &'a Request,
     resources: Resources,
@@ -99,13 +99,13 @@ async fn read_cluster(
     })
 }
 
-impl<'a> Taken<'a> {
+impl<'a> BorrowedCluster<'a> {
     /// Sets the annotation that pauses the cluster. Fails if another computer holds the state, or if the operator has resumed
     /// without the unsaved state on this computer.
     async fn new(cx: &'a Cx<'a>, args: &'a Request) -> Result<Self, CliError> {
         let resources = Resources::connect("exec")
             .await
-            .map_err(|error| explain_api_error(error).hint(operator::WHICH_CLUSTER))?;
+            .map_err(|error| explain_api_error(error).hint(operator::KUBECONFIG_HINT))?;
         let namespace = args.namespace.as_deref().unwrap_or(resources.namespace());
         let cluster = read_cluster(&resources, namespace, &args.cluster).await?;
         let base =
@@ -114,13 +114,13 @@ impl<'a> Taken<'a> {
             })?;
         let copy = LocalCopy::open(&base, &cluster.metadata)?;
         let taken = Self { cx, args, resources, cluster, copy };
-        taken.annotate(EXEC, Some(&taken.copy.holder)).await?;
+        taken.annotate(EXEC_ANNOTATION, Some(&taken.copy.holder)).await?;
         Ok(taken)
     }
 
     fn check_holder(&self, cluster: &KubernetesCluster) -> Result<(), CliError> {
         let (name, directory) = (&self.args.cluster, self.copy.directory.display());
-        match cluster.metadata.annotations.get(EXEC) {
+        match cluster.metadata.annotations.get(EXEC_ANNOTATION) {
             Some(holder) if *holder == self.copy.holder => Ok(()),
             Some(holder) => {
                 let message = format!(
@@ -128,7 +128,7 @@ impl<'a> Taken<'a> {
                 );
                 Err(CliError::new(ErrorKind::State, message)
                     .hint(format!("Wait for that command, or run it again on that computer. If that computer is lost, remove the annotation \
-                    {EXEC}.")))
+                    {EXEC_ANNOTATION}.")))
             }
             None if self.copy.find_unsaved_config().is_some() => {
                 let message =
@@ -146,7 +146,7 @@ impl<'a> Taken<'a> {
         let mut annotations = metadata.annotations.clone();
         annotations.remove(name);
         annotations.extend(value.map(|value| (name.to_owned(), value.to_owned())));
-        let about = About { kind: Kind::KubernetesCluster, metadata };
+        let about = ResourceRef { kind: Kind::KubernetesCluster, metadata };
         self.resources.set_annotations(about, &annotations).await.map_err(explain_api_error)
     }
 
@@ -158,7 +158,7 @@ impl<'a> Taken<'a> {
 
     /// Waits until the operator has paused the cluster for this holder, and returns the cluster.
     async fn wait_until_paused(&self) -> Result<KubernetesCluster, CliError> {
-        self.cx.out.say(&format!("Waiting until the operator has paused {}.", self.args.cluster));
+        self.cx.out.print_message(&format!("Waiting until the operator has paused {}.", self.args.cluster));
         let is_it = |it: &Condition| {
             it.kind == "Paused" && it.status == Truth::True && it.message.ends_with(&self.copy.holder)
         };
@@ -174,10 +174,10 @@ impl<'a> Taken<'a> {
 
     /// Builds the order that the operator would carry out, and downloads the cluster's state unless the local copy has unsaved
     /// changes.
-    async fn fetch(&self) -> Result<(Operator, Order), CliError> {
+    async fn fetch_order_and_state(&self) -> Result<(Operator, Order), CliError> {
         let cluster = self.wait_until_paused().await?;
         let namespace = cluster.metadata.namespace.clone();
-        let mut known = Known::default();
+        let mut known = ResourceCache::default();
         for machine in self.resources.list(Kind::Machine, &namespace).await.map_err(explain_api_error)? {
             known.machines.apply_change(Change::Is(machine));
         }
@@ -187,7 +187,7 @@ impl<'a> Taken<'a> {
             Operator::new(self.resources.clone(), global, self.copy.directory.clone(), holder, tell);
         (operator.git_repo, operator.known) =
             (self.args.default_git_repo.clone(), [(namespace, known)].into());
-        let claim = Claim::unchanged(&cluster.status);
+        let claim = Claim::from_status(&cluster.status);
         let order = operator.build_cluster_order(cluster, claim).await.map_err(explain_api_error)?;
         if self.copy.find_unsaved_config().is_none() {
             self.copy.remove_state()?;
@@ -201,8 +201,8 @@ impl<'a> Taken<'a> {
         Ok((operator, order))
     }
 
-    fn build_opening(&self, place: &Path) -> Opening {
-        Opening {
+    fn build_opening(&self, place: &Path) -> StateOptions {
+        StateOptions {
             resources: self.resources.clone(),
             runtime: Handle::current(),
             owner: (Kind::KubernetesCluster, self.cluster.metadata.clone()),
@@ -232,7 +232,7 @@ impl<'a> Taken<'a> {
         if signal::is_stop_requested() {
             return Err(explain_not_run());
         }
-        self.copy.mark_newest(&written.place)?;
+        self.copy.mark_unsaved(&written.place)?;
         let flags = workspace.build_flags(self.cx.global, &written.place);
         let places = [
             ("NIX8S_CONFIG", flags.config),
@@ -252,12 +252,12 @@ impl<'a> Taken<'a> {
     }
 
     /// Uploads the state if a command may have changed it, and removes the annotation so that the operator resumes.
-    async fn give_back(self) -> Result<(), CliError> {
+    async fn return_to_operator(self) -> Result<(), CliError> {
         self.reread_cluster().await?;
         if let Some(place) = self.copy.find_unsaved_config() {
             if !self.copy.list_forgotten_states().is_empty() {
                 // The state was reset and no longer records which approvals were used, so the approvals are removed.
-                self.annotate(ANNOTATION, None).await?;
+                self.annotate(APPROVE_ANNOTATION, None).await?;
             }
             self.copy.workspace.save_overview(&self.args.cluster);
             state::push_state(self.build_opening(&place)).await.map_err(|error| {
@@ -265,8 +265,8 @@ impl<'a> Taken<'a> {
             })?;
         }
         self.copy.remove_state()?;
-        self.annotate(EXEC, None).await?;
-        self.cx.out.say(&format!("Returned the state of {} to the operator.", self.args.cluster));
+        self.annotate(EXEC_ANNOTATION, None).await?;
+        self.cx.out.print_message(&format!("Returned the state of {} to the operator.", self.args.cluster));
         self.copy.close()
     }
 }

@@ -8,9 +8,9 @@ use std::path::Path;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::standalone;
 use nix8s_core::project_flake;
-use nix8s_core::project_flake::OWN;
-use nix8s_core::project_flake::SHIPPED;
-use nix8s_core::project_flake::Wanted;
+use nix8s_core::project_flake::SHIPPED_DIRECTORY;
+use nix8s_core::project_flake::USER_FLAKE_FILE;
+use nix8s_core::project_flake::WrappedSystem;
 use nix8s_core::tool::nix;
 
 use crate::context::flake_files;
@@ -39,17 +39,17 @@ pub fn wrap_flake(
     let inputs = serde_json::from_str(&stdout).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "the inputs of the flake are not plain values").because(error)
     })?;
-    let wanted = Wanted {
+    let wanted = WrappedSystem {
         output,
         cluster: &configuration.metadata.name,
         machine: &configuration.spec.machine_ref.name,
-        version: standalone::VERSION,
+        version: standalone::PLACEHOLDER_VERSION,
         provisioner: standalone::choose_provisioner(configuration),
     };
     files.insert(FLAKE.to_owned(), project_flake::render_wrapper_flake(&inputs, wanted).into_bytes());
-    files.insert(OWN.to_owned(), own.into_bytes());
+    files.insert(USER_FLAKE_FILE.to_owned(), own.into_bytes());
     for (path, bytes) in flake_files::list_shipped_files() {
-        files.insert(format!("{SHIPPED}/{}", path.display()), bytes.to_vec());
+        files.insert(format!("{SHIPPED_DIRECTORY}/{}", path.display()), bytes.to_vec());
     }
     Ok(())
 }

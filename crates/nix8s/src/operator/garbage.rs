@@ -17,7 +17,7 @@ pub struct Schedule {
 
 impl Schedule {
     /// Creates a schedule whose first collection is one interval from now.
-    pub fn every(interval: Duration) -> Self {
+    pub fn from_interval(interval: Duration) -> Self {
         Self { interval, last: Instant::now() }
     }
 

@@ -34,11 +34,11 @@ struct Inner {
 }
 
 /// How long the control loop may go without a heartbeat before the liveness probe fails.
-const SILENT_MAX: SignedDuration = SignedDuration::from_secs(120);
+const HEARTBEAT_AGE_MAX: SignedDuration = SignedDuration::from_secs(120);
 
 impl Health {
     /// Records a heartbeat of the control loop, with the operator's readiness and, if given, new metrics.
-    pub fn beat(&self, unready: Option<&str>, metrics: Option<String>) {
+    pub fn record_heartbeat(&self, unready: Option<&str>, metrics: Option<String>) {
         let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         (inner.alive, inner.unready) = (Timestamp::now(), unready.map(str::to_owned));
         if let Some(metrics) = metrics {
@@ -49,7 +49,7 @@ impl Health {
     fn find_liveness_problem(&self) -> Option<String> {
         let alive = self.0.lock().unwrap_or_else(PoisonError::into_inner).alive;
         let silent = Timestamp::now().duration_since(alive);
-        (silent > SILENT_MAX)
+        (silent > HEARTBEAT_AGE_MAX)
             .then(|| format!("the control loop has not responded for {} s", silent.as_secs()))
     }
 

@@ -70,7 +70,7 @@ impl Checkout<'_> {
             let message = format!(
                 "the flake reads {name}, so all Machines of the cluster need the same key in sshKeySecretRef"
             );
-            let key = shared.ok_or_else(|| Refusal::own("spec.gitRepo", message))?;
+            let key = shared.ok_or_else(|| Refusal::new("spec.gitRepo", message))?;
             files.insert(name.to_owned(), format!("{}\n", key.expose().trim_end()).into_bytes());
         }
         Ok(files)

@@ -10,14 +10,14 @@ use jiff::Timestamp;
 use nix8s_core::approval::Approval;
 use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::MachineSeen;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::ObservedMachine;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::ssh::PublicKey;
 use nix8s_core::tool::ssh::known_hosts;
 use nix8s_engine::observe;
-use nix8s_engine::wake::Caller;
 use nix8s_engine::wake::Wake;
+use nix8s_engine::wake::WakeSender;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -43,9 +43,9 @@ pub struct Order {
 
 /// The results of the last probe.
 #[derive(Debug, Clone, Default)]
-pub struct Seen {
+pub struct ProbeResults {
     pub at: Timestamp,
-    pub machines: BTreeMap<MachineName, MachineSeen>,
+    pub machines: BTreeMap<MachineName, ObservedMachine>,
     /// The host keys of machines whose key is not known yet, if the order asks for them.
     pub first_keys: BTreeMap<MachineName, PublicKey>,
 }
@@ -53,8 +53,8 @@ pub struct Seen {
 /// A background thread that probes the machines of a namespace periodically.
 pub struct Inventory {
     order: Arc<Mutex<Order>>,
-    seen: Arc<Mutex<Option<Seen>>>,
-    caller: Caller,
+    seen: Arc<Mutex<Option<ProbeResults>>>,
+    caller: WakeSender,
 }
 
 /// How often the machines are probed; NIO used the same interval.
@@ -62,7 +62,7 @@ const INTERVAL: Duration = Duration::from_secs(60);
 
 impl Inventory {
     /// Starts the probing thread. The thread only reads, so it is never joined and ends with the process.
-    pub fn begin(
+    pub fn start(
         global: &Global,
         workspace: Workspace,
         namespace: &str,
@@ -70,14 +70,14 @@ impl Inventory {
         counts: Counts,
     ) -> Self {
         let global = workspace.build_flags(global, &workspace.project);
-        let (order, seen, caller) = (Arc::<Mutex<Order>>::default(), Arc::default(), Caller::new());
+        let (order, seen, caller) = (Arc::<Mutex<Order>>::default(), Arc::default(), WakeSender::new());
         let inventory = Self { order, seen, caller };
         let (order, seen) =
-            (Arc::clone(&inventory.order), Arc::<Mutex<Option<Seen>>>::clone(&inventory.seen));
+            (Arc::clone(&inventory.order), Arc::<Mutex<Option<ProbeResults>>>::clone(&inventory.seen));
         let (caller, namespace) = (inventory.caller.clone(), namespace.to_owned());
         std::thread::spawn(move || {
             loop {
-                let mut wake = caller.listen();
+                let mut wake = caller.subscribe();
                 let order = lock(&order).clone();
                 if order.document.is_object() {
                     match probe_machines(&global, &workspace, &order) {
@@ -107,12 +107,12 @@ impl Inventory {
         if *current != order {
             *current = order;
             drop(current);
-            self.caller.inspect();
+            self.caller.request_observation();
         }
     }
 
     /// Returns the results of the last probe.
-    pub fn get_last_probe(&self) -> Option<Seen> {
+    pub fn get_last_probe(&self) -> Option<ProbeResults> {
         lock(&self.seen).clone()
     }
 }
@@ -128,13 +128,13 @@ fn wait_for_next_probe(global: &Global, wake: &mut Wake) {
     };
     runtime.block_on(async {
         tokio::select! {
-            () = wake.called() => {}
+            () = wake.wait_for_request() => {}
             () = tokio::time::sleep(INTERVAL) => {}
         }
     });
 }
 
-fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Result<Seen, CliError> {
+fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Result<ProbeResults, CliError> {
     let out = Output::new(global.output, global.detail(), global.color);
     let cx = Cx { global, out: &out };
     workspace::write_project(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
@@ -146,7 +146,7 @@ fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Resu
         let (machines, mut first_keys) =
             (observe::inspect_machines(&world, &History::default()).await, BTreeMap::new());
         for (name, machine) in cluster.machines.iter().filter(|_| order.scans_host_keys) {
-            if machines.get(name).is_some_and(|seen| matches!(seen.reach, Reach::UnknownKey { .. }))
+            if machines.get(name).is_some_and(|seen| matches!(seen.reach, SshReachability::UnknownKey { .. }))
                 && let Some(command) = known_hosts::scan_key(&machine.ssh)
                 && let Ok(output) = world.exec(&command).await
             {
@@ -154,6 +154,6 @@ fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Resu
                     .extend(known_hosts::parse_scanned_key(&output.stdout).map(|key| (name.clone(), key)));
             }
         }
-        Ok(Seen { at: Timestamp::now(), machines, first_keys })
+        Ok(ProbeResults { at: Timestamp::now(), machines, first_keys })
     })
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 /// Every resource in a namespace.
 #[derive(Default)]
-pub struct Known {
+pub struct ResourceCache {
     pub machines: Objects<Machine>,
     pub configurations: Objects<NixosConfiguration>,
     pub clusters: Objects<KubernetesCluster>,
@@ -36,7 +36,7 @@ impl<T> Default for Objects<T> {
     }
 }
 
-impl Known {
+impl ResourceCache {
     /// Caches an object that this operator has written.
     pub fn record_write(&mut self, kind: Kind, object: Value) {
         match kind {

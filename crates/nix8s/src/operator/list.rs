@@ -20,7 +20,7 @@ pub fn list_clusters(
     let unreached = |error| {
         CliError::new(ErrorKind::ProgramFailed, "could not read the clusters")
             .because(error)
-            .hint(operator::WHICH_CLUSTER)
+            .hint(operator::KUBECONFIG_HINT)
     };
     let global = Global { simulate: false, ..cx.global.clone() };
     let all = environment::build_runtime(&global)?.block_on(async {

@@ -55,7 +55,7 @@ impl LocalCopy {
     }
 
     /// Marks this copy as newer than the Secrets, and records `place` as its project directory.
-    pub fn mark_newest(&self, place: &Path) -> Result<(), CliError> {
+    pub fn mark_unsaved(&self, place: &Path) -> Result<(), CliError> {
         if self.find_unsaved_config().is_some() {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use jiff::Timestamp;
 use nix8s_core::lifecycle::Stage;
-use nix8s_core::operator::CLAIMED;
+use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::condition::Finding;
@@ -20,7 +20,7 @@ use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
 use nix8s_core::operator::status::MachineObservation;
 use nix8s_core::operator::status::REACHABLE;
-use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::ResourceRef;
 
 use crate::operator::inventory;
 use crate::operator::inventory::Inventory;
@@ -33,7 +33,7 @@ use crate::operator::workspace::Workspace;
 use crate::output::log_line;
 
 /// How many Machines are updated through the API server at once.
-const REQUESTS: usize = 16;
+const PARALLEL_REQUESTS_MAX: usize = 16;
 
 impl Operator {
     /// Brings the status of every machine up to date. Returns whether that succeeded.
@@ -57,7 +57,7 @@ impl Operator {
         }
         let inventory = self.inventories.entry(namespace.to_owned()).or_insert_with(|| {
             let workspace = Workspace::new(&self.base, namespace, ".machines");
-            Inventory::begin(&self.global, workspace, namespace, self.tell.clone(), self.counts.clone())
+            Inventory::start(&self.global, workspace, namespace, self.tell.clone(), self.counts.clone())
         });
         inventory.set_order(match machines.len() > left_out.len() {
             true => inventory::Order { document, keys, scans_host_keys: self.is_unattended },
@@ -84,21 +84,21 @@ impl Operator {
             };
             let after = after.unwrap_or_else(|| status::build_unchecked_status(&machine, Timestamp::now()));
             let after = MachineStatus { claimed_by: owner, ..after };
-            let is_held = machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
+            let is_held = machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIM_FINALIZER);
             // A finalizer cannot be added to an object that is being deleted.
             let is_needed = (after.claimed_by.is_some() || with_last.contains(&name))
-                && (is_held || !machine.is_leaving());
+                && (is_held || !machine.is_being_deleted());
             if after != machine.status || is_needed != is_held {
                 changes.push((name, machine, after, is_needed));
             }
         }
         let resources = &self.resources;
         let written = stream::iter(changes).map(|(name, machine, after, is_needed)| async move {
-            let about = About { kind: Kind::Machine, metadata: &machine.metadata };
+            let about = ResourceRef { kind: Kind::Machine, metadata: &machine.metadata };
             let before = &machine.metadata.finalizers;
             let finalizers = match is_needed {
-                true => machine.metadata.finalizers_with(CLAIMED),
-                false => machine.metadata.finalizers_without(CLAIMED),
+                true => machine.metadata.finalizers_with(CLAIM_FINALIZER),
+                false => machine.metadata.finalizers_without(CLAIM_FINALIZER),
             };
             let written = async {
                 if finalizers != *before {
@@ -108,17 +108,17 @@ impl Operator {
             };
             written.await.inspect_err(|error| log_line(&format!("{namespace}/{name}: {error}"))).is_ok()
         });
-        !written.buffer_unordered(REQUESTS).collect::<Vec<_>>().await.contains(&false)
+        !written.buffer_unordered(PARALLEL_REQUESTS_MAX).collect::<Vec<_>>().await.contains(&false)
     }
 
     /// Pins the first host key of each machine in its spec. A failed write is repeated after the next probe.
-    async fn trust_first_keys(&self, machines: &BTreeMap<String, Machine>, seen: &inventory::Seen) {
+    async fn trust_first_keys(&self, machines: &BTreeMap<String, Machine>, seen: &inventory::ProbeResults) {
         for (name, key) in &seen.first_keys {
             let Some(machine) = machines.get(name.as_str()).filter(|machine| machine.spec.host_key.is_none())
             else {
                 continue;
             };
-            let about = About { kind: Kind::Machine, metadata: &machine.metadata };
+            let about = ResourceRef { kind: Kind::Machine, metadata: &machine.metadata };
             match self.resources.pin_host_key(about, key.as_str()).await {
                 Ok(()) => log_line(&format!("{about}: the first host key is now trusted: {}", key.as_str())),
                 Err(error) => log_line(&format!("{about}: {error}")),
@@ -185,7 +185,7 @@ impl Operator {
         name: &str,
         machine: &Machine,
         cluster: Option<&str>,
-        seen: &inventory::Seen,
+        seen: &inventory::ProbeResults,
     ) -> Option<MachineStatus> {
         let namespace = &machine.metadata.namespace;
         let observation = seen.machines.get(&name.parse().ok()?)?;

@@ -14,12 +14,12 @@ use prometheus_client::registry::Registry;
 use crate::operator::counts;
 use crate::operator::counts::Counts;
 use crate::operator::counts::Labels;
-use crate::operator::known::Known;
+use crate::operator::known::ResourceCache;
 
 type Gauges = Family<Labels, Gauge>;
 
 /// Renders all metrics in the OpenMetrics text format.
-pub fn render_metrics(known: &BTreeMap<String, Known>, counts: &Counts) -> String {
+pub fn render_metrics(known: &BTreeMap<String, ResourceCache>, counts: &Counts) -> String {
     let mut all = Registry::default();
     for name in ["nico_operator", "nio_operator"] {
         let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
@@ -33,7 +33,7 @@ pub fn render_metrics(known: &BTreeMap<String, Known>, counts: &Counts) -> Strin
     text
 }
 
-fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
+fn register_clusters(all: &mut Registry, known: &BTreeMap<String, ResourceCache>) {
     let [total, phases, control, workers, selected, unfinished] = [(); 6].map(|()| Gauges::default());
     for (namespace, known) in known {
         let place = ("namespace", namespace.as_str());
@@ -76,7 +76,7 @@ fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
     all.register("nico_machines_selected", "Machines assigned to a cluster", selected);
 }
 
-fn register_machines(all: &mut Registry, known: &BTreeMap<String, Known>) {
+fn register_machines(all: &mut Registry, known: &BTreeMap<String, ResourceCache>) {
     let families = [(); 4].map(|()| Gauges::default());
     let [total, discoverable, configured, configurations] = &families;
     for (namespace, known) in known {
@@ -104,18 +104,18 @@ fn set_gauge<const N: usize>(family: &Gauges, labels: [(&'static str, &str); N],
 
 #[cfg(test)]
 mod tests {
-    use nix8s_engine::operator::requests::Requests;
+    use nix8s_engine::operator::requests::RequestCounts;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn numbers_are_current_however_often_they_are_scraped() {
-        let mut known = BTreeMap::<String, Known>::new();
+        let mut known = BTreeMap::<String, ResourceCache>::new();
         let cluster = json!({ "metadata": { "name": "prod" }, "spec": {}, "status": { "phase": "Ready" } });
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
         clusters.all.insert("prod".to_owned(), serde_json::from_value(cluster).unwrap());
-        let counts = Counts::new(Requests::default());
+        let counts = Counts::new(RequestCounts::default());
         for _ in 0..2 {
             let text = render_metrics(&known, &counts);
             assert!(
@@ -128,23 +128,23 @@ mod tests {
 
     #[test]
     fn an_unfinished_procedure_is_reported_for_its_cluster() {
-        let mut known = Known::default();
+        let mut known = ResourceCache::default();
         for (name, truth) in [("prod", "True"), ("test", "False")] {
             let cluster =
                 json!({ "status": { "conditions": [{ "type": "ProcedureUnfinished", "status": truth }] } });
             known.clusters.all.insert(name.to_owned(), serde_json::from_value(cluster).unwrap());
         }
-        let text = render_metrics(&[("a".to_owned(), known)].into(), &Counts::new(Requests::default()));
+        let text = render_metrics(&[("a".to_owned(), known)].into(), &Counts::new(RequestCounts::default()));
         assert!(text.contains(r#"nix8s_procedure_unfinished{namespace="a",cluster="prod"} 1"#), "{text}");
         assert!(text.contains(r#"nix8s_procedure_unfinished{namespace="a",cluster="test"} 0"#), "{text}");
     }
 
     #[test]
     fn the_manual_lists_every_number() {
-        let mut known = BTreeMap::<String, Known>::new();
+        let mut known = BTreeMap::<String, ResourceCache>::new();
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
         clusters.all.insert("prod".to_owned(), Default::default());
-        let text = render_metrics(&known, &Counts::new(Requests::default()));
+        let text = render_metrics(&known, &Counts::new(RequestCounts::default()));
         let page = include_str!("../../../../docs/guides/operator.md");
         let names: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();

@@ -18,9 +18,9 @@ pub fn choose_default_image() -> String {
 }
 
 /// Says that the default image has to be built first, unless a release has published the image.
-pub fn explain_local_image(cx: &Cx<'_>, setting: &str) {
+pub fn warn_about_local_image(cx: &Cx<'_>, setting: &str) {
     if choose_default_image() == LOCAL_IMAGE {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "No registry has the image {LOCAL_IMAGE}.\nBuild the image as docs/guides/operator.md describes, push it to your registry, and name it with {setting}."
         ));
     }

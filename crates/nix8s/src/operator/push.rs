@@ -11,20 +11,20 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::describe;
-use nix8s_core::operator::describe::Described;
+use nix8s_core::operator::describe::ClusterResources;
 use nix8s_core::operator::describe::Destination;
-use nix8s_core::operator::describe::Unfit;
+use nix8s_core::operator::describe::NotConvertible;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::document;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
-use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::resources::Resources;
 use nix8s_engine::operator::state;
-use nix8s_engine::operator::state::Opening;
 use nix8s_engine::operator::state::Root;
+use nix8s_engine::operator::state::StateOptions;
 use nix8s_engine::port::KubeError;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
@@ -55,8 +55,8 @@ const UNFINISHED: &str = "nix8s.io/push-unfinished";
 const KEY: &str = "ssh-privatekey";
 
 /// Everything that is handed over to the operator: the resources, the deploy key, and the files of the state.
-struct Parcel {
-    described: Described,
+struct Handover {
+    described: ClusterResources,
     /// The Secret with the deploy key, and its name.
     key: Option<(String, Redacted)>,
     roots: Vec<Root>,
@@ -75,9 +75,9 @@ pub fn push_cluster(
     let (written, problems) = input::load_written_document(&sources);
     let written = project::ensure_valid(cx, written, problems, &sources)?;
     if repository.is_none() && systems::require_project_directory(cx)?.join("flake.nix").exists() {
-        return Err(explain_unfit(Unfit::Files(vec!["flake.nix".to_owned()])));
+        return Err(explain_unfit(NotConvertible::Files(vec!["flake.nix".to_owned()])));
     }
-    let state = state_dir::open_to_plan(cx, &cluster.name, "state push")?;
+    let state = state_dir::open_locked(cx, &cluster.name, "state push")?;
     let host_keys = read_host_keys(cx, &cluster)?;
     let to = Destination { namespace, repository, host_keys: &host_keys };
     let described = describe::build_resources(&written.document, &cluster, &to).map_err(explain_unfit)?;
@@ -85,7 +85,7 @@ pub fn push_cluster(
     let base = state.root().with_extension("push");
     let workspace = Workspace::new(&base, namespace, cluster.name.as_str());
     let mut parcel =
-        Parcel { described, key: None, roots: vec![Root { name: "state", path: state.root().to_owned() }] };
+        Handover { described, key: None, roots: vec![Root { name: "state", path: state.root().to_owned() }] };
     parcel.roots.extend(systems::find_lock_file(cx).map(|path| Root { name: "lock", path }));
     let pushed = add_secrets(cx, &cluster, &workspace, &mut parcel).and_then(|()| create_resources(parcel));
     // The directory contains the new age identity for the secrets, so it is removed even after a failure.
@@ -95,19 +95,20 @@ pub fn push_cluster(
     Ok((cluster, aside))
 }
 
-fn explain_unfit(why: Unfit) -> CliError {
+fn explain_unfit(why: NotConvertible) -> CliError {
     match why {
-        Unfit::Files(keys) => CliError::new(
+        NotConvertible::Files(keys) => CliError::new(
             ErrorKind::Configuration,
             "the configuration refers to files, which Kubernetes resources cannot contain",
         )
         .with_output(keys)
         .hint("Push the project to a Git repository, and pass its URL with --git-repo."),
-        Unfit::Differs(reasons) => {
-            CliError::new(ErrorKind::Configuration, "the operator cannot take over the cluster without changing these settings")
-                .with_output(reasons)
-                .hint("Change these settings and apply them first.")
-        }
+        NotConvertible::Differs(reasons) => CliError::new(
+            ErrorKind::Configuration,
+            "the operator cannot take over the cluster without changing these settings",
+        )
+        .with_output(reasons)
+        .hint("Change these settings and apply them first."),
     }
 }
 
@@ -137,9 +138,9 @@ fn add_secrets(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     workspace: &Workspace,
-    parcel: &mut Parcel,
+    parcel: &mut Handover,
 ) -> Result<(), CliError> {
-    let kept = vault::open_vault(cx, cluster)?.read()?.all();
+    let kept = vault::open_vault(cx, cluster)?.read()?.merge_secrets();
     parcel.key = kept
         .values
         .get(&Secret::DeployKey)
@@ -158,13 +159,13 @@ fn add_secrets(
     .map_err(|error| CliError::new(ErrorKind::File, "could not write the secrets").because(error))
 }
 
-fn create_resources(parcel: Parcel) -> Result<(), CliError> {
+fn create_resources(parcel: Handover) -> Result<(), CliError> {
     let refused = |error: KubeError| {
         CliError::new(ErrorKind::ProgramFailed, "the API server did not accept the cluster")
             .because(error)
             .hint("Check that the operator is installed in that cluster. `nix8s operator manifests` prints its manifests.")
     };
-    let Parcel { described: Described { machines, cluster, status }, key, roots } = parcel;
+    let Handover { described: ClusterResources { machines, cluster, status }, key, roots } = parcel;
     let metadata: Metadata = serde_json::from_value(cluster["metadata"].clone()).unwrap_or_default();
     // Requests run on another thread than the one that waits for them.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -176,10 +177,10 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
         for (kind, own) in
             [(Kind::KubernetesCluster, std::slice::from_ref(&cluster)), (Kind::Machine, &machines)]
         {
-            refuse_taken(kind, own, &resources.list(kind, namespace).await.map_err(refused)?)?;
+            refuse_existing_objects(kind, own, &resources.list(kind, namespace).await.map_err(refused)?)?;
         }
         if let Some((secret, key)) = &key {
-            let there = resources.secret(namespace, secret).await.map_err(refused)?;
+            let there = resources.read_secret(namespace, secret).await.map_err(refused)?;
             if there.is_some_and(|there| there.get(KEY) != Some(key)) {
                 return Err(CliError::new(
                     ErrorKind::Exists,
@@ -194,7 +195,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
         let made =
             resources.apply(Kind::KubernetesCluster, namespace, name, &paused).await.map_err(refused)?;
         let made: KubernetesCluster = serde_json::from_value(made).unwrap_or_default();
-        let about = About { kind: Kind::KubernetesCluster, metadata: &made.metadata };
+        let about = ResourceRef { kind: Kind::KubernetesCluster, metadata: &made.metadata };
         // The status claims the Machines before they exist, so that no other cluster can select them.
         resources.set_status(about, &json!({}), &status).await.map_err(refused)?;
         if let Some((secret, key)) = key {
@@ -206,7 +207,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
             let name = machine["metadata"]["name"].as_str().unwrap_or_default();
             resources.apply(Kind::Machine, namespace, name, machine).await.map_err(refused)?;
         }
-        let opening = Opening {
+        let opening = StateOptions {
             resources: resources.clone(),
             runtime: tokio::runtime::Handle::current(),
             owner: (Kind::KubernetesCluster, made.metadata),
@@ -224,7 +225,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
 }
 
 /// Refuses objects that exist already, except for those that an interrupted push has left.
-fn refuse_taken(kind: Kind, own: &[Value], there: &[Value]) -> Result<(), CliError> {
+fn refuse_existing_objects(kind: Kind, own: &[Value], there: &[Value]) -> Result<(), CliError> {
     let is_left = |own: &Value, other: &Value| match kind {
         Kind::KubernetesCluster => {
             other["spec"]["paused"] == true && other["metadata"]["annotations"][UNFINISHED].is_string()
@@ -239,7 +240,7 @@ fn refuse_taken(kind: Kind, own: &[Value], there: &[Value]) -> Result<(), CliErr
     match own.iter().find(is_taken) {
         Some(own) => Err(CliError::new(
             ErrorKind::Exists,
-            format!("there is already a {} {}", kind.row().kind, own["metadata"]["name"]),
+            format!("there is already a {} {}", kind.names().kind, own["metadata"]["name"]),
         )),
         None => Ok(()),
     }

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use jiff::Timestamp;
 use nix8s_core::lifecycle::Stage;
-use nix8s_core::operator::CLAIMED;
+use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::FINALIZER;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
@@ -30,9 +30,9 @@ use nix8s_core::operator::procedure::RequestPhase;
 use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
 use nix8s_core::redacted::Redacted;
-use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::EventType;
+use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::resources::Resources;
-use nix8s_engine::operator::resources::Tone;
 use nix8s_engine::port::KubeError;
 use serde::Serialize;
 use serde_json::Value;
@@ -44,12 +44,12 @@ use crate::operator::children;
 use crate::operator::counts::Counts;
 use crate::operator::inventory::Inventory;
 use crate::operator::keeper::Keeper;
-use crate::operator::known::Known;
+use crate::operator::known::ResourceCache;
 use crate::operator::order::Order;
 use crate::operator::order::Report;
 use crate::operator::secrets;
-use crate::operator::secrets::Secrets;
-use crate::operator::worker::Beginning;
+use crate::operator::secrets::SecretCache;
+use crate::operator::worker::KeeperSetup;
 use crate::operator::workspace::Workspace;
 use crate::output::log_line;
 
@@ -69,19 +69,19 @@ pub struct Operator {
     /// Whether host keys are trusted on first use, and changes need no annotation.
     pub is_unattended: bool,
     pub tell: UnboundedSender<String>,
-    pub known: BTreeMap<String, Known>,
+    pub known: BTreeMap<String, ResourceCache>,
     pub keepers: BTreeMap<Key, Keeper>,
     pub inventories: BTreeMap<String, Inventory>,
     /// When machines last answered.
     pub answered: BTreeMap<Key, Timestamp>,
-    pub secrets: Secrets,
+    pub secrets: SecretCache,
     /// The kubeconfigs that were published, and when. They are published again periodically, because a user may delete the Secret.
     pub published: BTreeMap<Key, (Instant, Redacted)>,
     pub counts: Counts,
 }
 
 /// The interval at which an unchanged kubeconfig is published again.
-const PUBLISHED_AGE: Duration = Duration::from_secs(600);
+const REPUBLISH_INTERVAL: Duration = Duration::from_secs(600);
 
 impl Operator {
     /// Creates an operator with empty caches. Must be called on the runtime that runs the API requests.
@@ -106,7 +106,7 @@ impl Operator {
             keepers: BTreeMap::new(),
             inventories: BTreeMap::new(),
             answered: BTreeMap::new(),
-            secrets: Secrets::default(),
+            secrets: SecretCache::default(),
             published: BTreeMap::new(),
         }
     }
@@ -115,7 +115,7 @@ impl Operator {
     /// is missing.
     pub async fn reconcile(&mut self, namespace: &str) -> bool {
         let Some(known) = self.known.get(namespace).filter(|known| known.is_complete()) else { return false };
-        self.secrets.begin(Instant::now());
+        self.secrets.begin_round(Instant::now());
         let mut is_well = true;
         let clusters: Vec<&KubernetesCluster> = known.clusters.all.values().collect();
         let configurations = known.configurations.all.values().filter(|it| is_standalone(it));
@@ -136,13 +136,13 @@ impl Operator {
         is_well &= self.reconcile_standalone(namespace).await;
         // The final reports of finished keepers have been processed by now.
         self.prune_keepers(namespace);
-        self.take_written(namespace);
+        self.cache_written_objects(namespace);
         is_well &= self.reconcile_machines(namespace).await;
-        self.take_written(namespace);
-        !is_well || self.secrets.lacks(namespace)
+        self.cache_written_objects(namespace);
+        !is_well || self.secrets.has_missing_secret(namespace)
     }
 
-    fn take_written(&mut self, namespace: &str) {
+    fn cache_written_objects(&mut self, namespace: &str) {
         let Some(known) = self.known.get_mut(namespace) else { return };
         self.resources.written.take().into_iter().for_each(|(kind, object)| known.record_write(kind, object));
     }
@@ -155,15 +155,15 @@ impl Operator {
                 return true;
             }
             let is_leaving = match standalone::parse_keeper_directory(name) {
-                Some(name) => known.configurations.all.get(name).map(NixosConfiguration::is_leaving),
-                None => known.clusters.all.get(name).map(KubernetesCluster::is_leaving),
+                Some(name) => known.configurations.all.get(name).map(NixosConfiguration::is_being_deleted),
+                None => known.clusters.all.get(name).map(KubernetesCluster::is_being_deleted),
             };
             if is_leaving.is_none() {
                 keeper.stop();
             }
             // A keeper that has released its machines stays until the object is gone. Otherwise a new keeper would release the
             // machines again if the finalizer could not be removed at once.
-            !keeper.is_over() || (is_leaving == Some(true) && keeper.get_report().is_released)
+            !keeper.has_finished() || (is_leaving == Some(true) && keeper.get_report().is_released)
         });
         let is_known = |(space, name): &Key| {
             space != namespace
@@ -185,7 +185,7 @@ impl Operator {
             cluster
                 .metadata
                 .annotations
-                .entry(annotation::ANNOTATION.to_owned())
+                .entry(annotation::APPROVE_ANNOTATION.to_owned())
                 .or_default()
                 .push_str(&format!(",{word}"));
         }
@@ -197,7 +197,7 @@ impl Operator {
         seen.refusals.extend(self.check_credentials(&key.0, cluster.spec.credentials_ref.as_ref()).await);
         let after = status::build_cluster_status(&cluster, &claim, &seen, Timestamp::now());
         let metadata = cluster.metadata.clone();
-        let about = About { kind: Kind::KubernetesCluster, metadata: &metadata };
+        let about = ResourceRef { kind: Kind::KubernetesCluster, metadata: &metadata };
         // The selected machines are written to the status before anything is done to them.
         if self.resources.set_status(about, &to_json(&cluster.status), &to_json(&after)).await? {
             self.publish_event(about, &cluster.status, &after).await;
@@ -206,7 +206,7 @@ impl Operator {
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
         // A cluster that has claimed machines must be destroyed first, even if none of its Machine objects exists any more.
         let has_begun = claim.machines().next().is_some();
-        if cluster.is_leaving() {
+        if cluster.is_being_deleted() {
             if is_guarded && (report.is_released || !has_begun) {
                 self.release_object(about).await?;
             }
@@ -221,7 +221,7 @@ impl Operator {
                 && self
                     .published
                     .get(&key)
-                    .is_some_and(|(at, known)| known == text && at.elapsed() < PUBLISHED_AGE)
+                    .is_some_and(|(at, known)| known == text && at.elapsed() < REPUBLISH_INTERVAL)
         };
         if let Some(kubeconfig) = report.kubeconfig.as_ref().filter(|text| !is_published(text)) {
             let data = BTreeMap::from([("kubeconfig".to_owned(), kubeconfig.clone())]);
@@ -233,7 +233,7 @@ impl Operator {
             written?;
             self.published.insert(key.clone(), (Instant::now(), kubeconfig.clone()));
         }
-        if !cluster.is_leaving() {
+        if !cluster.is_being_deleted() {
             self.reconcile_children(&cluster, &claim, &report).await?;
         }
         let is_paused = cluster.spec.paused || cluster.is_paused();
@@ -243,9 +243,10 @@ impl Operator {
         }
         // A Machine without its finalizer could vanish while it is installed.
         let machines = self.known.get(&key.0).map(|known| &known.machines.all);
-        let is_loose =
-            |machine: &Machine| !machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
-        if !cluster.is_leaving()
+        let is_loose = |machine: &Machine| {
+            !machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIM_FINALIZER)
+        };
+        if !cluster.is_being_deleted()
             && claim.machines().any(|name| machines.and_then(|all| all.get(name)).is_some_and(is_loose))
         {
             return Ok(());
@@ -259,10 +260,10 @@ impl Operator {
     pub(super) fn send_order(&mut self, owner: (Kind, Metadata), key: Key, order: Order) {
         match self.keepers.get(&key) {
             // A stopped keeper reports when it has ended, and a new keeper starts then.
-            Some(keeper) if keeper.is_stopped() => {}
+            Some(keeper) if keeper.is_stop_requested() => {}
             Some(keeper) => keeper.set_order(order),
             None => {
-                let beginning = Beginning {
+                let beginning = KeeperSetup {
                     global: self.global.clone(),
                     workspace: Workspace::new(&self.base, &key.0, &key.1),
                     resources: self.resources.clone(),
@@ -272,7 +273,7 @@ impl Operator {
                     tell: self.tell.clone(),
                     counts: self.counts.clone(),
                 };
-                self.keepers.insert(key, Keeper::begin(beginning, order));
+                self.keepers.insert(key, Keeper::start(beginning, order));
             }
         }
     }
@@ -280,7 +281,7 @@ impl Operator {
     /// Publishes Kubernetes Events when a procedure request, the cluster's phase, or the reason of its `Ready` condition changes.
     async fn publish_event(
         &self,
-        about: About<'_>,
+        about: ResourceRef<'_>,
         before: &KubernetesClusterStatus,
         after: &KubernetesClusterStatus,
     ) {
@@ -291,9 +292,11 @@ impl Operator {
                 .is_none_or(|before| before.id != request.id || before.phase != request.phase)
         {
             let is_bad = matches!(request.phase, RequestPhase::Refused | RequestPhase::Failed);
-            let tone = if is_bad { Tone::Warning } else { Tone::Normal };
+            let tone = if is_bad { EventType::Warning } else { EventType::Normal };
             let reason = format!("Request{}", request.phase.as_str());
-            self.resources.tell(about, tone, &reason, &format!("{}: {}", request.id, request.message)).await;
+            self.resources
+                .record_event(about, tone, &reason, &format!("{}: {}", request.id, request.message))
+                .await;
         }
         let ready = |status: &KubernetesClusterStatus| {
             status.conditions.iter().find(|condition| condition.kind == "Ready").cloned()
@@ -303,11 +306,11 @@ impl Operator {
             return;
         }
         let is_bad = after.phase == Some(Phase::Failed) || now.reason.ends_with("Approval");
-        let tone = if is_bad { Tone::Warning } else { Tone::Normal };
+        let tone = if is_bad { EventType::Warning } else { EventType::Normal };
         let phase = after.phase.map(Phase::as_str).unwrap_or_default();
         let note =
             if now.message.is_empty() { phase.to_owned() } else { format!("{phase}: {}", now.message) };
-        self.resources.tell(about, tone, &now.reason, &note).await;
+        self.resources.record_event(about, tone, &now.reason, &note).await;
     }
 
     /// Reads the SSH keys and passwords of machines from their Secrets. Also returns a refusal for each credential that cannot be
@@ -324,7 +327,7 @@ impl Operator {
         for (name, Machine { spec, .. }) in machines {
             let known = self.known.get(namespace).and_then(|known| known.machines.all.get(name));
             let answers = known.is_some_and(|known| known.status.discoverable);
-            let age = if answers { secrets::SETTLED_AGE } else { secrets::DOUBTED_AGE };
+            let age = if answers { secrets::SLOW_REFRESH_INTERVAL } else { secrets::FAST_REFRESH_INTERVAL };
             let (key, password) = (&spec.ssh_key_secret_ref, &spec.ssh_password_secret_ref);
             for (file, field, named, usual) in [
                 (name.clone(), "sshKeySecretRef", key, "ssh-privatekey"),
@@ -363,13 +366,13 @@ impl Operator {
         if let Some(known) = self.secrets.get(&key, age, Instant::now()) {
             return known.ok_or_else(missing);
         }
-        match self.resources.secret(namespace, name).await {
+        match self.resources.read_secret(namespace, name).await {
             Ok(data) => {
                 self.secrets.put(key, data.clone(), Instant::now());
                 data.ok_or_else(missing)
             }
             // A stale copy is better than an error, because a machine cannot be reached without its keys.
-            Err(error) => self.secrets.last(&key).ok_or(error),
+            Err(error) => self.secrets.get_stale(&key).ok_or(error),
         }
     }
 
@@ -377,7 +380,7 @@ impl Operator {
     /// objects are not changed.
     fn find_name_conflicts(&self, cluster: &KubernetesCluster, claim: &Claim) -> Vec<Refusal> {
         let Metadata { namespace, name: owner, .. } = &cluster.metadata;
-        let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_leaving()) else {
+        let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_being_deleted()) else {
             return Vec::new();
         };
         let names = claim.machines().map(|machine| status::format_configuration_name(owner, machine));
@@ -432,7 +435,7 @@ impl Operator {
                     continue;
                 }
                 let after = children::build_status(child, has.map(String::as_str), Timestamp::now());
-                let about = About { kind: Kind::NixosConfiguration, metadata: &child.metadata };
+                let about = ResourceRef { kind: Kind::NixosConfiguration, metadata: &child.metadata };
                 self.resources.set_status(about, &to_json(&child.status), &to_json(&after)).await?;
             }
         }
@@ -442,11 +445,11 @@ impl Operator {
             !report.stages.is_empty() && !is_chosen && is_left
         };
         for child in there.values().filter(|child| children::belongs_to_cluster(child, owner)) {
-            let about = About { kind: Kind::NixosConfiguration, metadata: &child.metadata };
+            let about = ResourceRef { kind: Kind::NixosConfiguration, metadata: &child.metadata };
             let left = child.metadata.finalizers_without(FINALIZER);
-            if child.is_leaving() && left != child.metadata.finalizers {
+            if child.is_being_deleted() && left != child.metadata.finalizers {
                 self.resources.set_finalizers(about, &left).await?;
-            } else if is_gone(&child.spec.machine_ref.name) && !child.is_leaving() {
+            } else if is_gone(&child.spec.machine_ref.name) && !child.is_being_deleted() {
                 self.resources.delete(about).await?;
                 self.counts.count_deleted_child(namespace, owner);
             }

@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::select_all;
 use nix8s_core::operator::Kind;
-use nix8s_core::operator::manifests::NAME;
+use nix8s_core::operator::manifests::OPERATOR_NAME;
 use nix8s_engine::operator::lease::Election;
 use nix8s_engine::operator::lease::Leadership;
 use nix8s_engine::operator::resources::Change;
 use nix8s_engine::operator::resources::Resources;
-use nix8s_engine::operator::resources::Written;
+use nix8s_engine::operator::resources::WrittenObjects;
 use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
 use tokio::sync::mpsc;
@@ -38,10 +38,10 @@ use crate::operator::measure;
 use crate::operator::reconcile::Operator;
 
 /// How long the loop collects changes before it reconciles, because changes often come in bursts.
-const TOGETHER: Duration = Duration::from_millis(200);
+const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
 
 /// How often the loop runs and records a heartbeat when nothing changes.
-const BEAT: Duration = Duration::from_secs(15);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The default pace of a simulation, in simulated minutes per second.
 const PACE: f64 = 10.0;
@@ -93,7 +93,7 @@ async fn lead_and_supervise(
     let random = getrandom::u64().map_err(|error| {
         CliError::new(ErrorKind::Computer, "could not generate random numbers").because(error)
     })?;
-    let instance = format!("{}_{random:016x}", instance.as_deref().unwrap_or(NAME));
+    let instance = format!("{}_{random:016x}", instance.as_deref().unwrap_or(OPERATOR_NAME));
     let unreached = |error| {
         CliError::new(ErrorKind::ProgramFailed, "could not reach the API server of the operator's cluster")
             .because(error)
@@ -104,20 +104,20 @@ async fn lead_and_supervise(
     };
     let resources = Resources::connect(&instance).await.map_err(unreached)?;
     let health = Health::default();
-    health.beat(Some("waiting to become the leader"), None);
+    health.record_heartbeat(Some("waiting to become the leader"), None);
     let places: Vec<SocketAddr> = at.iter().chain(metrics).copied().collect();
     for place in http::serve_health(&health, &places)? {
-        cx.out.say(&format!("Listening on http://{place}."));
+        cx.out.print_message(&format!("Listening on http://{place}."));
     }
-    let election = Election::new(&resources, namespace, NAME, &instance);
+    let election = Election::new(&resources, namespace, OPERATOR_NAME, &instance);
     let Some(mut held) = wait_for_leadership(cx, &election, &health, &mut stop).await else {
         return Ok(Exit::Done);
     };
-    cx.out.say(&format!("{instance} is the leader and manages {}.", watch.join(", ")));
+    cx.out.print_message(&format!("{instance} is the leader and manages {}.", watch.join(", ")));
     let (give_back, back) = oneshot::channel::<()>();
     let lease = tokio::spawn(async move {
         tokio::select! {
-            why = election.hold(&mut held) => {
+            why = election.renew_until_lost(&mut held) => {
                 // Exit immediately: another instance takes over, and the work that is running here would be done twice.
                 eprintln!("This instance is no longer the leader and stops: {why}.");
                 std::process::exit(1);
@@ -134,7 +134,7 @@ async fn lead_and_supervise(
         cx,
         &mut operator,
         changed,
-        collect_garbage.map(Schedule::every),
+        collect_garbage.map(Schedule::from_interval),
         &health,
         &mut stop,
     )
@@ -153,10 +153,10 @@ async fn wait_for_leadership(
     health: &Health,
     stop: &mut Stop,
 ) -> Option<Leadership> {
-    let mut win = Box::pin(election.win(|text| cx.out.say(text)));
+    let mut win = Box::pin(election.wait_for_leadership(|text| cx.out.print_message(text)));
     loop {
         tokio::select! {
-            () = stop.reaches(Level::AfterRunning) => return None,
+            () = stop.wait_for_level(Level::AfterRunning) => return None,
             held = &mut win => return Some(held),
             // A standby instance reports that it is ready, so that Kubernetes counts it as available.
             () = beat_after_interval(health) => {}
@@ -178,11 +178,11 @@ async fn supervise_namespaces(
         let stream = operator.resources.watch(kind, &namespace);
         Box::pin(stream.map(move |change| (namespace.clone(), kind, change)))
     }));
-    let (mut due, mut open) = (Instant::now() + BEAT, BTreeSet::<String>::new());
+    let (mut due, mut open) = (Instant::now() + HEARTBEAT_INTERVAL, BTreeSet::<String>::new());
     loop {
         tokio::select! {
             biased;
-            () = stop.reaches(Level::AfterRunning) => return,
+            () = stop.wait_for_level(Level::AfterRunning) => return,
             () = tokio::time::sleep_until(due) => {
                 for namespace in std::mem::take(&mut open) {
                     let written = operator.resources.written.clone();
@@ -196,20 +196,20 @@ async fn supervise_namespaces(
                 }
                 let is_complete = operator.known.values().all(|known| known.is_complete());
                 let unready = (!is_complete).then_some("the resources have not been read yet");
-                health.beat(unready, Some(measure::render_metrics(&operator.known, &operator.counts)));
+                health.record_heartbeat(unready, Some(measure::render_metrics(&operator.known, &operator.counts)));
                 garbage.iter_mut().for_each(|garbage| garbage.collect_if_due(operator.keepers.values()));
-                due = Instant::now() + BEAT;
+                due = Instant::now() + HEARTBEAT_INTERVAL;
             }
             Some((namespace, kind, change)) = changes.next() => {
                 if let Some(wrong) = apply_change(operator, &namespace, kind, change) {
-                    cx.out.say(&format!("{namespace}: {}: {wrong}", kind.row().plural));
+                    cx.out.print_message(&format!("{namespace}: {}: {wrong}", kind.names().plural));
                 }
                 open.insert(namespace);
-                due = due.min(Instant::now() + TOGETHER);
+                due = due.min(Instant::now() + DEBOUNCE_DELAY);
             }
             Some(namespace) = changed.recv() => {
                 open.insert(namespace);
-                due = due.min(Instant::now() + TOGETHER);
+                due = due.min(Instant::now() + DEBOUNCE_DELAY);
             }
         }
     }
@@ -217,29 +217,29 @@ async fn supervise_namespaces(
 
 /// Stops all keepers and waits for their running steps. A second signal ends the wait immediately.
 async fn stop_keepers(operator: &Operator, health: &Health, stop: &Stop) {
-    health.beat(Some("the operator is stopping"), None);
+    health.record_heartbeat(Some("the operator is stopping"), None);
     operator.keepers.values().for_each(Keeper::stop);
-    while operator.keepers.values().any(|keeper| !keeper.is_over()) && stop.level() != Level::Now {
-        health.beat(Some("the operator is stopping"), None);
-        tokio::time::sleep(TOGETHER).await;
+    while operator.keepers.values().any(|keeper| !keeper.has_finished()) && stop.level() != Level::Now {
+        health.record_heartbeat(Some("the operator is stopping"), None);
+        tokio::time::sleep(DEBOUNCE_DELAY).await;
     }
 }
 
 /// Records heartbeats for the liveness probe while the operator keeps writing objects. The first reconciliation of thousands of
 /// objects takes minutes.
-async fn beat_while_writing(written: &Written, health: &Health) -> Infallible {
+async fn beat_while_writing(written: &WrittenObjects, health: &Health) -> Infallible {
     loop {
         let before = written.count();
-        tokio::time::sleep(BEAT).await;
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
         if written.count() != before {
-            health.beat(Some("the operator is updating many objects"), None);
+            health.record_heartbeat(Some("the operator is updating many objects"), None);
         }
     }
 }
 
 async fn beat_after_interval(health: &Health) {
-    tokio::time::sleep(BEAT).await;
-    health.beat(None, None);
+    tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+    health.record_heartbeat(None, None);
 }
 
 fn apply_change(operator: &mut Operator, namespace: &str, kind: Kind, change: Change) -> Option<String> {

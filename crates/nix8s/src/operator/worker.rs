@@ -28,21 +28,21 @@ use nix8s_engine::converge::LoopEnd;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::ending::Ending;
-use nix8s_engine::operator::mirrored::Mirrored;
+use nix8s_engine::operator::mirrored::MirroredStore;
 use nix8s_engine::operator::resources::Resources;
 use nix8s_engine::operator::state;
-use nix8s_engine::operator::state::Opening;
+use nix8s_engine::operator::state::StateOptions;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::Leaving;
+use nix8s_engine::state::marker::RemovalMode;
 use nix8s_engine::state::overview;
 use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
-use nix8s_engine::wake::Caller;
 use nix8s_engine::wake::Wake;
+use nix8s_engine::wake::WakeSender;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -61,7 +61,7 @@ use crate::global::Global;
 use crate::operator::approvals;
 use crate::operator::counts::Counts;
 use crate::operator::document;
-use crate::operator::document::Written;
+use crate::operator::document::WrittenConfig;
 use crate::operator::order::Order;
 use crate::operator::order::Report;
 use crate::operator::workspace::Workspace;
@@ -72,10 +72,10 @@ use crate::output::Paint;
 use crate::output::log_line;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
-use crate::serve::board::Shared;
+use crate::serve::board::SharedBoard;
 
 /// The settings and handles with which a keeper starts.
-pub struct Beginning {
+pub struct KeeperSetup {
     pub global: Global,
     pub workspace: Workspace,
     pub resources: Resources,
@@ -101,31 +101,31 @@ fn format_in_one_line(error: &CliError) -> String {
 
 /// The state of a keeper's thread, including the data that it shares with the `Keeper` handle.
 pub struct Worker {
-    pub beginning: Beginning,
+    pub beginning: KeeperSetup,
     pub order: Arc<Mutex<Order>>,
     pub report: Arc<Mutex<Report>>,
-    pub caller: Caller,
-    pub board: Shared,
+    pub caller: WakeSender,
+    pub board: SharedBoard,
     /// Whether the webhook was notified of a rollout that has not finished yet.
     pub is_rolling: AtomicBool,
 }
 
 /// The first delay after a failure. The delay doubles with each further failure, up to the maximum below.
-const AGAIN_MIN: Duration = Duration::from_secs(2);
-const AGAIN_MAX: Duration = Duration::from_secs(300);
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 
 /// How often a repository is polled for new commits.
-const FOLLOW: Duration = Duration::from_secs(120);
+const GIT_POLL_INTERVAL: Duration = Duration::from_secs(120);
 
 impl Worker {
     /// Manages the cluster, and retries after failures, until the machines are released or the keeper is stopped.
-    pub fn work(self, mut stop: Stop) {
-        let mut pause = AGAIN_MIN;
+    pub fn run_until_stopped(self, mut stop: Stop) {
+        let mut pause = RETRY_DELAY_MIN;
         while stop.level() == Level::Go && !lock(&self.report).is_released {
-            let (mut wake, began) = (self.caller.listen(), Instant::now());
-            let Err(error) = self.attempt(&mut stop) else { continue };
-            if began.elapsed() > AGAIN_MAX {
-                pause = AGAIN_MIN;
+            let (mut wake, began) = (self.caller.subscribe(), Instant::now());
+            let Err(error) = self.run_with_saved_state(&mut stop) else { continue };
+            if began.elapsed() > RETRY_DELAY_MAX {
+                pause = RETRY_DELAY_MIN;
             }
             let mut trouble = format_in_one_line(&error);
             if error.kind == ErrorKind::State {
@@ -133,20 +133,20 @@ impl Worker {
                     "; the state files are only copies: change the Secrets of type nix8s.io/state instead",
                 );
             }
-            self.say(&trouble);
-            self.change(|report| report.trouble = Some(trouble));
-            if self.idle(&mut wake, &mut stop, Some(pause)).is_err() {
+            self.log_message(&trouble);
+            self.update_report(|report| report.trouble = Some(trouble));
+            if self.wait_for_change(&mut wake, &mut stop, Some(pause)).is_err() {
                 break;
             }
-            pause = (pause * 2).min(AGAIN_MAX);
+            pause = (pause * 2).min(RETRY_DELAY_MAX);
         }
-        self.change(|report| report.has_ended = true);
+        self.update_report(|report| report.has_ended = true);
     }
 
     /// Takes over the saved state, and processes orders until an error occurs or the keeper is stopped.
-    fn attempt(&self, stop: &mut Stop) -> Result<(), CliError> {
+    fn run_with_saved_state(&self, stop: &mut Stop) -> Result<(), CliError> {
         let place = self.beginning.workspace.locate_config(lock(&self.order).subdir())?;
-        let kept = self.open(&place)?;
+        let kept = self.open_saved_state(&place)?;
         let ended = self.process_orders(&place, &kept, stop);
         let is_released = lock(&self.report).is_released;
         if !is_released && self.beginning.workspace.save_overview(&self.state_name()) {
@@ -163,11 +163,11 @@ impl Worker {
         kept: &Arc<state::SavedState>,
         stop: &mut Stop,
     ) -> Result<(), CliError> {
-        let Beginning { global, workspace, .. } = &self.beginning;
+        let KeeperSetup { global, workspace, .. } = &self.beginning;
         let out = Output::new(global.output, Detail::Quiet, Colour::Never);
         loop {
             // Created before the order is read: a change in between causes another round.
-            let mut wake = self.caller.listen();
+            let mut wake = self.caller.subscribe();
             let order = lock(&self.order).clone();
             if self.beginning.workspace.locate_config(order.subdir())? != place {
                 // The project directory has changed, and with it the path of `nix8s.lock`, so the state must be opened again.
@@ -179,30 +179,30 @@ impl Worker {
             let Some((project, commit)) = self.write_config(&order)? else {
                 if order.is_leaving() && !workspace.state.join(self.state_name()).join(layout::LOG).exists() {
                     // There is no event log, so the machines were never changed and need no cleanup.
-                    self.change(|report| report.is_released = true);
+                    self.update_report(|report| report.is_released = true);
                     return Ok(());
                 }
-                self.idle(&mut wake, stop, None)?;
+                self.wait_for_change(&mut wake, stop, None)?;
                 if stop.level() == Level::Go { continue } else { return Ok(()) }
             };
             let flags = workspace.build_flags(global, &project);
             let cx = Cx { global: &flags, out: &out };
             let fleet = project::load_fleet(&cx)?;
             let cluster = project::select_cluster(&fleet, Some(&order.metadata().name))?;
-            let state = state_dir::open_to_plan(&cx, &cluster.name, "operator")?;
+            let state = state_dir::open_locked(&cx, &cluster.name, "operator")?;
             let history = state_dir::read_history(&state)?;
             let annotations =
                 approvals::list_unused_approvals(&state, &history, &order.metadata().annotations)?;
             for name in annotation::list_lost_machines(&annotations) {
                 if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
-                    marker::mark_for_removal(&*state, &name, Leaving::Lost)
+                    marker::mark_for_removal(&*state, &name, RemovalMode::Lost)
                         .map_err(|error| state_dir::explain_io_error(&state, error))?;
                 }
             }
             approvals::request_retry(&state, &cluster, &history, &order.metadata().annotations)?;
             let (approval, unknown_approvals) =
                 approvals::build_approval(&order, &cluster, &history, &annotations)?;
-            self.change(|report| {
+            self.update_report(|report| {
                 (report.unknown_approvals, report.trouble, report.refusals) =
                     (unknown_approvals, None, Vec::new());
             });
@@ -222,10 +222,10 @@ impl Worker {
                 follows,
             };
             let is_over = match order.is_leaving() {
-                true => self.release(&work, &order, approval, stop)?,
+                true => self.release_machines(&work, &order, approval, stop)?,
                 false => {
                     procedure::serve_request(self, &work, &approval, stop)?;
-                    stop.level() != Level::Go || self.keep(&work, approval, stop)?
+                    stop.level() != Level::Go || self.keep_converged(&work, approval, stop)?
                 }
             };
             if is_over {
@@ -237,15 +237,15 @@ impl Worker {
     /// Writes the configuration, and returns its directory and its Git commit; `None` if the resources have values that cannot be
     /// used.
     fn write_config(&self, order: &Order) -> Result<Option<(PathBuf, Option<String>)>, CliError> {
-        let Beginning { workspace, global, counts, .. } = &self.beginning;
+        let KeeperSetup { workspace, global, counts, .. } = &self.beginning;
         match document::write_config(workspace, global, order, counts)? {
-            Ok(Written { place, commit, outage }) => {
+            Ok(WrittenConfig { place, commit, outage }) => {
                 self.report_outage(outage.as_ref());
                 Ok(Some((place, commit)))
             }
             Err(refusals) => {
-                refusals.iter().for_each(|refusal| self.say(&refusal.to_string()));
-                self.change(|report| report.refusals = refusals);
+                refusals.iter().for_each(|refusal| self.log_message(&refusal.to_string()));
+                self.update_report(|report| report.refusals = refusals);
                 Ok(None)
             }
         }
@@ -256,28 +256,33 @@ impl Worker {
         let outage =
             outage.map(|error| format!("The last commit stays in use: {}", format_in_one_line(error)));
         if lock(&self.report).outage != outage {
-            self.say(outage.as_deref().unwrap_or("The repository answers again."));
-            self.change(|report| report.outage = outage);
+            self.log_message(outage.as_deref().unwrap_or("The repository answers again."));
+            self.update_report(|report| report.outage = outage);
         }
     }
 
     /// Waits until the order changes, the keeper is stopped, or the pause has passed.
-    fn idle(&self, wake: &mut Wake, stop: &mut Stop, pause: Option<Duration>) -> Result<(), CliError> {
+    fn wait_for_change(
+        &self,
+        wake: &mut Wake,
+        stop: &mut Stop,
+        pause: Option<Duration>,
+    ) -> Result<(), CliError> {
         environment::build_runtime(&Global { simulate: false, ..self.beginning.global.clone() })?.block_on(
             async {
                 tokio::select! {
-                    () = stop.reaches(Level::AfterRunning) => {}
-                    () = wake.called() => {}
-                    () = tokio::time::sleep(pause.unwrap_or(AGAIN_MAX)) => {}
+                    () = stop.wait_for_level(Level::AfterRunning) => {}
+                    () = wake.wait_for_request() => {}
+                    () = tokio::time::sleep(pause.unwrap_or(RETRY_DELAY_MAX)) => {}
                 }
             },
         );
         Ok(())
     }
 
-    fn open(&self, place: &Path) -> Result<Arc<state::SavedState>, CliError> {
-        let Beginning { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
-        let opening = Opening {
+    fn open_saved_state(&self, place: &Path) -> Result<Arc<state::SavedState>, CliError> {
+        let KeeperSetup { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
+        let opening = StateOptions {
             resources: resources.clone(),
             runtime: runtime.clone(),
             owner: owner.clone(),
@@ -299,20 +304,20 @@ impl Worker {
 
     /// The name of the state directory.
     fn state_name(&self) -> String {
-        let Beginning { owner, global, .. } = &self.beginning;
+        let KeeperSetup { owner, global, .. } = &self.beginning;
         format!("{}{}", owner.1.name, if global.simulate { ".sim" } else { "" })
     }
 
     /// Keeps the cluster converged. Returns true if the keeper was stopped, and false if the order must be read again.
-    fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
+    fn keep_converged(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
         let approval = Approval { is_unattended: true, ..approval };
         let mut hear = self.build_listener(work);
         let kept = environment::build_runtime(work.cx.global)?.block_on(async {
-            let environment = work.environment(approval)?;
+            let environment = work.open_environment(approval)?;
             let kept = tokio::select! {
                 kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear, &self.is_rolling) => kept,
                 // This future never completes. It ends the loop above by requesting a reload.
-                kept = self.follow(work) => kept,
+                kept = self.poll_repository(work) => kept,
             };
             environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
             environment.check_safety_rules()?;
@@ -322,10 +327,10 @@ impl Worker {
     }
 
     /// Polls the repository, and requests a reload when its reference points to another commit.
-    async fn follow(&self, work: &Work<'_>) -> std::io::Result<LoopEnd> {
+    async fn poll_repository(&self, work: &Work<'_>) -> std::io::Result<LoopEnd> {
         let Some((repository, commit)) = work.follows else { return std::future::pending().await };
         loop {
-            tokio::time::sleep(FOLLOW).await;
+            tokio::time::sleep(GIT_POLL_INTERVAL).await;
             let (repository, directory) = (repository.clone(), self.beginning.workspace.project.clone());
             let Ok(asked) = tokio::task::spawn_blocking(move || repository.resolve_commit(&directory)).await
             else {
@@ -333,7 +338,7 @@ impl Worker {
             };
             self.report_outage(asked.as_ref().err());
             if asked.is_ok_and(|now| now != commit) {
-                self.caller.reload();
+                self.caller.request_reload();
                 return std::future::pending().await;
             }
         }
@@ -341,22 +346,22 @@ impl Worker {
 
     /// Releases the machines of a deleted resource. A machine with `onRemoveFlake` gets that system first. Always returns true,
     /// because no further order is processed.
-    fn release(
+    fn release_machines(
         &self,
         work: &Work<'_>,
         order: &Order,
         approval: Approval,
         stop: &mut Stop,
     ) -> Result<bool, CliError> {
-        if order.has_last_system() && !self.finish(work, "apply", approval, Risk::Interrupts, stop)? {
+        if order.has_last_system() && !self.converge_once(work, "apply", approval, Risk::Interrupts, stop)? {
             return Ok(true);
         }
         let approval = Approval { destroy: true, ..Approval::default() };
-        let mut is_released = self.finish(work, "destroy", approval, Risk::Removes, stop)?;
+        let mut is_released = self.converge_once(work, "destroy", approval, Risk::Removes, stop)?;
         if is_released && work.cluster.has_own_kubernetes() {
             // Kubernetes is gone, so a broken `minimal` must not keep the machines from being used again.
             is_released = own_flake::switch_to_minimal(self, work, stop).unwrap_or_else(|error| {
-                self.say(&format!(
+                self.log_message(&format!(
                     "warning: not all machines run the system `minimal`: {}",
                     format_in_one_line(&error)
                 ));
@@ -364,14 +369,14 @@ impl Worker {
             });
         }
         if is_released {
-            self.change(|report| report.is_released = true);
+            self.update_report(|report| report.is_released = true);
         }
         Ok(true)
     }
 
     /// Converges the cluster once. Returns true if it has converged and false if the run was interrupted; any other ending is an
     /// error.
-    fn finish(
+    fn converge_once(
         &self,
         work: &Work<'_>,
         command: &str,
@@ -383,7 +388,7 @@ impl Worker {
         let patience = Duration::from_secs(30);
         let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
         let report = environment::build_runtime(work.cx.global)?.block_on(async {
-            let environment = work.environment(approval)?;
+            let environment = work.open_environment(approval)?;
             let mut approver = PreApproved(risk);
             let report =
                 converge::converge(&environment.world, &settings, &mut approver, stop, &mut hear).await;
@@ -409,25 +414,25 @@ impl Worker {
     fn build_listener<'a>(&'a self, work: &'a Work<'_>) -> impl FnMut(&Progress) + Send + 'a {
         let mut lines = Lines::new(Paint::PLAIN, work.cx.out.detail, Starts::Long);
         move |progress| {
-            self.board.change(|board| board.hear(progress, Timestamp::now()));
+            self.board.change(|board| board.record_progress(progress, Timestamp::now()));
             self.beginning.counts.count_progress(&self.beginning.owner, progress);
-            if let Some(line) = lines.line(progress) {
-                self.say(&line);
+            if let Some(line) = lines.format_line(progress) {
+                self.log_message(&line);
             }
             if let Progress::Rested { .. } = progress
                 && state_dir::read_history(work.state)
-                    .is_ok_and(|history| approvals::has_used(work.state, &history, work.approvals))
+                    .is_ok_and(|history| approvals::has_used_approval(work.state, &history, work.approvals))
             {
                 // Reload to drop the used approval, which would otherwise stay valid for ever.
-                self.caller.reload();
+                self.caller.request_reload();
             }
             if let Progress::CycleBegan { .. } | Progress::Rested { .. } | Progress::Waiting { .. } = progress
             {
                 let is_current = *lock(&self.order) == *work.order;
                 let is_done = matches!(progress, Progress::Rested { ending: Ending::Converged, .. });
                 let commit = work.follows.map(|(_, commit)| commit.to_owned());
-                let report = Report { deploy_key: work.deploy_key(), ..self.inspect(work.state) };
-                self.change(|before| {
+                let report = Report { deploy_key: work.read_deploy_key(), ..self.read_report(work.state) };
+                self.update_report(|before| {
                     let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
                     let commit = if is_done { commit } else { before.commit.take() };
                     let is_outdated = before.is_outdated && !is_current;
@@ -438,7 +443,7 @@ impl Worker {
         }
     }
 
-    fn inspect(&self, state: &StateDir) -> Report {
+    fn read_report(&self, state: &StateDir) -> Report {
         let overview = overview::read(state).ok().flatten();
         let machines = overview.into_iter().flat_map(|overview| overview.machines);
         let (mut stages, mut systems) = (BTreeMap::new(), BTreeMap::new());
@@ -451,13 +456,13 @@ impl Worker {
         Report { stages, systems, kubeconfig, ..Report::default() }
     }
 
-    fn change(&self, change: impl FnOnce(&mut Report)) {
+    fn update_report(&self, change: impl FnOnce(&mut Report)) {
         change(&mut lock(&self.report));
         // The receiver is gone when the operator ends.
         let _ = self.beginning.tell.send(self.beginning.owner.1.namespace.clone());
     }
 
-    fn say(&self, text: &str) {
+    fn log_message(&self, text: &str) {
         let Metadata { namespace, name, .. } = &self.beginning.owner.1;
         log_line(&format!("{namespace}/{name}: {text}"));
     }
@@ -478,14 +483,14 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    fn deploy_key(&self) -> Option<Redacted> {
+    fn read_deploy_key(&self) -> Option<Redacted> {
         self.order.machines.values().find(|machine| machine.spec.ssh_key_secret_ref.is_none())?;
-        let mut all = vault::open_vault(self.cx, self.cluster).ok()?.read().ok()?.all();
+        let mut all = vault::open_vault(self.cx, self.cluster).ok()?.read().ok()?.merge_secrets();
         all.values.remove(&Secret::DeployKey).map(|key| key.text)
     }
 
-    fn environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
-        let store = Mirrored { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
+    fn open_environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
+        let store = MirroredStore { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
         environment::open_with_store(self.cx, self.cluster, self.state, Arc::new(store), approval)
     }
 }

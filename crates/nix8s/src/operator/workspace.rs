@@ -8,9 +8,9 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::input;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
-use nix8s_core::operator::convert::KEYS;
+use nix8s_core::operator::convert::KEYS_DIRECTORY;
 use nix8s_core::redacted::Redacted;
 use nix8s_engine::operator::state::Root;
 use nix8s_engine::state::dir::Durability;
@@ -123,7 +123,7 @@ impl Workspace {
     /// Returns the directory with the configuration: the project directory, or a subdirectory of the repository.
     pub fn locate_config(&self, subdir: Option<&str>) -> Result<PathBuf, CliError> {
         let subdir = Path::new(subdir.unwrap_or_default());
-        if subdir.components().all(is_plain) {
+        if subdir.components().all(is_safe_component) {
             return Ok(self.project.join(subdir));
         }
         let message = format!("the directory {:?} would be outside of the repository", subdir.display());
@@ -175,7 +175,10 @@ pub fn write_project(
     files.extend(more.iter().map(|(name, bytes)| (name.clone(), bytes.clone())));
     for (name, key) in keys {
         // ssh requires a trailing newline in a key file.
-        files.push((format!("{KEYS}/{name}"), format!("{}\n", key.expose().trim_end()).into_bytes()));
+        files.push((
+            format!("{KEYS_DIRECTORY}/{name}"),
+            format!("{}\n", key.expose().trim_end()).into_bytes(),
+        ));
     }
     let mut all = Vec::new();
     for (name, bytes) in &files {
@@ -190,12 +193,12 @@ pub fn write_project(
     file::replace_private_files(&all, Durability::PageCache).map_err(failed)?;
     let unneeded =
         |entry: &fs::DirEntry| !entry.file_name().to_str().is_some_and(|name| keys.contains_key(name));
-    let there = fs::read_dir(place.join(KEYS)).into_iter().flatten().flatten();
+    let there = fs::read_dir(place.join(KEYS_DIRECTORY)).into_iter().flatten().flatten();
     there.filter(unneeded).try_for_each(|entry| fs::remove_file(entry.path())).map_err(failed)
 }
 
 /// Whether a path component stays inside its directory and is not `.git`, whose files can make Git run commands.
-fn is_plain(part: Component<'_>) -> bool {
+fn is_safe_component(part: Component<'_>) -> bool {
     match part {
         Component::Normal(name) => !name.eq_ignore_ascii_case(".git"),
         Component::CurDir => true,
@@ -205,7 +208,7 @@ fn is_plain(part: Component<'_>) -> bool {
 
 /// Joins a path to a directory; `None` if the result is outside the directory, directly or through a symbolic link.
 fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
-    if !path.components().all(is_plain) {
+    if !path.components().all(is_safe_component) {
         return None;
     }
     if !path.components().any(|part| matches!(part, Component::Normal(_))) {
@@ -236,7 +239,7 @@ pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliErr
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
     let cx = Cx { global: &global, out: cx.out };
     let sources = sources::read_sources(&cx)?;
-    if let [Source { at: At::Derived(_), bytes, .. }] = sources.as_slice() {
+    if let [Source { at: DocumentPart::Derived(_), bytes, .. }] = sources.as_slice() {
         // The resources complete this document.
         return Ok(serde_json::from_slice(bytes).unwrap_or_default());
     }
@@ -279,8 +282,11 @@ mod tests {
         for name in ["a", "b"] {
             write_project(directory.path(), &json!({}), &BTreeMap::new(), &keys(name)).unwrap();
         }
-        let there: Vec<_> =
-            fs::read_dir(directory.path().join(KEYS)).unwrap().flatten().map(|e| e.file_name()).collect();
+        let there: Vec<_> = fs::read_dir(directory.path().join(KEYS_DIRECTORY))
+            .unwrap()
+            .flatten()
+            .map(|e| e.file_name())
+            .collect();
         assert_eq!(there, ["b"]);
     }
 }

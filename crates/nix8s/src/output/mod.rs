@@ -77,7 +77,7 @@ impl Paint {
         Self { colour: if wanted { Colour::Always } else { Colour::Never } }
     }
 
-    fn with(self, style: Style, text: impl Display) -> String {
+    fn apply_style(self, style: Style, text: impl Display) -> String {
         match self.colour {
             Colour::Always => format!("{style}{text}{style:#}"),
             Colour::Auto | Colour::Never => text.to_string(),
@@ -86,32 +86,32 @@ impl Paint {
 
     /// Makes text bold, for headings and names.
     pub fn bold(self, text: impl Display) -> String {
-        self.with(Style::new().bold(), text)
+        self.apply_style(Style::new().bold(), text)
     }
 
     /// Dims less important text.
     pub fn dim(self, text: impl Display) -> String {
-        self.with(Style::new().dimmed(), text)
+        self.apply_style(Style::new().dimmed(), text)
     }
 
     /// Colours text red, for errors and for steps that erase data.
     pub fn red(self, text: impl Display) -> String {
-        self.with(AnsiColor::Red.on_default().bold(), text)
+        self.apply_style(AnsiColor::Red.on_default().bold(), text)
     }
 
     /// Colours text yellow, for warnings and for steps that interrupt a service.
     pub fn yellow(self, text: impl Display) -> String {
-        self.with(AnsiColor::Yellow.on_default(), text)
+        self.apply_style(AnsiColor::Yellow.on_default(), text)
     }
 
     /// Colours text green, for good results.
     pub fn green(self, text: impl Display) -> String {
-        self.with(AnsiColor::Green.on_default(), text)
+        self.apply_style(AnsiColor::Green.on_default(), text)
     }
 
     /// Colours text cyan, for paths and ids.
     pub fn cyan(self, text: impl Display) -> String {
-        self.with(AnsiColor::Cyan.on_default(), text)
+        self.apply_style(AnsiColor::Cyan.on_default(), text)
     }
 }
 
@@ -170,7 +170,7 @@ impl Output {
     }
 
     /// Sets whether machines are simulated, in which case suggested commands include `--simulate`.
-    pub fn simulating(self, simulate: bool) -> Self {
+    pub fn with_simulate(self, simulate: bool) -> Self {
         Self { simulate, ..self }
     }
 
@@ -181,12 +181,12 @@ impl Output {
 
     /// Writes data to stdout. The first write error is kept for later and stops all further output: a reader that has closed the
     /// pipe (`| head`) must not stop a run that changes machines.
-    pub fn data(&self, text: &str) {
+    pub fn print_data(&self, text: &str) {
         self.write_stdout(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
     }
 
     /// Writes data that is meant for people, such as a plan. On a terminal, long lines are wrapped.
-    pub fn report(&self, text: &str) {
+    pub fn print_report(&self, text: &str) {
         // `--simulate` is added to suggested commands before the text is wrapped, because the flag makes lines longer.
         let text = redact(text);
         let text = if self.simulate { add_simulate_flags(&text) } else { Cow::Borrowed(&*text) };
@@ -194,7 +194,7 @@ impl Output {
     }
 
     fn write_stdout(&self, text: &str) {
-        if self.is_unread() {
+        if self.has_write_failed() {
             return;
         }
         let text =
@@ -204,16 +204,16 @@ impl Output {
             out.write_all(text.as_bytes()).and_then(|()| out.flush())
         });
         if let Err(error) = written {
-            self.failed().get_or_insert(error);
+            self.lock_write_error().get_or_insert(error);
         }
     }
 
-    fn failed(&self) -> MutexGuard<'_, Option<io::Error>> {
+    fn lock_write_error(&self) -> MutexGuard<'_, Option<io::Error>> {
         self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes a document on one line, for JSON lines.
-    pub fn json_line<D: Document>(&self, document: &D) {
+    pub fn print_json_line<D: Document>(&self, document: &D) {
         self.write_json(if D::HAS_SORTED_KEYS {
             serde_json::to_string(&document.to_value())
         } else {
@@ -222,7 +222,7 @@ impl Output {
     }
 
     /// Writes a document for programs, formatted so that people can read it too.
-    pub fn json<D: Document>(&self, document: &D) {
+    pub fn print_json<D: Document>(&self, document: &D) {
         self.write_json(if D::HAS_SORTED_KEYS {
             serde_json::to_string_pretty(&document.to_value())
         } else {
@@ -231,7 +231,7 @@ impl Output {
     }
 
     /// Writes JSON whose format another project defines, such as Kubernetes objects or a Grafana dashboard.
-    pub fn external_json(&self, value: &Value) {
+    pub fn print_external_json(&self, value: &Value) {
         self.write_json(serde_json::to_string_pretty(value));
     }
 
@@ -246,7 +246,7 @@ impl Output {
     }
 
     /// Prints a message that is not data. A failure is ignored, because there is nowhere left to report it.
-    pub fn say(&self, text: &str) {
+    pub fn print_message(&self, text: &str) {
         let text = if self.simulate { add_simulate_flags(text) } else { text.into() };
         let text = &*redact(&text);
         if let Some(collected) = &self.collected {
@@ -272,12 +272,12 @@ impl Output {
     }
 
     /// Sets the progress bar that draws the live lines from now on.
-    pub fn draw_with(&self, bar: &ProgressBar) {
+    pub fn set_progress_bar(&self, bar: &ProgressBar) {
         *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar.downgrade();
     }
 
     /// Returns an output with the same settings that collects its messages instead of printing them.
-    pub fn kept(&self) -> Self {
+    pub fn fork_collecting(&self) -> Self {
         let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, collected: _, bar: _ } =
             *self;
         Self {
@@ -301,20 +301,20 @@ impl Output {
     }
 
     /// Prints a question; the answer is typed on the same line.
-    pub fn ask(&self, text: &str) {
+    pub fn print_prompt(&self, text: &str) {
         let text = fit_terminal(text.trim_end(), io::stderr());
         let mut err = io::stderr().lock();
         let _ = write!(err, "{text} ").and_then(|()| err.flush());
     }
 
     /// Whether a write to stdout has failed, for example because the reader has closed the pipe.
-    pub fn is_unread(&self) -> bool {
-        self.failed().is_some()
+    pub fn has_write_failed(&self) -> bool {
+        self.lock_write_error().is_some()
     }
 
     /// Takes the error of the first failed write to stdout. A closed pipe does not count as an error.
-    pub fn failure(&self) -> Option<io::Error> {
-        self.failed().take().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
+    pub fn take_write_error(&self) -> Option<io::Error> {
+        self.lock_write_error().take().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
     }
 }
 
@@ -349,7 +349,7 @@ pub fn escape_controls(text: &str) -> String {
 }
 
 /// Commands that work on simulated machines with `--simulate`, and on real ones without.
-const BOTH: &[&str] = &[
+const SIMULATED_COMMANDS: &[&str] = &[
     "apply",
     "destroy",
     "discover",
@@ -382,7 +382,8 @@ fn add_simulate_flags(text: &str) -> Cow<'_, str> {
     let mut out = String::with_capacity(text.len() + 32);
     for (at, part) in parts.iter().enumerate() {
         let command = part.strip_prefix("nix8s ").filter(|_| at % 2 == 1 && at + 1 < parts.len());
-        let is_both = command.is_some_and(|rest| BOTH.iter().any(|words| rest.starts_with(words)));
+        let is_both =
+            command.is_some_and(|rest| SIMULATED_COMMANDS.iter().any(|words| rest.starts_with(words)));
         let has_flag = part.contains("--simulate")
             || parts.get(at + 1).is_some_and(|next| next.starts_with(" without --simulate"));
         out.push_str(part);

@@ -47,7 +47,7 @@ pub fn deliver_secrets(order: &Order<'_>) -> Result<Delivery, CliError> {
     let mut observer = |progress: &Progress| {
         delivery.note_progress(progress);
         if shows_progress {
-            ScreenObserver(&screen).hear(progress);
+            ScreenObserver(&screen).on_progress(progress);
         }
     };
     let result = order.execute_plan(state.as_ref(), &approved, &screen, &mut observer);

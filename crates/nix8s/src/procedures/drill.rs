@@ -63,7 +63,7 @@ pub fn run_drill(cx: &Cx<'_>, start: Start, names: &[String]) -> Result<DrillRep
     let screen =
         (cx.global.verbose && cx.out.format == Format::Text).then(|| Screen::new(cx.out, Time::Jumps));
     let mut observer =
-        |progress: &Progress| screen.iter().for_each(|screen| ScreenObserver(screen).hear(progress));
+        |progress: &Progress| screen.iter().for_each(|screen| ScreenObserver(screen).on_progress(progress));
     let drill = drill::run_drill(
         Disaster { world, store, lost: lost.clone(), backup: surviving_backup },
         &mut observer,
@@ -81,7 +81,7 @@ pub fn run_drill(cx: &Cx<'_>, start: Start, names: &[String]) -> Result<DrillRep
         surviving_voters: drill.surviving_voters,
         api_survives: drill.api_survives,
         backup,
-        steps: drill.tasks.iter().map(|task| DrillStep::describe_task(&cluster.name, task, flags)).collect(),
+        steps: drill.tasks.iter().map(|task| DrillStep::from_task(&cluster.name, task, flags)).collect(),
         took_s: drill.took_s,
         failure: drill.failure,
         assumed: assumed.unwrap_or_default(),

@@ -13,7 +13,7 @@ use nix8s_core::procedure_plan::returns_to_earlier_release;
 use nix8s_core::value::List;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::procedure;
-use nix8s_engine::procedure::Prepared;
+use nix8s_engine::procedure::PreparedProcedure;
 use nix8s_engine::procedure::ProcedureError;
 use nix8s_engine::procedure::Request;
 use nix8s_engine::progress::Observer;
@@ -26,7 +26,7 @@ use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::confirmation;
 use crate::context::confirmation::Approver;
-use crate::context::confirmation::Asker;
+use crate::context::confirmation::PlanConfirmer;
 use crate::context::environment;
 use crate::context::state_dir;
 use crate::context::systems;
@@ -61,7 +61,7 @@ impl<'o> Order<'o> {
         let (approved, preview) = self.prepare_plan()?;
         let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
         if cx.out.format == Format::Json || cx.global.verbose {
-            Asker {
+            PlanConfirmer {
                 out: cx.out,
                 cluster,
                 changed: &[],
@@ -69,7 +69,7 @@ impl<'o> Order<'o> {
                 offered: &BTreeSet::new(),
                 confirmed: BTreeSet::new(),
             }
-            .show(&approved.procedure.plan, &[], &[]);
+            .print_plan(&approved.procedure.plan, &[], &[]);
         }
         if approved.procedure.record.is_some() {
             confirmation::confirm_by_name(
@@ -77,7 +77,7 @@ impl<'o> Order<'o> {
                 cluster.name.as_str(),
                 confirm,
                 preview,
-                preview::name_change(request),
+                preview::describe_change(request),
             )?;
         }
         let state = self.lock_state(&approved)?;
@@ -92,19 +92,19 @@ impl<'o> Order<'o> {
             self.renew_kubeconfigs(state);
         }
         ensure_nothing_is_postponed(&done)?;
-        cx.out.say(&preview::describe_result(cluster, request, &done));
+        cx.out.print_message(&preview::describe_result(cluster, request, &done));
         let Some(state) = state else { return Ok(Exit::Done) };
-        cx.out.say("nix8s now applies the configuration, which also lets missing machines join.");
+        cx.out.print_message("nix8s now applies the configuration, which also lets missing machines join.");
         let cluster = procedure::skip_lost_machines(cluster, &approved.survey.lost);
         systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
         let report = apply::converge_cluster(
             cx,
             &cluster,
             &state,
-            apply::RunApproval::confirmed(procedure::approve_rejoining(), Risk::Interrupts),
+            apply::RunApproval::for_confirmed_risk(procedure::approve_rejoining(), Risk::Interrupts),
         )?;
         for name in &approved.survey.lost {
-            cx.out.say(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));
+            cx.out.print_message(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));
         }
         let hint = "This command never removes or erases a machine, even if the policy allows it. Run `nix8s apply` for the remaining steps.";
         apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| match report.ending {
@@ -114,7 +114,7 @@ impl<'o> Order<'o> {
     }
 
     /// Plans the procedure without changing anything, and describes the plan for the user.
-    pub fn prepare_plan(&self) -> Result<(Prepared, Vec<String>), CliError> {
+    pub fn prepare_plan(&self) -> Result<(PreparedProcedure, Vec<String>), CliError> {
         let state = state_dir::open_to_read(self.cx, &self.cluster.name)?;
         let history = state_dir::read_history(&state)?;
         environment::build_runtime(self.cx.global)?.block_on(async {
@@ -131,18 +131,18 @@ impl<'o> Order<'o> {
 
     /// Takes the lock of the state directory. A plan that restarts nothing, such as the delivery of SSH keys, also runs while
     /// `nix8s run` has the lock; the result is then `None`, and the steps are not in the event log.
-    pub(super) fn lock_state(&self, approved: &Prepared) -> Result<Option<Arc<StateDir>>, CliError> {
+    pub(super) fn lock_state(&self, approved: &PreparedProcedure) -> Result<Option<Arc<StateDir>>, CliError> {
         let (name, command) = (&self.cluster.name, self.request.command());
         if approved.procedure.record.is_none() && !self.cx.global.simulate {
-            return state_dir::try_to_plan(self.cx, name, command);
+            return state_dir::try_open_locked(self.cx, name, command);
         }
-        state_dir::open_to_plan(self.cx, name, command).map(Some)
+        state_dir::open_locked(self.cx, name, command).map(Some)
     }
 
     pub(super) fn execute_plan(
         &self,
         locked: Option<&Arc<StateDir>>,
-        approved: &Prepared,
+        approved: &PreparedProcedure,
         screen: &Screen<'_>,
         observer: &mut dyn Observer,
     ) -> Result<ProcedurePlan, CliError> {
@@ -150,7 +150,7 @@ impl<'o> Order<'o> {
         let state = locked.cloned().map_or_else(|| state_dir::open_to_read(cx, &cluster.name), Ok)?;
         let open =
             if locked.is_some() { environment::open_for_changes } else { environment::open_for_reading };
-        let mut stop = signal::stop_on_signal(screen.teller())?;
+        let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
         environment::build_runtime(cx.global)?.block_on(async {
             let mut environment = open(cx, cluster, &state, Approval::default())?;
             environment.add_supplies(supplies);
@@ -163,7 +163,11 @@ impl<'o> Order<'o> {
         })
     }
 
-    fn prepare_this_computer(&self, state: &Arc<StateDir>, approved: &Prepared) -> Result<(), CliError> {
+    fn prepare_this_computer(
+        &self,
+        state: &Arc<StateDir>,
+        approved: &PreparedProcedure,
+    ) -> Result<(), CliError> {
         if self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey) {
             systems::prepare_systems(self.cx, &self.cluster, &state_dir::read_history(state)?)?;
         }
@@ -180,7 +184,9 @@ impl<'o> Order<'o> {
         if !self.cx.global.simulate
             && let Err(error) = kubeconfig::renew_kubeconfig(self.cx, &self.cluster, state)
         {
-            self.cx.out.say(&format!("warning: {error}. `nix8s kubeconfig --merge` renews your kubeconfig."));
+            self.cx.out.print_message(&format!(
+                "warning: {error}. `nix8s kubeconfig --merge` renews your kubeconfig."
+            ));
         }
     }
 
@@ -227,7 +233,7 @@ pub(super) fn ensure_nothing_is_postponed(done: &ProcedurePlan) -> Result<(), Cl
     if done.postponed.is_empty() {
         return Ok(());
     }
-    let message = format!("{} did not get the new credentials", List::of(done.postponed.keys()));
+    let message = format!("{} did not get the new credentials", List::new(done.postponed.keys()));
     let causes = done.postponed.iter().map(|(machine, cause)| format!("{machine}: {cause}")).collect();
     Err(CliError::new(ErrorKind::MachineFailed, message)
         .with_output(causes)

@@ -7,29 +7,29 @@ use nix8s_core::model::Distribution;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure::ProcedureStage;
-use nix8s_core::procedure_plan::Present;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::SurveyedMachine;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
-use nix8s_core::tool::backup::REPLACED;
+use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
 use nix8s_core::value::List;
 use nix8s_core::value::format_age;
 use nix8s_engine::observe::survey::list_creation_times;
-use nix8s_engine::procedure::Prepared;
+use nix8s_engine::procedure::PreparedProcedure;
 use nix8s_engine::procedure::Request;
 use nix8s_engine::world::World;
 
 use crate::report::status::format_date;
 
 /// How many objects are listed before the rest is only counted.
-const SHOWN: usize = 20;
+const OBJECTS_SHOWN_MAX: usize = 20;
 
 /// The kinds of objects whose loss users notice.
 const KINDS: &str =
     "namespaces,deployments,statefulsets,daemonsets,cronjobs,services,ingresses,persistentvolumeclaims";
 
 /// Returns the words that complete the sentence "prod will be …" for a request.
-pub fn name_change(request: &Request) -> &'static str {
+pub fn describe_change(request: &Request) -> &'static str {
     match request {
         Request::Restore { .. } => "restored",
         Request::Recover(_) => "recovered",
@@ -43,7 +43,7 @@ pub async fn describe_plan(
     world: &World,
     history: &History,
     request: &Request,
-    Prepared { survey, procedure }: &Prepared,
+    PreparedProcedure { survey, procedure }: &PreparedProcedure,
 ) -> Vec<String> {
     let Some(record) = &procedure.record else { return Vec::new() };
     let (cluster, noun) = (&record.cluster, record.noun());
@@ -76,7 +76,7 @@ pub async fn describe_plan(
         lines.push(format!(
             "{} must stay off. If you ever switch lost control planes on again, start one at a time and \
              run `nix8s apply` after each. Two old etcd members together would form a second cluster.",
-            List::of(&survey.lost)
+            List::new(&survey.lost)
         ));
     }
     lines
@@ -125,10 +125,10 @@ fn describe_recovery(survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
             ))
         }));
     }
-    let others = List::of(survey.others(first).map(Present::name));
+    let others = List::new(survey.other_control_planes(first).map(SurveyedMachine::name));
     if !others.is_empty() {
         lines.push(format!(
-            "{others}: Kubernetes is removed, with the data kept in {REPLACED}, then they join again."
+            "{others}: Kubernetes is removed, with the data kept in {REPLACED_ETCD_DIR}, then they join again."
         ));
     }
     lines
@@ -155,12 +155,14 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         ));
     }
     lines.push(format!("  {first}: restores the cluster from the backup"));
-    let is_blank = |present: &&Present| !present.probe.distribution_state && !present.probe.datastore;
-    let members = List::of(survey.others(first).filter(|other| !is_blank(other)).map(Present::name));
+    let is_blank = |present: &&SurveyedMachine| !present.probe.distribution_state && !present.probe.datastore;
+    let members = List::new(
+        survey.other_control_planes(first).filter(|other| !is_blank(other)).map(SurveyedMachine::name),
+    );
     if !members.is_empty() {
         lines.push(format!("  {members}: Kubernetes is removed, then they join again"));
     }
-    let blank = List::of(survey.others(first).filter(is_blank).map(Present::name));
+    let blank = List::new(survey.other_control_planes(first).filter(is_blank).map(SurveyedMachine::name));
     if !blank.is_empty() {
         lines.push(format!("  {blank}: will join the restored cluster"));
     }
@@ -199,11 +201,11 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
 
 fn describe_current_data(survey: &Survey) -> String {
     let with_data = survey.control_planes.iter().filter(|present| present.probe.datastore);
-    let names = List::of(with_data.map(Present::name));
+    let names = List::new(with_data.map(SurveyedMachine::name));
     if names.is_empty() {
         return "These control planes have no etcd data, so nothing is overwritten.".to_owned();
     }
-    format!("The current etcd data is kept on {names}, in {REPLACED} or next to the new data.")
+    format!("The current etcd data is kept on {names}, in {REPLACED_ETCD_DIR} or next to the new data.")
 }
 
 async fn describe_rotation(world: &World, history: &History, survey: &Survey, goal: Goal) -> Vec<String> {
@@ -247,6 +249,10 @@ async fn describe_rotation(world: &World, history: &History, survey: &Survey, go
 
 fn list_objects(heading: &str, objects: Vec<String>) -> impl Iterator<Item = String> {
     let heading = (!objects.is_empty()).then(|| heading.to_owned());
-    let more = (objects.len() > SHOWN).then(|| format!("  and {} more", objects.len() - SHOWN));
-    heading.into_iter().chain(objects.into_iter().take(SHOWN).map(|object| format!("  {object}"))).chain(more)
+    let more = (objects.len() > OBJECTS_SHOWN_MAX)
+        .then(|| format!("  and {} more", objects.len() - OBJECTS_SHOWN_MAX));
+    heading
+        .into_iter()
+        .chain(objects.into_iter().take(OBJECTS_SHOWN_MAX).map(|object| format!("  {object}")))
+        .chain(more)
 }

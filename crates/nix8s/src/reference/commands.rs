@@ -6,7 +6,7 @@ use clap::Arg;
 use clap::Command;
 use clap::CommandFactory;
 
-use super::cell;
+use super::escape_table_cell;
 use crate::cli::arguments::Cli;
 
 pub fn render_page() -> String {
@@ -17,7 +17,7 @@ pub fn render_page() -> String {
          offline.\n\n## Global options\n\nEvery command accepts these options.\n\n",
     );
     let everywhere: Vec<&Arg> = command.get_arguments().filter(|arg| arg.is_global_set()).collect();
-    table(&mut out, &everywhere);
+    write_argument_table(&mut out, &everywhere);
     out.push_str(concat!("\n", include_str!("exit_codes.txt")));
     for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
         write_command(&mut out, below, "nix8s");
@@ -45,18 +45,18 @@ fn write_command(out: &mut String, command: &Command, above: &str) {
         .collect();
     if !own.is_empty() {
         out.push('\n');
-        table(out, &own);
+        write_argument_table(out, &own);
     }
     if let Some(help) = command.get_after_help() {
         write!(out, "\n```text\n{}\n```\n", help.to_string().trim_end()).expect("a string can be written to");
     }
 }
 
-fn table(out: &mut String, args: &[&Arg]) {
+fn write_argument_table(out: &mut String, args: &[&Arg]) {
     out.push_str("| argument | description |\n|---|---|\n");
     for arg in args {
-        let what = cell(&arg.get_help().map(ToString::to_string).unwrap_or_default());
-        writeln!(out, "| `{}` | {what}{} |", cell(&format_argument(arg)), describe_values(arg))
+        let what = escape_table_cell(&arg.get_help().map(ToString::to_string).unwrap_or_default());
+        writeln!(out, "| `{}` | {what}{} |", escape_table_cell(&format_argument(arg)), describe_values(arg))
             .expect("a string can be written to");
     }
 }

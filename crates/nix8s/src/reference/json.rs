@@ -32,7 +32,8 @@ pub fn render_page(schema: &Value) -> String {
     let mut page = include_str!("json.txt").to_owned();
     for (command, names) in schema["x-commands"].as_object().into_iter().flatten() {
         for name in names.as_array().into_iter().flatten().filter_map(Value::as_str) {
-            let description = super::cell(schema["$defs"][name]["description"].as_str().unwrap_or_default());
+            let description =
+                super::escape_table_cell(schema["$defs"][name]["description"].as_str().unwrap_or_default());
             page.push_str(&format!("| `{command}` | `{name}` | {description} |\n"));
         }
     }

@@ -6,7 +6,7 @@ use nix8s_core::input::load;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
 
-use super::MADE;
+use super::GENERATED_NOTICE;
 use crate::explain::Example;
 use crate::explain::Line;
 use crate::explain::Page;
@@ -17,13 +17,13 @@ use crate::explain::build_all_pages;
 /// The page: an introduction, and a section for each kind of message.
 pub fn render_page() -> String {
     let mut out = format!(
-        "# Messages\n\n{MADE}\n\nThis page lists [configuration problems](#problems), [command errors](#errors) and \
+        "# Messages\n\n{GENERATED_NOTICE}\n\nThis page lists [configuration problems](#problems), [command errors](#errors) and \
          [blocked steps](#blocked-steps). In the examples, `-` marks the mistake or the message, and `+` marks the fix.\n"
     );
     let sections = [
         ("Problems", PROBLEMS.to_owned(), PageKind::Code),
         ("Errors", ERRORS.to_owned(), PageKind::Error),
-        ("Blocked steps", waits(), PageKind::Wait),
+        ("Blocked steps", render_waits_introduction(), PageKind::Wait),
     ];
     for (title, introduction, kind) in sections {
         write!(out, "\n## {title}\n\n{introduction}\n").expect("a string can be written to");
@@ -39,7 +39,7 @@ const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ..
                       try. Each code belongs to one [exit code](commands.md#exit-codes).";
 
 /// The introduction to blocked steps, with a table of their causes.
-fn waits() -> String {
+fn render_waits_introduction() -> String {
     let mut out =
         "A plan lists the steps that cannot run yet as [blocked](../concepts/plan.md#blocked-steps).\n\n\
                    | cause | meaning | what happens next |\n|---|---|---|"
@@ -58,11 +58,11 @@ fn write_page(out: &mut String, page: &Page) {
     write!(out, "\n### {}\n\n**{title}.**", page.id).expect("a string can be written to");
     for (index, paragraph) in page.text.iter().enumerate() {
         let gap = if index == 0 { " " } else { "\n\n" };
-        write!(out, "{gap}{}", prose(paragraph)).expect("a string can be written to");
+        write!(out, "{gap}{}", escape_angle_brackets(paragraph)).expect("a string can be written to");
     }
     out.push('\n');
     if let Some(example) = &page.example {
-        let lines = lines(example);
+        let lines = render_example_lines(example);
         write!(out, "\n```diff\n{}\n```\n", lines.join("\n")).expect("a string can be written to");
     }
 }
@@ -79,7 +79,7 @@ fn capitalise(text: &str) -> String {
 }
 
 /// Escapes angle brackets outside code, which would be read as HTML.
-fn prose(text: &str) -> String {
+fn escape_angle_brackets(text: &str) -> String {
     let mut code = false;
     let mut out = String::new();
     for c in text.chars() {
@@ -92,7 +92,7 @@ fn prose(text: &str) -> String {
     out
 }
 
-fn lines(example: &Example) -> Vec<String> {
+fn render_example_lines(example: &Example) -> Vec<String> {
     let marked = |mark: &str, text: &str| format!("{mark} {text}").trim_end().to_owned();
     match example {
         Example::Documents(documents) => {
@@ -122,7 +122,7 @@ fn numbers_tell_errors_from_warnings() {
     for page in build_all_pages().iter().filter(|page| page.kind == PageKind::Code) {
         let Some(example) = &page.example else { continue };
         let severity = |problem: &Diagnostic| problem.severity == Severity::Warning;
-        let problems = load(&example.sources(Side::Wrong)).diagnostics;
+        let problems = load(&example.build_sources(Side::Wrong)).diagnostics;
         for problem in problems.iter().filter(|problem| problem.code == page.id) {
             assert_eq!(severity(problem), page.id.as_str() >= "N8S-0100", "{problem:?}");
         }

@@ -20,60 +20,60 @@ use snapbox::data::DataFormat;
 use crate::cli::arguments::Cli;
 
 /// The text below the heading of each page.
-const MADE: &str =
+const GENERATED_NOTICE: &str =
     "This page is generated from the code. `nix8s explain` shows the same information offline.";
 
-fn root() -> PathBuf {
+fn locate_repository_root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
 }
 
 /// Asserts that a page equals the committed file, or overwrites that file with `SNAPSHOTS=overwrite`.
-fn compare(name: &str, page: &str) {
-    let path = root().join("docs/reference").join(name);
+fn assert_page_is_current(name: &str, page: &str) {
+    let path = locate_repository_root().join("docs/reference").join(name);
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(page, there);
 }
 
 #[test]
 fn the_reference_of_keys_is_that_of_the_code() {
-    compare("keys.md", &keys::render_page());
+    assert_page_is_current("keys.md", &keys::render_page());
 }
 
 #[test]
 fn the_reference_of_messages_is_that_of_the_code() {
-    compare("messages.md", &messages::render_page());
+    assert_page_is_current("messages.md", &messages::render_page());
 }
 
 #[test]
 fn the_reference_of_commands_is_that_of_the_code() {
-    compare("commands.md", &commands::render_page());
+    assert_page_is_current("commands.md", &commands::render_page());
 }
 
 #[test]
 fn the_reference_of_json_output_is_that_of_the_code() {
     let schema = json::build_schema();
-    compare("output.schema.json", &format!("{schema:#}\n"));
-    compare("json.md", &json::render_page(&schema));
+    assert_page_is_current("output.schema.json", &format!("{schema:#}\n"));
+    assert_page_is_current("json.md", &json::render_page(&schema));
 }
 
 /// nix/lib/schema.nix generates the NixOS options from this schema.
 #[test]
 fn the_schema_that_nix_reads_is_that_of_the_code() {
-    let path = root().join("nix/options/schema.json");
+    let path = locate_repository_root().join("nix/options/schema.json");
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
     let schema = serde_json::to_string_pretty(&nix8s_core::input::schema::json_schema::build_json_schema());
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(schema.expect("it is JSON") + "\n", there);
 }
 
 /// Escapes text for a Markdown table cell: joins its lines, and escapes `|`.
-fn cell(text: &str) -> String {
+fn escape_table_cell(text: &str) -> String {
     text.replace('\n', " ").replace('|', "\\|")
 }
 
 #[test]
 fn every_command_in_the_documents_can_be_typed() {
     let mut wrong = Vec::new();
-    let documents = written::read_documents(&root());
+    let documents = written::read_documents(&locate_repository_root());
     let commands: Vec<_> = documents.iter().flat_map(written::extract_commands).collect();
     assert!(commands.len() > 30, "only {} commands were found", commands.len());
     for (place, words) in commands {

@@ -16,7 +16,8 @@ pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Ve
     for now in after {
         let was = before.iter().find(|was| was.cluster == now.cluster);
         let at = paint.dim(status::format_date(now.at));
-        lines.extend(cluster(was, now, paint).into_iter().map(|text| format!("{at} {text}")));
+        lines
+            .extend(describe_cluster_changes(was, now, paint).into_iter().map(|text| format!("{at} {text}")));
     }
     for gone in before.iter().filter(|was| after.iter().all(|now| now.cluster != was.cluster)) {
         lines.push(format!("{}: is no longer remembered", paint.bold(&gone.cluster)));
@@ -24,7 +25,7 @@ pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Ve
     lines
 }
 
-fn cluster(was: Option<&Overview>, now: &Overview, paint: Paint) -> Vec<String> {
+fn describe_cluster_changes(was: Option<&Overview>, now: &Overview, paint: Paint) -> Vec<String> {
     let mut lines = Vec::new();
     if was.is_some_and(|was| was.version != now.version) {
         lines.push(format!("{}: should run {}", paint.bold(&now.cluster), now.version));
@@ -32,7 +33,11 @@ fn cluster(was: Option<&Overview>, now: &Overview, paint: Paint) -> Vec<String> 
     for (name, machine) in &now.machines {
         let before = was.and_then(|was| was.machines.get(name));
         let name = paint.bold(name);
-        lines.extend(machine_lines(before, machine, paint).into_iter().map(|text| format!("{name}: {text}")));
+        lines.extend(
+            describe_machine_changes(before, machine, paint)
+                .into_iter()
+                .map(|text| format!("{name}: {text}")),
+        );
     }
     for name in was.into_iter().flat_map(|was| was.machines.keys()) {
         if !now.machines.contains_key(name) {
@@ -43,13 +48,17 @@ fn cluster(was: Option<&Overview>, now: &Overview, paint: Paint) -> Vec<String> 
         was.is_some_and(|was| was.waits.iter().any(|w| w.cause == wait.cause && w.machine == wait.machine))
     };
     for wait in now.waits.iter().filter(|wait| !known(wait)) {
-        let cause = paint.yellow(waits::cause_name(wait.cause));
-        lines.push(format!("{}: waits ({cause}): {}", paint.bold(&now.cluster), waits::sentence_of(wait)));
+        let cause = paint.yellow(waits::format_cause(wait.cause));
+        lines.push(format!("{}: waits ({cause}): {}", paint.bold(&now.cluster), waits::describe_wait(wait)));
     }
     lines
 }
 
-fn machine_lines(was: Option<&MachineOverview>, now: &MachineOverview, paint: Paint) -> Vec<String> {
+fn describe_machine_changes(
+    was: Option<&MachineOverview>,
+    now: &MachineOverview,
+    paint: Paint,
+) -> Vec<String> {
     let mut lines = Vec::new();
     match was {
         None => lines.push(now.stage.to_string()),
@@ -84,7 +93,7 @@ mod tests {
     use crate::report::sample;
 
     fn overview() -> Overview {
-        sample::overview(["pending", "ready"])
+        sample::build_overview(["pending", "ready"])
     }
 
     #[test]

@@ -174,8 +174,8 @@ fn collect_excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Exce
 }
 
 /// How many characters before and after a position are searched for secrets. Longer strings are left out completely.
-const BEFORE: usize = 1_000;
-const AFTER: usize = 3 * LINE_MAX;
+const SEARCHED_BEFORE: usize = 1_000;
+const SEARCHED_AFTER: usize = 3 * LINE_MAX;
 
 /// A part of a line.
 struct Part {
@@ -214,7 +214,7 @@ impl SecretSearch<'_> {
 }
 
 /// The start of a part, in bytes and characters, and the quote character that is open there.
-type Begin = (usize, usize, Option<char>);
+type PartStart = (usize, usize, Option<char>);
 
 /// Cuts out the part of a line around each position, because a document may be one line of several megabytes. `places` must be
 /// sorted by column. A result is `None` if its position is in a string that is longer than the part.
@@ -224,10 +224,11 @@ fn cut_parts_near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
     let (mut begins, mut ends) = (Vec::new(), Vec::new());
     let (mut quote, mut is_escaped, mut last) = (None, false, '{');
     for (index, (at, c)) in line.char_indices().enumerate() {
-        while columns.get(begins.len()).is_some_and(|column| column.saturating_sub(BEFORE) == index) {
+        while columns.get(begins.len()).is_some_and(|column| column.saturating_sub(SEARCHED_BEFORE) == index)
+        {
             begins.push((at, index, quote));
         }
-        while columns.get(ends.len()).is_some_and(|column| column + AFTER == index) {
+        while columns.get(ends.len()).is_some_and(|column| column + SEARCHED_AFTER == index) {
             ends.push((at, quote));
         }
         match quote {
@@ -241,24 +242,25 @@ fn cut_parts_near(line: &str, places: &[&Place]) -> Vec<Option<Part>> {
     }
     begins.resize(columns.len(), (line.len(), usize::MAX, None));
     ends.resize(columns.len(), (line.len(), None));
-    let part = |((column, (begin, index, opened)), (end, open)): ((usize, Begin), (usize, Option<char>))| {
-        let all = &line[begin..end];
-        let cut = if index == 0 || index == usize::MAX { 0 } else { without_nameless(all, opened)? };
-        let before = all[..cut].chars().count();
-        let column = if index == usize::MAX { column } else { column.checked_sub(index + before)? };
-        let more = if cut > 0 { "…" } else { "" };
-        let close = open.map(String::from).unwrap_or_default();
-        let text = format!("{more}{}{close}", &all[cut..]);
-        Some(Part { range: begin..end, column: column + more.chars().count(), text })
-    };
+    let part =
+        |((column, (begin, index, opened)), (end, open)): ((usize, PartStart), (usize, Option<char>))| {
+            let all = &line[begin..end];
+            let cut = if index == 0 || index == usize::MAX { 0 } else { skip_keyless_string(all, opened)? };
+            let before = all[..cut].chars().count();
+            let column = if index == usize::MAX { column } else { column.checked_sub(index + before)? };
+            let more = if cut > 0 { "…" } else { "" };
+            let close = open.map(String::from).unwrap_or_default();
+            let text = format!("{more}{}{close}", &all[cut..]);
+            Some(Part { range: begin..end, column: column + more.chars().count(), text })
+        };
     columns.into_iter().zip(begins).zip(ends).map(part).collect()
 }
 
 /// Returns the offset from which every string in a part has its key: a long string at the start may be a secret whose key precedes
 /// the part. `quote` is set if the part starts inside a string. Returns `None` if the whole part is one string.
-fn without_nameless(part: &str, mut quote: Option<char>) -> Option<usize> {
+fn skip_keyless_string(part: &str, mut quote: Option<char>) -> Option<usize> {
     /// The maximum length of a key.
-    const NAME_MAX: usize = BEFORE / 5;
+    const NAME_MAX: usize = SEARCHED_BEFORE / 5;
     let (mut is_escaped, mut began) = (false, 0);
     for (index, (at, c)) in part.char_indices().enumerate() {
         let ends = match quote {
@@ -339,12 +341,12 @@ fn find_first_token(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::input::At;
+    use nix8s_core::input::DocumentPart;
 
     use super::*;
 
     fn source(text: &str) -> Source {
-        Source { name: "nix8s.yaml".into(), at: At::Document, bytes: text.into() }
+        Source { name: "nix8s.yaml".into(), at: DocumentPart::Document, bytes: text.into() }
     }
 
     fn problem(severity: Severity, line: u32, column: u32) -> Diagnostic {

@@ -59,7 +59,7 @@ pub struct DrillStep {
 
 impl DrillStep {
     /// Describes a task of the drill.
-    pub fn describe_task(cluster: &ClusterName, task: &Task, global_flags: &str) -> Self {
+    pub fn from_task(cluster: &ClusterName, task: &Task, global_flags: &str) -> Self {
         let (instruction, command) = match task {
             Task::Replace(name) => {
                 (format!("Start a new machine at the address of {name}."), format!("node replace {name}"))
@@ -98,12 +98,12 @@ impl DrillReport {
                 format!("{number:>3}. {}\n       {}\n", step.instruction, step.command)
             });
         let heading = if self.steps.is_empty() { "" } else { "\nTo bring the cluster back:\n" };
-        let (lost, observed) = (List::of(&self.lost), format_age(self.at, self.observed));
+        let (lost, observed) = (List::new(&self.lost), format_age(self.at, self.observed));
         format!(
             "If {} loses {lost} (as observed {observed} ago):\n{damage}{heading}{}\n{}\n",
             self.cluster,
             steps.collect::<String>(),
-            self.describe_proof()
+            self.describe_outcome()
         )
     }
 
@@ -124,11 +124,11 @@ impl DrillReport {
              - If a lost machine has a `mac` in the configuration, change it to that of the new machine.\n\
              - `nix8s apply` shows the SSH host key of each new machine, and how to accept the key.\n{assumed}",
             self.cluster,
-            List::of(&self.lost),
+            List::new(&self.lost),
             format_date(self.at),
             format_date(self.observed),
             steps.collect::<String>(),
-            self.describe_proof(),
+            self.describe_outcome(),
         )
     }
 
@@ -136,7 +136,7 @@ impl DrillReport {
         let quorum = if self.surviving_voters * 2 > self.voters { "keeps" } else { "loses" };
         let volumes = match self.lost_volumes.is_empty() {
             true => "no replicated volume loses its last copy".to_owned(),
-            false => format!("the last copy of {} is lost", List::of(&self.lost_volumes)),
+            false => format!("the last copy of {} is lost", List::new(&self.lost_volumes)),
         };
         let backup = match &self.backup {
             None => "this computer has made no backup; `nix8s backup now` makes a backup".to_owned(),
@@ -144,7 +144,7 @@ impl DrillReport {
                 "the newest backup is stored only on the lost machines".to_owned()
             }
             Some(backup) => {
-                format!("{} old, in {}", format_age(self.at, backup.at), List::of(&backup.places))
+                format!("{} old, in {}", format_age(self.at, backup.at), List::new(&backup.places))
             }
         };
         [
@@ -161,7 +161,7 @@ impl DrillReport {
         ]
     }
 
-    fn describe_proof(&self) -> String {
+    fn describe_outcome(&self) -> String {
         match &self.failure {
             None => format!(
                 "In the simulation, these steps brought the cluster back in {} minutes.",

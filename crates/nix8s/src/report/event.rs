@@ -11,13 +11,13 @@ use crate::output::Paint;
 use crate::output::escape_controls;
 use crate::report::elapsed::format_elapsed_suffix;
 use crate::report::names::pluralise;
-use crate::report::waits::cause_name;
+use crate::report::waits::format_cause;
 use crate::report::words;
 
 /// One event as a line: its time, subject and result.
 pub fn render_line(event: &Event, paint: Paint) -> String {
     let at = event.at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S").to_string();
-    format!("{} {}", paint.dim(at), describe_what(&event.what, paint))
+    format!("{} {}", paint.dim(at), describe_event(&event.what, paint))
 }
 
 /// The machine that an event is about, if it is about one.
@@ -55,7 +55,7 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
     }
 }
 
-fn describe_what(what: &What, paint: Paint) -> String {
+fn describe_event(what: &What, paint: Paint) -> String {
     let saw = |word: &str, machine: &MachineName, text: &str| {
         format!("{} {}: {}", paint.cyan(word), paint.bold(machine), escape_controls(text))
     };
@@ -102,7 +102,7 @@ fn describe_what(what: &What, paint: Paint) -> String {
         What::Undeleted { machine } => saw("request ", machine, "keep it, or add it again"),
         What::Retry { machine } => saw("request ", machine, "retry what failed"),
         What::WaitBegan { machine, cause, text } => {
-            let (word, cause) = (paint.yellow("blocked "), cause_name(*cause));
+            let (word, cause) = (paint.yellow("blocked "), format_cause(*cause));
             match machine {
                 Some(machine) => {
                     format!("{word} {}: {cause}: {}", paint.bold(machine), escape_controls(text))
@@ -115,7 +115,7 @@ fn describe_what(what: &What, paint: Paint) -> String {
             format!(
                 "{} {machine}{}{}",
                 paint.cyan("resumed "),
-                cause_name(*cause),
+                format_cause(*cause),
                 format_elapsed_suffix(*took_ms)
             )
         }

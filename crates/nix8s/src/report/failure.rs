@@ -17,12 +17,16 @@ pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
 /// Prints an error to stderr and, with `-o json`, also to stdout as JSON.
 pub fn print_error(out: &Output, error: &CliError) {
     let paint = out.paint_err;
-    out.say(&format!("{} {}", format_error_prefix(out, error.kind), escape_controls(&error.to_string())));
+    out.print_message(&format!(
+        "{} {}",
+        format_error_prefix(out, error.kind),
+        escape_controls(&error.to_string())
+    ));
     for line in &error.output {
-        out.say(&format!("  {}", escape_controls(line)));
+        out.print_message(&format!("  {}", escape_controls(line)));
     }
     for hint in &error.hints {
-        out.say(&format!("{} {}", paint.green("hint:"), escape_controls(hint)));
+        out.print_message(&format!("{} {}", paint.green("hint:"), escape_controls(hint)));
     }
     if out.format == Format::Json {
         print_error_json(out, error);
@@ -31,7 +35,7 @@ pub fn print_error(out: &Output, error: &CliError) {
 
 /// Prints an error to stdout as a line of JSON.
 pub fn print_error_json(out: &Output, error: &CliError) {
-    out.json_line(&Message::Error {
+    out.print_json_line(&Message::Error {
         version: VERSION,
         error: ErrorDetails {
             code: error.kind.code(),

@@ -21,7 +21,7 @@ use crate::report::names;
 const LINES_MAX: usize = 3;
 
 /// The results for one cluster.
-pub struct Examined {
+pub struct ExaminedCluster {
     pub cluster: Arc<Cluster>,
     /// The facts that were collected.
     pub facts: Facts,
@@ -29,7 +29,7 @@ pub struct Examined {
 }
 
 /// The findings for several clusters. Findings about a program are printed once.
-pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
+pub fn render(all: &[ExaminedCluster], detail: Detail, paint: Paint) -> String {
     let mut shown_findings = BTreeSet::new();
     let shown: Vec<String> = all
         .iter()
@@ -39,7 +39,7 @@ pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
 }
 
 /// The results as JSON.
-pub fn convert_to_json(examined: &Examined) -> ClusterFindings<'_> {
+pub fn convert_to_json(examined: &ExaminedCluster) -> ClusterFindings<'_> {
     let of = |verdict| examined.findings.iter().filter(|finding| finding.verdict == verdict).count();
     ClusterFindings {
         cluster: &examined.cluster.name,
@@ -50,12 +50,12 @@ pub fn convert_to_json(examined: &Examined) -> ClusterFindings<'_> {
 }
 
 fn render_cluster_findings<'a>(
-    examined: &'a Examined,
+    examined: &'a ExaminedCluster,
     shown_findings: &mut BTreeSet<&'a Finding>,
     detail: Detail,
     paint: Paint,
 ) -> String {
-    let Examined { cluster, findings, .. } = examined;
+    let ExaminedCluster { cluster, findings, .. } = examined;
     let mut findings: Vec<&Finding> = findings
         .iter()
         .filter(|finding| finding.check != Check::Program || shown_findings.insert(finding))

@@ -18,8 +18,8 @@ use crate::report::names::pluralise;
 use crate::report::objects;
 use crate::report::view::View;
 use crate::report::waits;
+use crate::report::words::format_sentence_list;
 use crate::report::words::is_internal;
-use crate::report::words::sentence_list;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
@@ -36,7 +36,7 @@ pub fn render(view: View<'_>, paint: Paint) -> String {
     };
     let outcome = describe_outcome(&all);
     let risk = describe_risk(&all, &outcome, paint);
-    let outcome = sentence_list(&outcome);
+    let outcome = format_sentence_list(&outcome);
     let steps = pluralise(view.plan.steps.len(), "step");
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
 }
@@ -167,7 +167,7 @@ fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     if words.is_empty() {
         return String::new();
     }
-    let text = sentence_list(&words);
+    let text = format_sentence_list(&words);
     let text = format!("{}{}.", text[..1].to_uppercase(), &text[1..]);
     format!(" {}", if of(Risk::Erases) > 0 { paint.red(text) } else { paint.yellow(text) })
 }

@@ -109,12 +109,12 @@ pub struct Mark {
     pub is_bad: bool,
     /// The problem that started then, if it lasted.
     #[serde(skip)]
-    pub lasts: Option<Lasts>,
+    pub lasts: Option<LastingTrouble>,
 }
 
 /// A problem that lasted for some time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lasts {
+pub struct LastingTrouble {
     /// The kind of problem.
     pub trouble: Trouble,
     /// When it ended, or the time of the run's last event.
@@ -149,7 +149,7 @@ impl Run {
         failed
     }
 
-    fn begin(event: &Event, command: &str) -> Self {
+    fn from_first_event(event: &Event, command: &str) -> Self {
         Self {
             id: event.run.clone(),
             command: command.to_owned(),
@@ -165,7 +165,7 @@ impl Run {
         }
     }
 
-    fn row(&mut self, effect: &Effect) -> &mut Vec<Span> {
+    fn select_spans(&mut self, effect: &Effect) -> &mut Vec<Span> {
         match effect.machine() {
             Some(machine) => self.machines.entry(machine.clone()).or_default(),
             None => &mut self.cluster,
@@ -173,10 +173,10 @@ impl Run {
     }
 
     /// Ends the latest open step of this kind. A step whose start is not in the log gets no duration.
-    fn close(&mut self, effect: &Effect, at: Timestamp, end: End) {
+    fn close_span(&mut self, effect: &Effect, at: Timestamp, end: End) {
         self.end_trouble(effect.machine(), Trouble::Held(effect.kind()), at);
         let words = words::describe_effect(effect);
-        let row = self.row(effect);
+        let row = self.select_spans(effect);
         let open = row.iter_mut().rev().find(|span| span.end == End::Unknown && span.kind == effect.kind());
         match open {
             Some(span) => {
@@ -187,7 +187,7 @@ impl Run {
         }
     }
 
-    fn mark(&mut self, event: &Event, text: impl Into<String>, news: News) {
+    fn add_mark(&mut self, event: &Event, text: impl Into<String>, news: News) {
         let machine = crate::report::event::find_machine(&event.what).cloned();
         let is_bad = news == News::Bad;
         self.marks.push(Mark { at: event.at, machine, text: text.into(), is_bad, lasts: None });
@@ -195,8 +195,8 @@ impl Run {
 
     /// Records the start of a problem.
     fn begin_trouble(&mut self, event: &Event, text: impl Into<String>, trouble: Trouble) {
-        self.mark(event, text, News::Bad);
-        let lasts = Lasts { trouble, to: event.at, is_over: false };
+        self.add_mark(event, text, News::Bad);
+        let lasts = LastingTrouble { trouble, to: event.at, is_over: false };
         self.marks.last_mut().expect("it was just added").lasts = Some(lasts);
     }
 
@@ -209,7 +209,7 @@ impl Run {
         }
     }
 
-    fn take_in(&mut self, event: &Event) {
+    fn apply_event(&mut self, event: &Event) {
         self.to = self.to.max(event.at);
         match &event.what {
             What::RunStarted { .. } => {}
@@ -222,48 +222,52 @@ impl Run {
                     to: event.at,
                     end: End::Unknown,
                 };
-                self.row(effect).push(span);
+                self.select_spans(effect).push(span);
             }
-            What::Done { effect, note, .. } => self.close(effect, event.at, End::Done { note: note.clone() }),
+            What::Done { effect, note, .. } => {
+                self.close_span(effect, event.at, End::Done { note: note.clone() })
+            }
             What::Failed { effect, failure } => {
                 let end = End::Failed {
                     message: failure.message.clone(),
                     hint: failure.hint.clone(),
                     for_good: failure.class == FailureClass::Permanent,
                 };
-                self.close(effect, event.at, end);
+                self.close_span(effect, event.at, end);
             }
             What::Held { effect, why } => {
                 let text = format!("{} is held up: {why}", words::describe_effect_kind(effect.kind()));
                 self.begin_trouble(event, text, Trouble::Held(effect.kind()));
             }
-            What::Recognised { .. } => self.mark(event, "carries our identity mark", News::Good),
-            What::Joined { role, .. } => self.mark(event, format!("is a node ({role})"), News::Good),
-            What::ClusterFound => self.mark(event, "the cluster exists", News::Good),
+            What::Recognised { .. } => self.add_mark(event, "carries our identity mark", News::Good),
+            What::Joined { role, .. } => self.add_mark(event, format!("is a node ({role})"), News::Good),
+            What::ClusterFound => self.add_mark(event, "the cluster exists", News::Good),
             What::ApiLost => self.begin_trouble(event, "the API server does not answer", Trouble::Silent),
             What::ApiBack => {
                 self.end_trouble(None, Trouble::Silent, event.at);
-                self.mark(event, "the API server answers again", News::Good);
+                self.add_mark(event, "the API server answers again", News::Good);
             }
             What::LostSight { .. } => self.begin_trouble(event, "does not answer", Trouble::Silent),
             What::Sighted { machine, .. } => {
                 self.end_trouble(Some(machine), Trouble::Silent, event.at);
-                self.mark(event, "answers again", News::Good);
+                self.add_mark(event, "answers again", News::Good);
             }
             What::NotReady { .. } => self.begin_trouble(event, "its node is not Ready", Trouble::NotReady),
             What::Ready { machine, .. } => {
                 self.end_trouble(Some(machine), Trouble::NotReady, event.at);
-                self.mark(event, "its node is Ready again", News::Good);
+                self.add_mark(event, "its node is Ready again", News::Good);
             }
-            What::MarkedDelete { lost: false, .. } => self.mark(event, "requested: remove it", News::Good),
+            What::MarkedDelete { lost: false, .. } => {
+                self.add_mark(event, "requested: remove it", News::Good)
+            }
             What::MarkedDelete { replace: true, .. } => {
-                self.mark(event, "requested: replace it", News::Good);
+                self.add_mark(event, "requested: replace it", News::Good);
             }
             What::MarkedDelete { lost: true, .. } => {
-                self.mark(event, "requested: remove it; it is lost", News::Good);
+                self.add_mark(event, "requested: remove it; it is lost", News::Good);
             }
-            What::Undeleted { .. } => self.mark(event, "requested: keep it, or add it again", News::Good),
-            What::Retry { .. } => self.mark(event, "requested: retry what failed", News::Good),
+            What::Undeleted { .. } => self.add_mark(event, "requested: keep it, or add it again", News::Good),
+            What::Retry { .. } => self.add_mark(event, "requested: retry what failed", News::Good),
             What::WaitBegan { machine, cause, text } => self.waits.push(Waited {
                 machine: machine.clone(),
                 cause: *cause,
@@ -281,28 +285,34 @@ impl Run {
                 }
             }
             What::HooksKnown { .. } | What::BackupFound { .. } => {}
-            What::Imported { .. } => self.mark(event, "imported the changes of another computer", News::Good),
-            What::Rebuild { .. } => self.mark(event, "requested: install its system again", News::Good),
-            What::Reboot { batch: Some(_), .. } => self.mark(event, "requested: reboot", News::Good),
-            What::Reboot { batch: None, .. } => self.mark(event, "requested: cancel the reboot", News::Good),
-            What::HoldBegan { .. } => self.mark(event, "requested: return to earlier systems", News::Good),
-            What::HoldEnded => self.mark(event, "the configured systems apply again", News::Good),
-            What::Renew { .. } => self.mark(event, "requested: renew its certificates", News::Good),
+            What::Imported { .. } => {
+                self.add_mark(event, "imported the changes of another computer", News::Good)
+            }
+            What::Rebuild { .. } => self.add_mark(event, "requested: install its system again", News::Good),
+            What::Reboot { batch: Some(_), .. } => self.add_mark(event, "requested: reboot", News::Good),
+            What::Reboot { batch: None, .. } => {
+                self.add_mark(event, "requested: cancel the reboot", News::Good)
+            }
+            What::HoldBegan { .. } => {
+                self.add_mark(event, "requested: return to earlier systems", News::Good)
+            }
+            What::HoldEnded => self.add_mark(event, "the configured systems apply again", News::Good),
+            What::Renew { .. } => self.add_mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {
-                self.mark(event, "requested: erase it and install it again", News::Good);
+                self.add_mark(event, "requested: erase it and install it again", News::Good);
             }
             What::Reinstall { scope: None, .. } => {
-                self.mark(event, "requested: do not reinstall it", News::Good);
+                self.add_mark(event, "requested: do not reinstall it", News::Good);
             }
             What::Migrated { from, .. } => {
-                self.mark(event, format!("taken over from the state in {from}"), News::Good);
+                self.add_mark(event, format!("taken over from the state in {from}"), News::Good);
             }
         }
     }
 
     /// Completes the data of a run: steps and waits without an end are assumed to have lasted until the run's last
     /// event.
-    fn finish(mut self) -> Self {
+    fn extend_open_spans(mut self) -> Self {
         let to = self.to;
         for span in self.machines.values_mut().flatten().chain(&mut self.cluster) {
             if span.end == End::Unknown {
@@ -327,12 +337,12 @@ enum News {
 
 /// Groups events into runs while a process works on the cluster. That process's run is marked as in progress, and lasts at least
 /// until `now`.
-pub fn under_way(events: &[Event], now: Timestamp) -> Vec<Run> {
+pub fn group_into_live_runs(events: &[Event], now: Timestamp) -> Vec<Run> {
     let mut runs = group_into_runs(events);
     if let Some(run) = runs.iter_mut().rev().find(|run| !run.is_between).filter(|run| run.outcome.is_none()) {
         run.to = run.to.max(now);
         run.is_under_way = true;
-        let same = run.clone().finish();
+        let same = run.clone().extend_open_spans();
         *run = same;
     }
     runs
@@ -349,20 +359,20 @@ pub fn group_into_runs(events: &[Event]) -> Vec<Run> {
     for event in events {
         let is_new = runs.last().is_none_or(|run| run.id != event.run || run.outcome.is_some());
         match &event.what {
-            What::RunStarted { command } => runs.push(Run::begin(event, command)),
+            What::RunStarted { command } => runs.push(Run::from_first_event(event, command)),
             _ if is_new => {
                 // Requests that users record between runs are named after the command: `node-retry`. Everything else
                 // was observed by a loop while it had nothing to do.
                 let command = event.run.split_once('-').map_or("run", |_| event.run.as_str());
-                runs.push(Run::begin(event, &command.replace('-', " ")));
+                runs.push(Run::from_first_event(event, &command.replace('-', " ")));
             }
             _ => {}
         }
         if let Some(run) = runs.last_mut() {
-            run.take_in(event);
+            run.apply_event(event);
         }
     }
-    runs.into_iter().map(Run::finish).collect()
+    runs.into_iter().map(Run::extend_open_spans).collect()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::report::names;
 use crate::report::view::View;
 
 /// The number of control planes that is needed for the API to stay available while one of them is down.
-const KEEP_ANSWERING: usize = 3;
+const HA_CONTROL_PLANES_MIN: usize = 3;
 
 /// The number of machines up to which every erased disk is listed.
 const DISKS_MAX: usize = 8;
@@ -44,7 +44,7 @@ pub struct Impact<'a> {
 }
 
 /// Assesses the impact of a plan, including the steps that are expected to follow.
-pub fn assess(view: View<'_>) -> Impact<'_> {
+pub fn assess_impact(view: View<'_>) -> Impact<'_> {
     let mut impact = Impact::default();
     let steps = || view.plan.steps.iter().chain(view.forecast);
     let with = |kind: EffectKind| -> BTreeSet<&MachineName> {
@@ -62,7 +62,7 @@ pub fn assess(view: View<'_>) -> Impact<'_> {
     let control_planes: BTreeSet<&MachineName> = control_planes.filter(|name| !has_left(name)).collect();
     let leaving = with(EffectKind::LeaveEtcd);
     impact.leaves_two = !leaving.is_empty() && control_planes.difference(&leaving).count() == 2;
-    let few = control_planes.len() < KEEP_ANSWERING && with(EffectKind::PowerOff).is_empty();
+    let few = control_planes.len() < HA_CONTROL_PLANES_MIN && with(EffectKind::PowerOff).is_empty();
     for Step { effect, .. } in steps() {
         match effect {
             Effect::Cordon { machine }
@@ -100,13 +100,13 @@ pub fn find_erased_disks<'a>(cluster: &Cluster, effect: &'a Effect) -> Vec<&'a D
     hardware
         .disks
         .iter()
-        .filter(|disk| configured.disks.erased(*scope).any(|path| disk.has_path(path)))
+        .filter(|disk| configured.disks.list_erased(*scope).any(|path| disk.has_path(path)))
         .collect()
 }
 
 /// Renders the impact of a plan as lines of text.
 pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
-    let impact = assess(view);
+    let impact = assess_impact(view);
     let listed = |machines: &BTreeSet<&MachineName>| {
         let machines: Vec<&MachineName> = machines.iter().copied().collect();
         names::describe_machines(&machines, view.cluster, detail)
@@ -166,7 +166,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     if !impact.restarts.is_empty() {
         lines.push(format!("restarts: {}", listed(&impact.restarts)));
     }
-    lines.extend(describe_consoles(view, &impact, detail));
+    lines.extend(describe_passphrase_prompts(view, &impact, detail));
     if !impact.loses_empty_dir.is_empty() {
         lines.push("evicted pods lose the data in their emptyDir volumes".to_owned());
     }
@@ -175,7 +175,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
 
 /// One line for each disk that an installation erases, with its present content. Only empty disks are ever summarised.
 pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<String> {
-    let impact = assess(view);
+    let impact = assess_impact(view);
     let is_summarised = impact.laid_out.len() > DISKS_MAX && detail != Detail::Verbose;
     let disks =
         impact.laid_out.iter().flat_map(|(machine, disks)| disks.iter().map(move |disk| (*machine, *disk)));
@@ -194,7 +194,7 @@ pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<St
 
 /// Returns a line about the machines that will ask for a disk passphrase at their console. If a reboot can be unattended, the plan
 /// has a step that enrols the disks before it.
-fn describe_consoles(view: View<'_>, impact: &Impact<'_>, detail: Detail) -> Option<String> {
+fn describe_passphrase_prompts(view: View<'_>, impact: &Impact<'_>, detail: Detail) -> Option<String> {
     let steps = view.plan.steps.iter().chain(view.forecast);
     let enrolments = steps.filter(|step| step.effect.kind() == EffectKind::EnrolDisks);
     let enrolled: BTreeSet<&MachineName> =

@@ -170,7 +170,7 @@ pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
         waits: &plan.waits,
         forecast,
         systems,
-        impact: impact::assess(view),
+        impact: impact::assess_impact(view),
     }
 }
 

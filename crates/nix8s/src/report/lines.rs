@@ -67,10 +67,10 @@ impl Lines {
     }
 
     /// Formats a progress event as a line; `None` if the event is not printed.
-    pub fn line(&mut self, progress: &Progress) -> Option<String> {
+    pub fn format_line(&mut self, progress: &Progress) -> Option<String> {
         let (paint, detail) = (self.paint, self.detail);
         let subject = |effect: &Effect, paint| describe_step(effect, detail, paint);
-        self.phases.hear(progress);
+        self.phases.record_progress(progress);
         match progress {
             Progress::StepStarted { step, .. } | Progress::StepDone { step, .. }
                 if self.detail != Detail::Verbose && words::is_internal(step) =>
@@ -85,15 +85,15 @@ impl Lines {
                     let steps = pluralise(plan.steps.len(), "step");
                     format!(
                         "{} {} {steps}",
-                        dim_time(plan.at, paint),
+                        format_dimmed_time(plan.at, paint),
                         paint.dim(format_args!("round {cycle}:"))
                     )
                 })
             }
-            Progress::StepStarted { at, step, .. } => self.is_printed(step).then(|| {
+            Progress::StepStarted { at, step, .. } => self.is_start_printed(step).then(|| {
                 format!(
                     "{} {}  {}{}",
-                    dim_time(*at, paint),
+                    format_dimmed_time(*at, paint),
                     paint.cyan("begins"),
                     subject(&step.effect, paint),
                     words::format_purpose(step, detail, paint)
@@ -101,7 +101,7 @@ impl Lines {
             }),
             Progress::StepHeld { at, step, why } => Some(format!(
                 "{} {}    {}: {}",
-                dim_time(*at, paint),
+                format_dimmed_time(*at, paint),
                 paint.yellow("held"),
                 subject(&step.effect, paint),
                 escape_controls(why)
@@ -111,7 +111,7 @@ impl Lines {
                     format_duration(Duration::from_secs(at.duration_since(*since).as_secs().unsigned_abs()));
                 format!(
                     "{} {}    {}, for {elapsed} so far",
-                    dim_time(*at, paint),
+                    format_dimmed_time(*at, paint),
                     paint.cyan("runs"),
                     subject(&step.effect, paint)
                 )
@@ -120,7 +120,7 @@ impl Lines {
                 // The next pause of the loop is printed again, because it shows that a repair is complete.
                 self.rested = None;
                 // If the reason was printed when the step started, it is not repeated.
-                let why = if self.is_printed(step) {
+                let why = if self.is_start_printed(step) {
                     String::new()
                 } else {
                     words::format_purpose(step, detail, paint)
@@ -134,7 +134,7 @@ impl Lines {
                 let phase = phase.map(|phase| format!("; {phase}")).unwrap_or_default();
                 Some(format!(
                     "{} {}    {}{note}{took}{why}{phase}",
-                    dim_time(*at, paint),
+                    format_dimmed_time(*at, paint),
                     paint.green("done"),
                     subject(&step.effect, paint)
                 ))
@@ -152,7 +152,7 @@ impl Lines {
                 let message = escape_controls(&failure.message);
                 let head = format!(
                     "{} {}  {}",
-                    dim_time(*at, paint),
+                    format_dimmed_time(*at, paint),
                     paint.red("failed"),
                     subject(&step.effect, paint)
                 );
@@ -178,7 +178,7 @@ impl Lines {
         }
     }
 
-    fn is_printed(&self, step: &Step) -> bool {
+    fn is_start_printed(&self, step: &Step) -> bool {
         match self.starts {
             Starts::All => true,
             Starts::None => false,
@@ -237,7 +237,7 @@ impl Lines {
         // While machines boot for the first time, nothing can be known about them.
         let is_booting = waits.iter().any(|wait| matches!(wait.reason, Some(Reason::FirstStart { .. })));
         let serious = |wait: &&Wait| {
-            wait.cause.ends() != ResolvedBy::Info && !(is_booting && wait.cause == Cause::Unknown)
+            wait.cause.resolved_by() != ResolvedBy::Info && !(is_booting && wait.cause == Cause::Unknown)
         };
         // The text of a wait for a platform contains its progress, so a changed text counts as a new wait.
         let is_same = |wait: &Wait, earlier: &Wait| match wait.reason {
@@ -258,16 +258,16 @@ impl Lines {
         };
         self.last_waits = waits.to_vec();
         let text = if news.is_empty() {
-            waits::in_short(waits.iter().filter(serious))
+            waits::summarise_waits(waits.iter().filter(serious))
         } else {
-            waits::in_short(news.into_iter())
+            waits::summarise_waits(news.into_iter())
         };
         let until = format_time_of_day(until);
         Some(format!("         {label}   until {until}: {text}"))
     }
 }
 
-fn dim_time(at: Timestamp, paint: Paint) -> String {
+fn format_dimmed_time(at: Timestamp, paint: Paint) -> String {
     paint.dim(format_time_of_day(at))
 }
 
@@ -312,7 +312,7 @@ mod tests {
         let round = |cycle| Progress::CycleBegan { cycle, plan: Arc::clone(&plan) };
         let warning = || Progress::Warning { text: "the API server does not answer".to_owned() };
         let messages = [warning(), round(1), warning(), round(2), warning(), round(3), round(4), warning()];
-        let is_printed = messages.map(|message| lines.line(&message).is_some());
+        let is_printed = messages.map(|message| lines.format_line(&message).is_some());
         assert_eq!(is_printed, [true, false, false, false, false, false, false, true]);
     }
 

@@ -34,7 +34,7 @@ use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 use crate::report::words;
 
-const REDRAW: Duration = Duration::from_millis(250);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The rows of the terminal that running steps leave for the totals, and for the latest messages.
 const RESERVED_ROWS: usize = 6;
@@ -76,7 +76,7 @@ impl Live {
             .expect("the template is a constant")
             .with_key("steps", draw);
         let bar = ProgressBar::new_spinner().with_style(style);
-        bar.enable_steady_tick(REDRAW);
+        bar.enable_steady_tick(REDRAW_INTERVAL);
         // The "^C" of an interruption would move the cursor, and a stale line would stay on the screen.
         Self { bar, state, restores_echo: set_control_echo(false) }
     }
@@ -87,8 +87,8 @@ impl Live {
     }
 
     /// Updates the live lines for a message.
-    pub fn hear(&self, progress: &Progress) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).hear(progress);
+    pub fn record_progress(&self, progress: &Progress) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).record_progress(progress);
     }
 }
 
@@ -113,8 +113,8 @@ fn set_control_echo(is_shown: bool) -> bool {
 }
 
 impl LiveState {
-    fn hear(&mut self, progress: &Progress) {
-        self.phases.hear(progress);
+    fn record_progress(&mut self, progress: &Progress) {
+        self.phases.record_progress(progress);
         self.latest = find_time(progress).map(|at| (at, Instant::now())).or(self.latest);
         match progress {
             Progress::CycleBegan { .. } => self.idle.clear(),
@@ -126,8 +126,9 @@ impl LiveState {
                 self.running.remove(&step.id);
             }
             Progress::Waiting { waits, .. } => {
-                self.idle =
-                    waits::in_short(waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info));
+                self.idle = waits::summarise_waits(
+                    waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info),
+                );
             }
             Progress::Rested { until, .. } => {
                 self.idle = format!("the next check is at {}", lines::format_time_of_day(*until));
@@ -197,12 +198,12 @@ mod tests {
     fn running_steps_fit_a_small_terminal_and_the_rest_is_counted() {
         let mut state = LiveState::default();
         for machine in ["a-machine-with-a-long-name", "b", "c", "d"] {
-            let step = Arc::new(sample::step(
+            let step = Arc::new(sample::build_step(
                 Effect::Init { machine: machine.parse().unwrap() },
                 Risk::None,
                 Purpose::NoDatastore,
             ));
-            state.hear(&Progress::StepStarted {
+            state.record_progress(&Progress::StepStarted {
                 at: Timestamp::UNIX_EPOCH,
                 step,
                 phase: StepPhase::default(),

@@ -65,7 +65,7 @@ pub fn format_list(names: &[&MachineName], detail: Detail) -> String {
 }
 
 /// Lists names in the given order, and shortens a long list: `w3, w1, … w2`.
-pub fn list_in_order(names: &[&MachineName]) -> String {
+pub fn format_list_in_order(names: &[&MachineName]) -> String {
     fold_names(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>())
 }
 
@@ -107,8 +107,8 @@ fn read_number(chars: &mut Peekable<Chars<'_>>) -> (usize, String) {
 }
 
 /// Joins words as in a sentence: `a`, `a and b`, `a, b and c`.
-pub fn sentence_list(words: &[String]) -> String {
-    List::of(words).to_string()
+pub fn format_sentence_list(words: &[String]) -> String {
+    List::new(words).to_string()
 }
 
 #[cfg(test)]

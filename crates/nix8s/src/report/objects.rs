@@ -31,11 +31,11 @@ pub fn describe_apply(set: &str, changes: &[ObjectChange], method: &ApplyMethod)
         ApplyMethod::DropRemovedApis => format!("drop removed APIs from the stored manifest of {set}"),
         ApplyMethod::Unlock => format!("mark the pending revision of {set} as failed"),
     };
-    action + &count_changes(changes)
+    action + &format_change_counts(changes)
 }
 
 /// Formats the number of changes as a suffix, such as `: 2 new, 1 changed`; empty if the changes are not known yet.
-fn count_changes(changes: &[ObjectChange]) -> String {
+fn format_change_counts(changes: &[ObjectChange]) -> String {
     let number = |does: ObjectAction| changes.iter().filter(|change| change.does == does).count();
     let words = [
         (ObjectAction::Create, "new"),
@@ -96,7 +96,7 @@ pub fn render_lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String
     let most = if detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
     let list_objects = |mark: String, ids: &[ObjectId]| {
         let mut ids: Vec<_> = ids.iter().collect();
-        ids.sort_by_key(|id| !(id.kind.is_workload() || id.kind.is("", "Secret")));
+        ids.sort_by_key(|id| !(id.kind.is_workload() || id.kind.is_kind("", "Secret")));
         let rest = (ids.len() > most)
             .then(|| format!("… and {} (-v shows all)", pluralise(ids.len() - most, "more object")));
         ids.iter()

@@ -77,11 +77,14 @@ struct PhaseCount {
 
 impl PhaseCounts {
     /// Updates the counts for a progress event.
-    pub fn hear(&mut self, progress: &Progress) {
+    pub fn record_progress(&mut self, progress: &Progress) {
         if let Progress::CycleBegan { plan, .. } = progress {
             self.0.clear();
-            for kind in
-                plan.steps.iter().map(|step| step.effect.kind()).filter(|kind| name_phase(*kind).is_some())
+            for kind in plan
+                .steps
+                .iter()
+                .map(|step| step.effect.kind())
+                .filter(|kind| find_phase_verb(*kind).is_some())
             {
                 self.0.entry(kind).or_default().total += 1;
             }
@@ -100,7 +103,7 @@ impl PhaseCounts {
     pub fn format_phase(&self, kind: EffectKind, now: Timestamp) -> Option<String> {
         let phase = self.0.get(&kind).filter(|phase| phase.total > 1)?;
         Some(format_count(
-            name_phase(kind)?,
+            find_phase_verb(kind)?,
             phase.done,
             phase.total,
             now.duration_since(phase.began?).unsigned_abs(),
@@ -114,7 +117,7 @@ impl PhaseCounts {
     }
 }
 
-fn name_phase(kind: EffectKind) -> Option<&'static str> {
+fn find_phase_verb(kind: EffectKind) -> Option<&'static str> {
     [(EffectKind::Build, "built"), (EffectKind::Copy, "copied")]
         .into_iter()
         .find(|(it, _)| *it == kind)

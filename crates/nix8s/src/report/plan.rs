@@ -231,7 +231,7 @@ fn split_into_runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
         let (kind, risk) = (step.effect.kind(), step.risk);
         let goes_on = |run: &&mut Run<'_>| {
             let is_same = run.kind == kind && run.risk == risk && step.effect.machine().is_some();
-            is_same && run.is_about_machines() && script(run.steps[0]) == script(step)
+            is_same && run.is_about_machines() && find_script_name(run.steps[0]) == find_script_name(step)
         };
         match runs.last_mut().filter(goes_on) {
             Some(run) => run.steps.push(step),
@@ -242,7 +242,7 @@ fn split_into_runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
 }
 
 /// The script of a step: steps with different scripts are not merged.
-fn script(step: &Step) -> Option<&str> {
+fn find_script_name(step: &Step) -> Option<&str> {
     match &step.effect {
         Effect::RunScript { script, .. } => Some(script),
         _ => None,
@@ -288,7 +288,7 @@ fn describe_rollout(part: &[Run<'_>], length: usize, cluster: &Cluster) -> Strin
                 names::format_count_by_role(second, cluster)
             )
         }
-        _ => names::list_in_order(&machines),
+        _ => names::format_list_in_order(&machines),
     };
     format!("{} in turn: {listed}: {}", names::format_count_by_role(&machines, cluster), verbs.join(", "))
 }
@@ -298,7 +298,7 @@ fn describe_run(run: &Run<'_>, cluster: &Cluster) -> String {
     match (machines.as_slice(), run.steps.as_slice()) {
         ([], [step, ..]) => words::describe_effect(&step.effect),
         ([machine], [step]) => format!("{machine}: {}", words::describe_effect(&step.effect)),
-        (machines, [step, ..]) if script(step).is_some() => {
+        (machines, [step, ..]) if find_script_name(step).is_some() => {
             let names = names::describe_machines(machines, cluster, Detail::Normal);
             format!("{} for {names}", words::describe_effect(&step.effect))
         }
@@ -351,7 +351,11 @@ mod tests {
         let workers = cluster.machines.values().filter(|machine| machine.role == Role::Worker);
         workers
             .map(|m| {
-                sample::step(join(&m.name), Risk::None, Purpose::WorkerJoins { via: via.parse().unwrap() })
+                sample::build_step(
+                    join(&m.name),
+                    Risk::None,
+                    Purpose::WorkerJoins { via: via.parse().unwrap() },
+                )
             })
             .collect()
     }
@@ -366,9 +370,9 @@ mod tests {
 
     #[test]
     fn a_plan_has_its_steps_its_forecast_and_what_is_blocked() {
-        let cluster = sample::cluster(1, 2);
+        let cluster = sample::build_cluster(1, 2);
         let init = Effect::Init { machine: "cp1".parse().unwrap() };
-        let steps = vec![sample::step(init, Risk::None, Purpose::NoDatastore)];
+        let steps = vec![sample::build_step(init, Risk::None, Purpose::NoDatastore)];
         let silent = Wait {
             machine: Some("w2".parse().unwrap()),
             cause: Cause::NotThereYet,
@@ -395,7 +399,7 @@ mod tests {
 
     #[test]
     fn the_same_finding_on_many_machines_is_printed_once() {
-        let cluster = sample::cluster(3, 12);
+        let cluster = sample::build_cluster(3, 12);
         let plan = plan(&cluster, joins(&cluster, "cp1"), Vec::new());
         insta::assert_snapshot!(shown(&cluster, &plan, &[], Detail::Normal), @r"
         prod: 12 steps now: joins 12 machines. Nothing that runs is touched.
@@ -412,10 +416,10 @@ mod tests {
 
     #[test]
     fn a_rollout_is_shown_as_one_round_after_another() {
-        let cluster = sample::cluster(1, 12);
-        let plan = plan(&cluster, sample::rollout_steps(&"cp1".parse().unwrap()).to_vec(), Vec::new());
+        let cluster = sample::build_cluster(1, 12);
+        let plan = plan(&cluster, sample::build_rollout_steps(&"cp1".parse().unwrap()).to_vec(), Vec::new());
         let workers = cluster.machines.keys().filter(|name| name.as_str().starts_with('w'));
-        let forecast: Vec<Step> = workers.flat_map(sample::rollout_steps).collect();
+        let forecast: Vec<Step> = workers.flat_map(sample::build_rollout_steps).collect();
         insta::assert_snapshot!(shown(&cluster, &plan, &forecast, Detail::Normal), @r"
         prod: 4 steps now and about 48 to follow: restarts Kubernetes on 13 machines. Interrupts 13 machines.
 
@@ -438,7 +442,7 @@ mod tests {
 
     #[test]
     fn different_scripts_are_not_merged() {
-        let cluster = sample::cluster(1, 1);
+        let cluster = sample::build_cluster(1, 1);
         let script = |name: &str, machine: Option<&str>| {
             let effect = Effect::RunScript {
                 script: name.to_owned(),
@@ -449,7 +453,7 @@ mod tests {
                 place: nix8s_core::model::RunsOn::Local,
                 on_failure: nix8s_core::model::OnFailure::Stop,
             };
-            sample::step(effect, Risk::None, Purpose::ScriptHere { when: "phase post".to_owned() })
+            sample::build_step(effect, Risk::None, Purpose::ScriptHere { when: "phase post".to_owned() })
         };
         let forecast =
             [script("a", None), script("b", None), script("each", Some("cp1")), script("each", Some("w1"))];
@@ -471,7 +475,7 @@ mod tests {
 
     #[test]
     fn ten_thousand_machines_fit_on_a_screen() {
-        let cluster = sample::cluster(0, 10_000);
+        let cluster = sample::build_cluster(0, 10_000);
         let waits = cluster.machines.keys().map(|name| Wait {
             machine: Some(name.clone()),
             cause: Cause::Silent,
@@ -480,7 +484,7 @@ mod tests {
             reason: None,
         });
         let plan = plan(&cluster, joins(&cluster, "cp1"), waits.collect());
-        let forecast: Vec<Step> = cluster.machines.keys().flat_map(sample::rollout_steps).collect();
+        let forecast: Vec<Step> = cluster.machines.keys().flat_map(sample::build_rollout_steps).collect();
         let text = shown(&cluster, &plan, &forecast, Detail::Normal);
         assert!(text.lines().count() < 20, "{text}");
         assert!(text.contains("10,000 workers: w1, w2, … w10000"), "{text}");
@@ -488,7 +492,7 @@ mod tests {
 
     #[test]
     fn an_empty_plan_is_one_sentence() {
-        let cluster = sample::cluster(1, 0);
+        let cluster = sample::build_cluster(1, 0);
         let plan = plan(&cluster, Vec::new(), Vec::new());
         assert_eq!(shown(&cluster, &plan, &[], Detail::Normal), "prod: nothing to do.\n");
     }

@@ -19,15 +19,15 @@ const CLUSTERS_MAX: usize = 8;
 
 /// Renders the plans of several clusters as one text.
 pub fn render(views: &[View<'_>], detail: Detail, paint: Paint) -> String {
-    let described = Described::default();
-    join_texts(views.iter().map(|view| described.text(*view, detail, paint)).collect(), detail, paint)
+    let described = PlanRenderer::default();
+    join_texts(views.iter().map(|view| described.render_plan(*view, detail, paint)).collect(), detail, paint)
 }
 
 /// The text of one cluster's plan.
 pub struct PlanText {
     cluster: String,
     /// The plan's headline and body; `None` if there is nothing to do.
-    busy: Option<Busy>,
+    busy: Option<NonEmptyPlan>,
 }
 
 impl PlanText {
@@ -37,7 +37,7 @@ impl PlanText {
     }
 }
 
-struct Busy {
+struct NonEmptyPlan {
     headline: String,
     /// Empty if there are too many clusters to show them in full.
     body: String,
@@ -47,26 +47,26 @@ struct Busy {
 /// Renders plans one at a time, and counts the non-empty plans so that it can skip bodies that will not be shown. Several threads
 /// may share it.
 #[derive(Default)]
-pub struct Described(AtomicUsize);
+pub struct PlanRenderer(AtomicUsize);
 
-impl Described {
+impl PlanRenderer {
     /// Renders a plan as text, so that the caller can drop the plan.
-    pub fn text(&self, view: View<'_>, detail: Detail, paint: Paint) -> PlanText {
+    pub fn render_plan(&self, view: View<'_>, detail: Detail, paint: Paint) -> PlanText {
         let busy = (!view.plan.is_empty()).then(|| {
             let before = self.0.fetch_add(1, Ordering::Relaxed);
             let mut text = String::new();
-            if is_full(before + 1, detail) {
+            if is_shown_in_full(before + 1, detail) {
                 write_body(&mut text, view, detail, paint);
             }
             let has_steps = !view.plan.steps.is_empty();
-            Busy { headline: headline::render(view, paint), body: text, has_steps }
+            NonEmptyPlan { headline: headline::render(view, paint), body: text, has_steps }
         });
         PlanText { cluster: view.cluster.name.to_string(), busy }
     }
 }
 
 /// Whether plans are shown in full when `busy` clusters have something to do.
-fn is_full(busy: usize, detail: Detail) -> bool {
+fn is_shown_in_full(busy: usize, detail: Detail) -> bool {
     detail == Detail::Verbose || (detail == Detail::Normal && busy <= CLUSTERS_MAX)
 }
 
@@ -74,10 +74,10 @@ fn is_full(busy: usize, detail: Detail) -> bool {
 pub fn join_texts(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
     let (busy, idle): (Vec<PlanText>, Vec<PlanText>) =
         texts.into_iter().partition(|text| text.busy.is_some());
-    let busy: Vec<Busy> = busy.into_iter().filter_map(|text| text.busy).collect();
+    let busy: Vec<NonEmptyPlan> = busy.into_iter().filter_map(|text| text.busy).collect();
     let mut out = String::new();
-    let full = is_full(busy.len(), detail);
-    for Busy { headline, body, .. } in &busy {
+    let full = is_shown_in_full(busy.len(), detail);
+    for NonEmptyPlan { headline, body, .. } in &busy {
         let _ = writeln!(out, "{headline}");
         if full {
             let _ = writeln!(out, "{body}");

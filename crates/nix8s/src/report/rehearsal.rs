@@ -22,7 +22,7 @@ use crate::report::table;
 use crate::report::table::Cell;
 use crate::report::waits;
 use crate::report::words;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 /// How many unfinished runs are printed before the rest is only counted.
 const ROWS_MAX: usize = 8;
@@ -37,7 +37,7 @@ const CONVERGED: &str = "converged";
 const BAR_MAX: usize = 40;
 
 /// Returns the name of an ending for text output. It can differ from the name in JSON, which never changes.
-fn ending_name(ending: &str) -> &str {
+fn format_ending(ending: &str) -> &str {
     if ending == "needs-permit" { "needs-approval" } else { ending }
 }
 
@@ -67,7 +67,7 @@ pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Det
         write_durations(&mut out, durations, paint);
     }
     if let Some(worst) = &rehearsal.worst {
-        worst_run(&mut out, worst, &replay(worst.seed), paint);
+        write_worst_run(&mut out, worst, &replay(worst.seed), paint);
     }
     write_waits(&mut out, &rehearsal.waits, paint);
     write_failures(&mut out, &rehearsal.failures, paint);
@@ -90,8 +90,11 @@ fn write_headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
         format!("{} correctly rolled back a failing system", format_thousands(*stopped_by_rollback))
     }));
     parts.extend((missed > 0).then(|| format!("{} did not finish", format_thousands(missed))));
-    let verdict =
-        if missed == 0 { paint.green(sentence_list(&parts)) } else { paint.yellow(sentence_list(&parts)) };
+    let verdict = if missed == 0 {
+        paint.green(format_sentence_list(&parts))
+    } else {
+        paint.yellow(format_sentence_list(&parts))
+    };
     let _ = writeln!(out, "{}: {verdict}.", paint.bold(cluster));
 }
 
@@ -138,7 +141,7 @@ fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
         (None, Some(wait)) => writeln!(
             out,
             "No safety rule was broken. One run was blocked because {}.",
-            waits::sentence_of(wait)
+            waits::describe_wait(wait)
         ),
         (None, None) => writeln!(out, "No safety rule was broken."),
     };
@@ -152,7 +155,7 @@ fn write_run_notes(out: &mut String, rehearsal: &Rehearsal) {
     if !rehearsal.rolled_back.is_empty() {
         let back =
             rehearsal.rolled_back.iter().map(|(name, runs)| format!("{name} in {}", pluralise(*runs, "run")));
-        let _ = writeln!(out, "Rolled back: {}.", sentence_list(&back.collect::<Vec<_>>()));
+        let _ = writeln!(out, "Rolled back: {}.", format_sentence_list(&back.collect::<Vec<_>>()));
     }
 }
 
@@ -177,7 +180,7 @@ fn write_durations(out: &mut String, durations: &Durations, paint: Paint) {
     }
 }
 
-fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
+fn write_worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
     // A run that converged was only slow.
     let title = if worst.ending == CONVERGED { "The longest run" } else { "The worst run" };
     write_heading(out, title, paint);
@@ -187,7 +190,7 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
         out,
         "  seed {}: {} after {}{applies}",
         worst.seed,
-        ending_name(worst.ending),
+        format_ending(worst.ending),
         format_simulated_time(worst.took_ms)
     );
     for step in worst.steps.iter().take(WORST_MAX).filter(|step| step.total_ms > 0) {
@@ -243,7 +246,7 @@ fn write_waits(out: &mut String, rows: &[WaitRow], paint: Paint) {
         .map(|row| {
             let each = row.total_ms / i64::try_from(row.runs).unwrap_or(1).max(1);
             vec![
-                Cell::new(waits::cause_name(row.cause)),
+                Cell::new(waits::format_cause(row.cause)),
                 Cell::new(row.machine.as_ref().map_or("the cluster", MachineName::as_str)),
                 Cell::new(format_thousands(row.runs)),
                 Cell::new(format_simulated_time(each)),
@@ -285,7 +288,11 @@ fn write_table(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: 
 fn write_rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     write_heading(out, "Rules", paint);
     for bug in &rehearsal.bugs {
-        let who = if bug.noticed == "world" { "on the simulated machines" } else { "in a plan that was not carried out" };
+        let who = if bug.noticed == "world" {
+            "on the simulated machines"
+        } else {
+            "in a plan that was not carried out"
+        };
         let text = escape_controls(bug.text.lines().next().unwrap_or_default());
         let _ = writeln!(out, "  {} seed {}, {who}: {text}", paint.red("broken"), bug.seed);
     }
@@ -354,15 +361,18 @@ fn write_unconverged_runs(
     }
     write_heading(out, "Runs that did not converge", paint);
     for run in rehearsal.not_converged.iter().take(ROWS_MAX) {
-        let _ = writeln!(out, "  seed {}: {}", run.seed, ending_name(run.ending));
-        for wait in
-            run.left.iter().filter(|w| w.cause.ends() != nix8s_core::effect::ResolvedBy::Info).take(WORST_MAX)
+        let _ = writeln!(out, "  seed {}: {}", run.seed, format_ending(run.ending));
+        for wait in run
+            .left
+            .iter()
+            .filter(|w| w.cause.resolved_by() != nix8s_core::effect::ResolvedBy::Info)
+            .take(WORST_MAX)
         {
             let _ = writeln!(
                 out,
                 "    {} {}",
-                waits::cause_name(wait.cause),
-                escape_controls(&waits::sentence_of(wait))
+                waits::format_cause(wait.cause),
+                escape_controls(&waits::describe_wait(wait))
             );
         }
         if let Some(note) = &run.note {

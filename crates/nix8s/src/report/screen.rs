@@ -61,7 +61,7 @@ impl<'a> Screen<'a> {
         let terminal = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
         let is_live = terminal && out.format == Format::Text && out.detail != Detail::Quiet;
         let live = is_live.then(|| Live::new(out.paint_err, time.measure_speed()));
-        live.iter().for_each(|live| out.draw_with(live.bar()));
+        live.iter().for_each(|live| out.set_progress_bar(live.bar()));
         let starts = match (out.detail, time, is_live) {
             (Detail::Verbose, _, _) => Starts::All,
             (Detail::Quiet | Detail::Normal, Time::Passes(_), false) => Starts::Long,
@@ -73,8 +73,8 @@ impl<'a> Screen<'a> {
     }
 
     /// Returns a function that prints messages from another thread without disturbing the live lines.
-    pub fn teller(&self) -> impl FnMut(&str) + Send + 'static {
-        let bar = self.inner().live.as_ref().map(|live| live.bar().downgrade());
+    pub fn build_message_printer(&self) -> impl FnMut(&str) + Send + 'static {
+        let bar = self.lock_inner().live.as_ref().map(|live| live.bar().downgrade());
         move |text| {
             // A closed terminal must not keep the run from stopping.
             let say = || drop(writeln!(std::io::stderr(), "\n{text}"));
@@ -87,19 +87,19 @@ impl<'a> Screen<'a> {
 
     /// Returns how much time has passed on the run's clock, which may be simulated, in milliseconds.
     pub fn took_ms(&self) -> u64 {
-        let inner = self.inner();
+        let inner = self.lock_inner();
         match (inner.began, inner.last) {
             (Some(began), Some(last)) => u64::try_from(last.duration_since(began).as_millis()).unwrap_or(0),
             (None, _) | (_, None) => 0,
         }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn lock_inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn hear(&self, progress: &Progress) {
-        let mut inner = self.inner();
+    fn show_progress(&self, progress: &Progress) {
+        let mut inner = self.lock_inner();
         if let Some(at) = find_time(progress) {
             inner.began.get_or_insert(at);
             inner.last = Some(at);
@@ -107,22 +107,22 @@ impl<'a> Screen<'a> {
         match self.out.format {
             Format::Json => {
                 if let Some(document) = json::convert_progress(progress) {
-                    self.out.json_line(&document);
+                    self.out.print_json_line(&document);
                 }
             }
             Format::Text => {
                 if let Some(live) = &inner.live {
-                    live.hear(progress);
+                    live.record_progress(progress);
                 }
                 if let Progress::Observing { cluster, activity } = progress
                     && let Some(line) =
                         inner.activities.as_mut().and_then(|it| it.format_line(cluster, activity))
                 {
-                    self.out.say(&line);
+                    self.out.print_message(&line);
                 }
-                let quiet = self.out.detail == Detail::Quiet && !matters(progress);
-                if let Some(line) = inner.lines.line(progress).filter(|_| !quiet) {
-                    self.out.report(&format!("{line}\n"));
+                let quiet = self.out.detail == Detail::Quiet && !is_problem(progress);
+                if let Some(line) = inner.lines.format_line(progress).filter(|_| !quiet) {
+                    self.out.print_report(&format!("{line}\n"));
                 }
             }
         }
@@ -130,7 +130,7 @@ impl<'a> Screen<'a> {
 }
 
 /// Whether a progress event reports a problem. `-q` shows only such events.
-fn matters(progress: &Progress) -> bool {
+fn is_problem(progress: &Progress) -> bool {
     match progress {
         Progress::StepFailed { .. } | Progress::StepHeld { .. } | Progress::Warning { .. } => true,
         Progress::Observing { .. }
@@ -149,7 +149,7 @@ fn matters(progress: &Progress) -> bool {
 pub struct ScreenObserver<'a>(pub &'a Screen<'a>);
 
 impl Observer for ScreenObserver<'_> {
-    fn hear(&mut self, progress: &Progress) {
-        self.0.hear(progress);
+    fn on_progress(&mut self, progress: &Progress) {
+        self.0.show_progress(progress);
     }
 }

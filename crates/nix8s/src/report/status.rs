@@ -31,7 +31,7 @@ use crate::report::names::pluralise;
 use crate::report::table;
 use crate::report::table::Cell;
 use crate::report::waits;
-use crate::report::words::Mood;
+use crate::report::words::StageCategory;
 use crate::report::words::classify_stage;
 
 /// The most machines that are all listed. In a larger cluster, only machines with problems are listed.
@@ -68,10 +68,10 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
         kept.push(format!(
             "{}: {}",
             paint.bold("NixOS"),
-            escape_controls(&List::of(&overview.nixos_releases).to_string())
+            escape_controls(&List::new(&overview.nixos_releases).to_string())
         ));
     }
-    kept.extend(warn_about_support(overview, now.unwrap_or(overview.at), paint));
+    kept.extend(describe_support_warnings(overview, now.unwrap_or(overview.at), paint));
     if let Some(git) = &overview.git {
         kept.push(format!("Git: commit {:.12} of {}", git.commit, escape_controls(&git.branch)));
         kept.extend(
@@ -97,7 +97,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
 }
 
 /// How long before certificates expire the status warns. They are normally renewed a month before they expire.
-const ENDS: SignedDuration = SignedDuration::from_hours(21 * 24);
+const CERTIFICATE_WARNING: SignedDuration = SignedDuration::from_hours(21 * 24);
 
 /// Risks for the whole cluster: the size of its data, the age of its newest backup, and when certificates
 /// expire.
@@ -124,7 +124,7 @@ fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> 
     let ends = overview.machines.iter().filter_map(|(name, machine)| Some((machine.certificates_end?, name)));
     let ends = ends.min().map(|(end, name)| {
         let date = end.strftime("%Y-%m-%d");
-        match end < now + ENDS {
+        match end < now + CERTIFICATE_WARNING {
             true => format!(
                 "{} on {date}, the first on {name}: `nix8s apply` renews them",
                 paint.red("certificates expire")
@@ -149,7 +149,7 @@ fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> 
 }
 
 /// Returns two lines for each running release of NixOS or Kubernetes whose support has ended or ends soon.
-fn warn_about_support(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
+fn describe_support_warnings(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
     let nixos = overview.nixos_releases.iter().filter_map(|release| Release::parse_nixos(release));
     let versions = overview.machines.values().filter_map(|machine| machine.version.as_ref());
     let releases: BTreeSet<Release> = nixos.chain(versions.filter_map(Release::from_kubernetes)).collect();
@@ -229,7 +229,7 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
     }
     let mut stages: Vec<String> = stages
         .iter()
-        .map(|(stage, n)| stage_paint(*stage)(paint, format!("{} {stage}", format_thousands(*n))))
+        .map(|(stage, n)| choose_stage_paint(*stage)(paint, format!("{} {stage}", format_thousands(*n))))
         .collect();
     stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
     let todo = match overview.steps {
@@ -242,14 +242,14 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
     };
     // An older observation may no longer be true, so its date is shown as well.
     let ago = now
-        .filter(|now| *now > overview.at + OLD)
+        .filter(|now| *now > overview.at + STALE_AGE)
         .map(|now| format!(", {} ago", format_age(now, overview.at)));
     format!(
         "{}: {} {}, {}: {}. As of {}{}.{todo}",
         paint.bold(&overview.cluster),
         overview.distribution,
         format_versions(overview),
-        crate::report::words::sentence_list(&kinds),
+        crate::report::words::format_sentence_list(&kinds),
         stages.join(", "),
         format_date(overview.at),
         ago.unwrap_or_default(),
@@ -257,7 +257,7 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
 }
 
 /// An observation that is older than this is printed with its age.
-const OLD: SignedDuration = SignedDuration::from_mins(2);
+const STALE_AGE: SignedDuration = SignedDuration::from_mins(2);
 
 /// Formats the configured Kubernetes version. During an upgrade, the oldest running version precedes it, as in `1.34 → 1.35`.
 pub fn format_versions(overview: &Overview) -> String {
@@ -333,10 +333,10 @@ fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> V
     };
     vec![
         Cell::painted(name.as_str(), |paint, text| paint.bold(text)),
-        Cell::new(format!("{role}{}", removal_suffix(machine))),
+        Cell::new(format!("{role}{}", format_removal_suffix(machine))),
         Cell::painted(
             format!("{}{}", machine.stage, if machine.cordoned { ", cordoned" } else { "" }),
-            stage_paint(machine.stage),
+            choose_stage_paint(machine.stage),
         ),
         Cell::new(format_time_in_stage(machine, now)),
         Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
@@ -345,22 +345,22 @@ fn build_row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> V
 }
 
 /// The text after the role of a machine that is to be removed.
-pub fn removal_suffix(machine: &MachineOverview) -> &'static str {
+pub fn format_removal_suffix(machine: &MachineOverview) -> &'static str {
     if machine.leaves && machine.role.is_some() { ", leaves" } else { "" }
 }
 
 /// How long a machine has been in its stage, and whether that is too long.
 pub fn format_time_in_stage(machine: &MachineOverview, now: Timestamp) -> String {
     let passed = now.duration_since(machine.since);
-    let stuck = machine.stage.limit().is_some_and(|limit| passed.unsigned_abs() > limit);
+    let stuck = machine.stage.time_limit().is_some_and(|limit| passed.unsigned_abs() > limit);
     format!("{}{}", format_age(now, machine.since), if stuck { " (stuck)" } else { "" })
 }
 
-fn stage_paint(stage: Stage) -> fn(Paint, String) -> String {
+fn choose_stage_paint(stage: Stage) -> fn(Paint, String) -> String {
     match classify_stage(stage) {
-        Mood::Good => |paint, text| paint.green(text),
-        Mood::Bad => |paint, text| paint.red(text),
-        Mood::UnderWay => |paint, text| paint.yellow(text),
+        StageCategory::Good => |paint, text| paint.green(text),
+        StageCategory::Bad => |paint, text| paint.red(text),
+        StageCategory::UnderWay => |paint, text| paint.yellow(text),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::report::json::Message;
 use crate::report::json::VERSION;
 use crate::report::names::pluralise;
 use crate::report::waits;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 /// A run that ended.
 pub struct Run<'a> {
@@ -37,10 +37,10 @@ pub struct Run<'a> {
 }
 
 /// Prints how a run ended.
-pub fn print(out: &Output, run: &Run<'_>) {
+pub fn print_summary(out: &Output, run: &Run<'_>) {
     match out.format {
-        Format::Text => out.report(&render_summary(out, run)),
-        Format::Json => out.json_line(&build_json_message(run)),
+        Format::Text => out.print_report(&render_summary(out, run)),
+        Format::Json => out.print_json_line(&build_json_message(run)),
     }
 }
 
@@ -98,10 +98,10 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
             )
         }
     };
-    let _ = writeln!(out, "\n{name} {head}: {}{took}.", sentence_list(&did));
+    let _ = writeln!(out, "\n{name} {head}: {}{took}.", format_sentence_list(&did));
     if !report.rolled_back.is_empty() {
         let names: Vec<String> = report.rolled_back.iter().map(ToString::to_string).collect();
-        let _ = writeln!(out, "Rolled back: {}.", sentence_list(&names));
+        let _ = writeln!(out, "Rolled back: {}.", format_sentence_list(&names));
     }
     if hold.is_some() && report.ending == Ending::Converged {
         let _ = writeln!(
@@ -111,7 +111,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         );
     }
     let is_in_part = matches!(report.ending, Ending::InPart { .. });
-    let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != ResolvedBy::Info;
+    let is_open = |wait: &&Wait| is_in_part || wait.cause.resolved_by() != ResolvedBy::Info;
     let open: Vec<Wait> = list_waits(&report.ending).iter().filter(is_open).cloned().collect();
     for line in waits::render_lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");
@@ -156,7 +156,8 @@ pub fn describe_cordons(state: &StateDir) -> Option<String> {
     let machines = nix8s_engine::state::overview::read(state).ok()??.machines;
     let names: Vec<String> =
         machines.iter().filter(|(_, machine)| machine.cordoned).map(|(name, _)| name.to_string()).collect();
-    (!names.is_empty()).then(|| format!("Still cordoned, and closed to new pods: {}.", sentence_list(&names)))
+    (!names.is_empty())
+        .then(|| format!("Still cordoned, and closed to new pods: {}.", format_sentence_list(&names)))
 }
 
 fn list_waits(ending: &Ending) -> &[Wait] {

@@ -6,8 +6,8 @@ use nix8s_core::model::Cluster;
 
 use crate::output::Detail;
 use crate::report::names;
+use crate::report::names::format_sentence_list;
 use crate::report::names::pluralise;
-use crate::report::names::sentence_list;
 
 /// How many packages or units are named without `-v`. A new nixpkgs changes about a hundred packages.
 const LISTED_MAX: usize = 8;
@@ -21,7 +21,7 @@ pub fn format_change(change: &SystemChange, cluster: &Cluster, detail: Detail) -
         change.sources.iter().partition(|it| **it == ChangeSource::Unrecorded);
     if !sources.is_empty() {
         let sources: Vec<String> = sources.into_iter().map(|source| name_source(source).to_owned()).collect();
-        lines.push(format!("  changed by {}", sentence_list(&sources)));
+        lines.push(format!("  changed by {}", format_sentence_list(&sources)));
     }
     lines.extend(
         unrecorded
@@ -44,7 +44,7 @@ pub fn format_change(change: &SystemChange, cluster: &Cluster, detail: Detail) -
     lines.push(match (change.reboots, units.is_empty()) {
         (true, _) => "  needs a reboot".to_owned(),
         (false, true) => "  restarts no service".to_owned(),
-        (false, false) => format!("  restarts or reloads {}", sentence_list(&units)),
+        (false, false) => format!("  restarts or reloads {}", format_sentence_list(&units)),
     });
     lines
 }

@@ -32,10 +32,13 @@ pub fn render(headings: &[&str], rows: &[Vec<Cell>], indent: &str, paint: Paint)
     }
     let head: Vec<Cell> =
         headings.iter().map(|heading| Cell::painted(*heading, |paint, text| paint.dim(text))).collect();
-    std::iter::once(&head).chain(rows).map(|row| format!("{indent}{}", line(row, &widths, paint))).collect()
+    std::iter::once(&head)
+        .chain(rows)
+        .map(|row| format!("{indent}{}", format_row(row, &widths, paint)))
+        .collect()
 }
 
-fn line(row: &[Cell], widths: &[usize], paint: Paint) -> String {
+fn format_row(row: &[Cell], widths: &[usize], paint: Paint) -> String {
     let last = row.iter().rposition(|cell| !cell.text.is_empty()).unwrap_or(0);
     let mut out = String::new();
     for (at, (cell, width)) in row.iter().zip(widths).enumerate().take(last + 1) {

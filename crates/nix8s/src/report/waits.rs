@@ -31,7 +31,7 @@ pub fn render_lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String>
         Detail::Verbose => waits.iter().map(start_group).collect(),
         Detail::Quiet | Detail::Normal => group_waits(waits.iter()),
     };
-    let width = groups.iter().map(|group| cause_name(group.cause).len()).max().unwrap_or(0);
+    let width = groups.iter().map(|group| format_cause(group.cause).len()).max().unwrap_or(0);
     let mut lines = Vec::new();
     let mut previous = (None, 0);
     for (at, group) in groups.iter().enumerate() {
@@ -49,7 +49,7 @@ pub fn render_lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String>
 
 /// Whether a wait lasts until the user does something.
 pub fn needs_user(wait: &Wait) -> bool {
-    matches!(wait.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval)
+    matches!(wait.cause.resolved_by(), ResolvedBy::Outside | ResolvedBy::Approval)
         && wait.until.is_none()
         && !wait.is_routine()
 }
@@ -62,7 +62,7 @@ pub fn write_sections(
     detail: Detail,
     paint: Paint,
 ) {
-    let name_section = |wait: &Wait| match wait.cause.ends() {
+    let name_section = |wait: &Wait| match wait.cause.resolved_by() {
         _ if is_blocked(wait) => "blocked",
         ResolvedBy::Info => "notes",
         ResolvedBy::Time | ResolvedBy::Outside | ResolvedBy::Approval => "waiting",
@@ -91,7 +91,7 @@ pub fn count_distinct<'a>(waits: impl Iterator<Item = &'a Wait>) -> usize {
 }
 
 /// Summarises the waits on one line, with one sentence for each cause.
-pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
+pub fn summarise_waits<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
     let groups = group_waits(waits);
     let mut texts: Vec<String> = Vec::new();
     let mut at = 0;
@@ -106,31 +106,31 @@ pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
 
 /// The name of a cause, in a brighter colour if it is more urgent.
 fn paint_cause(cause: Cause, width: usize, paint: Paint) -> String {
-    let name = format!("{:width$}", cause_name(cause));
-    match cause.ends() {
+    let name = format!("{:width$}", format_cause(cause));
+    match cause.resolved_by() {
         ResolvedBy::Info | ResolvedBy::Time => paint.dim(name),
         ResolvedBy::Outside | ResolvedBy::Approval => paint.yellow(name),
     }
 }
 
 /// Returns the name of a cause for text output.
-pub fn cause_name(cause: Cause) -> String {
+pub fn format_cause(cause: Cause) -> String {
     match cause {
         Cause::ForeignNode => "unmanaged-node".to_owned(),
         Cause::FailedSystem => "failed-system".to_owned(),
         Cause::NeedsApproval => "needs-approval".to_owned(),
-        _ => cause_in_json(cause),
+        _ => format_cause_for_json(cause),
     }
 }
 
 /// The name of a cause in JSON and in metrics, where names do not change.
-pub fn cause_in_json(cause: Cause) -> String {
+pub fn format_cause_for_json(cause: Cause) -> String {
     let value = serde_json::to_value(cause).expect("a unit variant serialises to its name");
     value.as_str().unwrap_or_default().to_owned()
 }
 
 /// Why a machine is blocked, with its name, as a sentence without the full stop.
-pub fn sentence_of(wait: &Wait) -> String {
+pub fn describe_wait(wait: &Wait) -> String {
     format_sentence(&start_group(wait))
 }
 
@@ -224,6 +224,6 @@ mod tests {
         let shown = render_lines(&waits, Detail::Normal, Paint::PLAIN);
         assert_eq!(shown.len(), 9);
         assert_eq!(shown[8], "silent  and 12 more reasons (-v shows all)");
-        assert_eq!(in_short(waits.iter()), "w1 does not answer for 1s, and 19 more");
+        assert_eq!(summarise_waits(waits.iter()), "w1 does not answer for 1s, and 19 more");
     }
 }

@@ -23,8 +23,8 @@ use nix8s_core::value::size::format_duration;
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::escape_controls;
+pub use crate::report::names::format_sentence_list;
 use crate::report::names::pluralise;
-pub use crate::report::names::sentence_list;
 use crate::report::objects;
 
 /// The effect of a risk on running workloads.
@@ -96,7 +96,7 @@ pub fn describe_effect(effect: &Effect) -> String {
                 format!(" by {}", provisioner.as_str())
             },
             if *remote { ", built on the machine" } else { "" },
-            scope_words(*scope)
+            format_erase_suffix(*scope)
         ),
         Effect::Adopt { .. } => "adopt its NixOS".to_owned(),
         Effect::WriteMembership { .. } => "write the addresses of the cluster's members".to_owned(),
@@ -273,7 +273,7 @@ fn describe_terraform_changes(changes: &[ResourceChange]) -> String {
             .map(|change| change.machine.as_ref().map_or_else(|| change.address.clone(), ToString::to_string))
             .collect();
         names.dedup();
-        (!names.is_empty()).then(|| format!("{verb} {}", sentence_list(&names)))
+        (!names.is_empty()).then(|| format!("{verb} {}", format_sentence_list(&names)))
     };
     let parts: Vec<String> = verbs.into_iter().filter_map(part).collect();
     match parts.as_slice() {
@@ -291,7 +291,7 @@ pub fn describe_erase_scope(scope: EraseScope) -> &'static str {
     }
 }
 
-fn scope_words(scope: EraseScope) -> &'static str {
+fn format_erase_suffix(scope: EraseScope) -> &'static str {
     match scope {
         EraseScope::System => "",
         EraseScope::Foreign => ", erasing its system and etcd disks with everything on them",
@@ -316,7 +316,7 @@ fn describe_secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
     if recovery > 0 {
         words.push(pluralise(recovery, "disk recovery key"));
     }
-    sentence_list(&words)
+    format_sentence_list(&words)
 }
 
 fn describe_metadata_patch(patch: &MetadataPatch) -> String {
@@ -352,7 +352,7 @@ fn describe_metadata_patch(patch: &MetadataPatch) -> String {
 
 /// Whether a machine's stage is good, bad or in progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mood {
+pub enum StageCategory {
     /// The desired state.
     Good,
     /// The user may have to check the machine.
@@ -362,10 +362,10 @@ pub enum Mood {
 }
 
 /// The category of a stage, for colours.
-pub fn classify_stage(stage: Stage) -> Mood {
+pub fn classify_stage(stage: Stage) -> StageCategory {
     match stage {
-        Stage::Ready => Mood::Good,
-        Stage::Error | Stage::Stale => Mood::Bad,
+        Stage::Ready => StageCategory::Good,
+        Stage::Error | Stage::Stale => StageCategory::Bad,
         Stage::Pending
         | Stage::Discovered
         | Stage::Provisioning
@@ -375,7 +375,7 @@ pub fn classify_stage(stage: Stage) -> Mood {
         | Stage::Updating
         | Stage::Draining
         | Stage::Deleting
-        | Stage::Gone => Mood::UnderWay,
+        | Stage::Gone => StageCategory::UnderWay,
     }
 }
 

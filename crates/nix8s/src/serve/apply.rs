@@ -30,7 +30,9 @@ pub fn apply_while_serving(
         .values()
         .filter(|it| args.clusters.is_empty() || args.clusters.contains(&it.name.to_string()));
     let mut machines = clusters.flat_map(|cluster| cluster.machines.values());
-    if let Some(machine) = machines.find(|machine| audience.adds(machine) && machine.mac.is_none()) {
+    if let Some(machine) =
+        machines.find(|machine| audience.serves_without_pxe(machine) && machine.mac.is_none())
+    {
         let message = format!(
             "{} cannot boot over the network, because it has no MAC address of its own",
             machine.name
@@ -51,7 +53,7 @@ pub fn apply_while_serving(
                 return Ok(exit);
             }
             // For example, a user has approved new machines during the run.
-            cx.out.say("The configuration has changed: applying it again.");
+            cx.out.print_message("The configuration has changed: applying it again.");
             fleet = now;
         }
     })

@@ -18,7 +18,7 @@ use nix8s_engine::progress::Progress;
 
 /// The result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Result {
+pub enum StepResult {
     /// The step succeeded.
     Done,
     /// The step failed.
@@ -51,7 +51,7 @@ pub struct Board {
     /// The number of waits in the last plan, by cause.
     pub waits: BTreeMap<Cause, u64>,
     /// The number of steps so far, by kind and result.
-    pub ended: BTreeMap<(&'static str, Result), u64>,
+    pub ended: BTreeMap<(&'static str, StepResult), u64>,
     /// The number of plans that would have broken a rule: bugs in nix8s.
     pub violations: u64,
     /// How often a changed configuration was read.
@@ -85,7 +85,7 @@ impl Board {
     }
 
     /// Updates the state for an event of the loop.
-    pub fn hear(&mut self, progress: &Progress, now: Timestamp) {
+    pub fn record_progress(&mut self, progress: &Progress, now: Timestamp) {
         self.heard = now;
         match progress {
             Progress::CycleBegan { plan, .. } => {
@@ -98,9 +98,9 @@ impl Board {
                     *self.waits.entry(wait.cause).or_default() += 1;
                 }
             }
-            Progress::StepDone { step, .. } => self.count(step.effect.kind(), Result::Done),
-            Progress::StepFailed { step, .. } => self.count(step.effect.kind(), Result::Failed),
-            Progress::StepSkipped { step, .. } => self.count(step.effect.kind(), Result::Skipped),
+            Progress::StepDone { step, .. } => self.count_step(step.effect.kind(), StepResult::Done),
+            Progress::StepFailed { step, .. } => self.count_step(step.effect.kind(), StepResult::Failed),
+            Progress::StepSkipped { step, .. } => self.count_step(step.effect.kind(), StepResult::Skipped),
             Progress::Rested { ending, .. } => {
                 let same = self.rested.filter(|(before, _)| *before == ending.as_str());
                 self.rested = Some((ending.as_str(), same.map_or(now, |(_, since)| since)));
@@ -126,12 +126,12 @@ impl Board {
         }
     }
 
-    fn count(&mut self, kind: EffectKind, result: Result) {
+    fn count_step(&mut self, kind: EffectKind, result: StepResult) {
         *self.ended.entry((kind.as_str(), result)).or_default() += 1;
     }
 
     /// The reason why the loop counts as dead, if there is one. Restarting the process helps.
-    pub fn is_dead(&self, now: Timestamp) -> Option<String> {
+    pub fn find_liveness_problem(&self, now: Timestamp) -> Option<String> {
         let silent = Duration::try_from(now.duration_since(self.heard)).unwrap_or_default();
         (silent > self.patience).then(|| {
             format!(
@@ -143,7 +143,7 @@ impl Board {
     }
 
     /// The reason why the loop is not ready, if there is a reason. The user has to fix the cause.
-    pub fn is_unready(&self) -> Option<String> {
+    pub fn find_readiness_problem(&self) -> Option<String> {
         if let Some(wrong) = &self.wrong {
             return Some(format!("the new configuration is not in use: {wrong}"));
         }
@@ -157,14 +157,14 @@ impl Board {
     /// Whether everything was as configured at the last observation. The last ending alone is not enough, because the ending may
     /// be older than the observation.
     pub fn is_converged(&self) -> bool {
-        let is_open = self.waits.keys().any(|cause| cause.ends() != ResolvedBy::Info);
+        let is_open = self.waits.keys().any(|cause| cause.resolved_by() != ResolvedBy::Info);
         self.steps == 0 && !is_open && self.rested.is_some_and(|(how, _)| how == "converged")
     }
 
     /// The number of waits that need user action.
-    pub fn needs_a_person(&self) -> u64 {
+    pub fn count_waits_for_user(&self) -> u64 {
         // Other waits end automatically: machines return, time passes, earlier steps are completed.
-        let person = |cause: Cause| match cause.ends() {
+        let person = |cause: Cause| match cause.resolved_by() {
             ResolvedBy::Approval => true,
             ResolvedBy::Outside => {
                 !matches!(cause, Cause::Silent | Cause::NotThereYet | Cause::Unknown | Cause::NotReady)
@@ -177,16 +177,16 @@ impl Board {
 
 /// A board that is shared between threads.
 #[derive(Debug, Clone)]
-pub struct Shared(Arc<Mutex<Board>>);
+pub struct SharedBoard(Arc<Mutex<Board>>);
 
-impl Shared {
+impl SharedBoard {
     /// Shares a board.
     pub fn new(board: Board) -> Self {
         Self(Arc::new(Mutex::new(board)))
     }
 
     /// A copy of the current board.
-    pub fn get(&self) -> Board {
+    pub fn snapshot(&self) -> Board {
         self.lock().clone()
     }
 
@@ -203,7 +203,7 @@ impl Shared {
 /// Updates a board for each event of a loop, and passes the event on.
 pub struct BoardObserver<'a> {
     /// The board.
-    pub board: &'a Shared,
+    pub board: &'a SharedBoard,
     /// The next observer.
     pub also: &'a mut dyn Observer,
     /// Called after each observation, in real time even if the loop is simulated.
@@ -211,11 +211,11 @@ pub struct BoardObserver<'a> {
 }
 
 impl Observer for BoardObserver<'_> {
-    fn hear(&mut self, progress: &Progress) {
-        self.board.change(|board| board.hear(progress, Timestamp::now()));
+    fn on_progress(&mut self, progress: &Progress) {
+        self.board.change(|board| board.record_progress(progress, Timestamp::now()));
         if let Progress::CycleBegan { .. } = progress {
-            (self.probed)(&self.board.get());
+            (self.probed)(&self.board.snapshot());
         }
-        self.also.hear(progress);
+        self.also.on_progress(progress);
     }
 }

@@ -22,14 +22,14 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use jiff::Timestamp;
-use nix8s_boot::image::ANY;
+use nix8s_boot::image::GENERIC_IMAGE;
 use nix8s_boot::image::Images;
 use nix8s_boot::interface::Condition;
 use nix8s_boot::interface::Interface;
 use nix8s_boot::known;
 use nix8s_boot::known::Logins;
 use nix8s_boot::news::News;
-use nix8s_boot::serve::NotBound;
+use nix8s_boot::serve::BindError;
 use nix8s_boot::serve::Sockets;
 use nix8s_boot::serve::drop_privileges;
 use nix8s_boot::server::Server;
@@ -55,7 +55,7 @@ use crate::netboot::messages::format_timed_line;
 use crate::netboot::new_member;
 use crate::netboot::presence::Presence;
 use crate::netboot::reports;
-use crate::netboot::reports::Current;
+use crate::netboot::reports::SharedFleet;
 use crate::netboot::request_log;
 use crate::netboot::server;
 use crate::report::failure;
@@ -66,11 +66,11 @@ use crate::serve::site::Site;
 /// How often the boot server checks for changes: an installed machine reboots within seconds.
 const POLL: Duration = Duration::from_secs(1);
 /// How long the boot server may take to notice a request to stop.
-const PAUSE: Duration = Duration::from_millis(200);
+const STOP_POLL: Duration = Duration::from_millis(200);
 /// How often the deploy keys are read again while a key is missing.
-const KEYS_AGAIN: Duration = Duration::from_secs(5);
+const KEY_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The maximum number of queued messages. Powering on a rack causes a few messages for each machine.
-const NEWS_MAX: usize = 16_384;
+const QUEUED_MESSAGES_MAX: usize = 16_384;
 /// The maximum number of threads that answer machines. With enough processors, DHCP, downloads and reports each get a thread.
 const THREADS_MAX: usize = 4;
 
@@ -95,7 +95,7 @@ pub enum Audience {
 
 impl Audience {
     /// Whether this machine is served although its provisioner is not `pxe`.
-    pub fn adds(self, machine: &Machine) -> bool {
+    pub fn serves_without_pxe(self, machine: &Machine) -> bool {
         self == Self::AllNewMachines && machine.provisioner == Provisioner::NixosAnywhere && !machine.skip
     }
 
@@ -106,7 +106,7 @@ impl Audience {
         let mut fleet = fleet.clone();
         let machines =
             fleet.clusters.values_mut().flat_map(|cluster| Arc::make_mut(cluster).machines.values_mut());
-        for machine in machines.filter(|machine| self.adds(machine)) {
+        for machine in machines.filter(|machine| self.serves_without_pxe(machine)) {
             Arc::make_mut(machine).provisioner = Provisioner::Pxe;
         }
         Cow::Owned(fleet)
@@ -125,7 +125,7 @@ pub struct BootServer {
     offer: Offer,
     /// The problems that keep machines from booting, as last printed.
     troubles: Vec<String>,
-    current: Current,
+    current: SharedFleet,
     /// The web page, once it is served.
     site: Option<Arc<Site>>,
     /// The lock on the server's directory.
@@ -152,13 +152,13 @@ impl BootServer {
         let mut state = State::new(settings, server::read_loaders(&offer.files)?, range);
         let served = offer.audience.mark_served_machines(fleet);
         state.update(server::read_known_machines(cx, &served, &offer.approved)?, read_images(&offer.files)?);
-        let (tell, news) = mpsc::sync_channel(NEWS_MAX);
-        let current: Current = Arc::new(Mutex::new(fleet.clone()));
+        let (tell, news) = mpsc::sync_channel(QUEUED_MESSAGES_MAX);
+        let current: SharedFleet = Arc::new(Mutex::new(fleet.clone()));
         let server = Server::open(&directory, state, reports::build_trust_callback(cx, &current)?, tell);
         let server =
             Arc::new(server.map_err(|error| server::explain_write_error(&error.path, error.source))?);
         for path in &server.damaged {
-            cx.out.say(&format!(
+            cx.out.print_message(&format!(
                 "Damaged lines were removed from {}. If a discovered machine is missing, reboot that \
                  machine.",
                 path.display()
@@ -174,7 +174,7 @@ impl BootServer {
             server,
             serving: None,
             _stop: stop,
-            _presence: presence.watch(),
+            _presence: presence.start_probing(),
             news,
             offer,
             troubles: Vec::new(),
@@ -198,20 +198,20 @@ impl BootServer {
 
     /// Messages about files that machines need and that do not exist.
     pub fn list_missing_files(&self) -> Vec<String> {
-        let (loaders, images) = self
-            .server
-            .with(|state| (!state.loaders.served().is_empty(), state.images.names().next().is_some()));
+        let (loaders, images) = self.server.with_state(|state| {
+            (!state.loaders.list_supported_firmware().is_empty(), state.images.names().next().is_some())
+        });
         let loaders = (!loaders).then_some(
             "There are no boot loaders: install your system's package `ipxe` or run `nix8s pxe images`, \
              and restart the boot server.",
         );
-        let image = self.offer.files.join(ANY);
+        let image = self.offer.files.join(GENERIC_IMAGE);
         let image =
             format!("There is no installer in {} yet: `nix8s pxe images` builds one.", image.display());
         let images = (!images).then_some(image.as_str());
         let key = self
             .logins
-            .keys(None)
+            .find_keys(None)
             .is_none()
             .then_some("There is no deploy key yet: `nix8s secrets generate` makes it.");
         loaders.into_iter().chain(images).chain(key).map(str::to_owned).collect()
@@ -230,7 +230,7 @@ impl BootServer {
         // The number of changes to reports that were handled, and the machines that were tried.
         let (mut approved, mut tried, mut dropped) = (None, BTreeSet::new(), 0);
         while !is_over() {
-            if let Ok(news) = self.news.recv_timeout(PAUSE) {
+            if let Ok(news) = self.news.recv_timeout(STOP_POLL) {
                 log.record_request(&news, Timestamp::now());
                 if recent.is_new(&news, Instant::now()) {
                     tell(&news);
@@ -257,12 +257,12 @@ impl BootServer {
             }
             self.refresh_state(cx)?;
             self.server
-                .with(|state| state.late(Timestamp::now()))
+                .with_state(|state| state.report_late_machines(Timestamp::now()))
                 .into_iter()
-                .for_each(|late| self.server.tell(late));
+                .for_each(|late| self.server.report_news(late));
             let before = std::mem::replace(&mut dropped, self.server.counts().dropped);
             if dropped > before {
-                cx.out.say(&format!(
+                cx.out.print_message(&format!(
                     "{} requests were answered but not logged, because they arrived too fast.",
                     dropped - before
                 ));
@@ -283,7 +283,7 @@ impl BootServer {
         };
         let more = Router::new().route("/metrics", get(measured));
         let site = site::serve_site(cx, site::bind_address_or_default(listen)?, &self.current, None, more)?;
-        cx.out.say(&site.describe_access());
+        cx.out.print_message(&site.describe_access());
         self.site = Some(site);
         Ok(())
     }
@@ -295,21 +295,21 @@ impl BootServer {
     /// Reads the configuration again. If it has errors, the previous configuration stays in use.
     fn reload_config(&self, cx: &Cx<'_>) {
         // Messages are buffered, because a run may be drawing progress lines.
-        let out = cx.out.kept();
+        let out = cx.out.fork_collecting();
         let read = project::load_fleet(&Cx { global: cx.global, out: &out });
         self.site.iter().for_each(|site| site.is_outdated.store(read.is_err(), Ordering::Relaxed));
         match read {
             Ok(fleet) => {
                 let mut current = self.fleet();
                 if fleet.pxe != current.pxe {
-                    cx.out.say("provisioning.pxe has changed: restart the boot server to use it.");
+                    cx.out.print_message("provisioning.pxe has changed: restart the boot server to use it.");
                 }
                 current.clusters = fleet.clusters;
             }
             Err(error) => {
                 failure::print_error(&out, &error);
-                out.say("The previous configuration stays in use until this is fixed.");
-                cx.out.say(&out.into_messages().join("\n"));
+                out.print_message("The previous configuration stays in use until this is fixed.");
+                cx.out.print_message(&out.into_messages().join("\n"));
             }
         }
     }
@@ -318,16 +318,16 @@ impl BootServer {
     fn approve_discovered(&self, cx: &Cx<'_>, tried: &mut BTreeSet<MacAddr>) {
         let fleet = self.fleet().clone();
         if fleet.pxe.discovery.auto_approve {
-            let out = cx.out.kept();
+            let out = cx.out.fork_collecting();
             let messages =
                 new_member::approve_automatically(&Cx { global: cx.global, out: &out }, &fleet, tried);
-            messages.iter().for_each(|message| cx.out.say(message));
+            messages.iter().for_each(|message| cx.out.print_message(message));
         }
     }
 
     /// Reads the deploy keys that are still missing, because `apply` may be generating them. Other keys are not read again,
     /// because decryption is slow.
-    fn find_logins(&mut self, cx: &Cx<'_>) {
+    fn read_missing_deploy_keys(&mut self, cx: &Cx<'_>) {
         let is_first = self.asked.replace(Instant::now()).is_none();
         let clusters = self.fleet().clusters.clone();
         for (name, cluster) in &clusters {
@@ -337,7 +337,7 @@ impl BootServer {
             }
             match server::read_deploy_key(cx, cluster) {
                 Ok(key) => drop(self.logins.of.insert(name.clone(), key)),
-                Err(error) if is_first => cx.out.say(&format!(
+                Err(error) if is_first => cx.out.print_message(&format!(
                     "Installers of {name} accept only the keys in their image, because its deploy key is not available: {error}"
                 )),
                 Err(_) => {}
@@ -348,11 +348,11 @@ impl BootServer {
     /// Updates the server's data about machines and images. Data that cannot be read keeps its previous value, so that installed
     /// machines still count as installed.
     fn refresh_state(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
-        if self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
-            self.find_logins(cx);
+        if self.asked.is_none_or(|asked| asked.elapsed() > KEY_RETRY_INTERVAL) {
+            self.read_missing_deploy_keys(cx);
         }
         let (mut troubles, name) = (Vec::new(), &self.interface.name);
-        match self.interface.condition() {
+        match self.interface.check_condition() {
             Condition::Usable => {}
             Condition::Down => {
                 troubles.push(format!("{name} is down or has no address: machines get no answers."));
@@ -380,13 +380,13 @@ impl BootServer {
                 .with_reports(reports.iter().map(Arc::as_ref))
         });
         let images = read_images(&self.offer.files).map_err(&mut unread);
-        self.server.with(|state| {
+        self.server.with_state(|state| {
             state.update(
                 known.unwrap_or_else(|()| state.fleet.clone()),
                 images.unwrap_or_else(|()| state.images.clone()),
             );
         });
-        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.say(new));
+        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.print_message(new));
         self.troubles = troubles;
         Ok(())
     }
@@ -421,7 +421,7 @@ fn read_images(directory: &Path) -> Result<Images, CliError> {
     })
 }
 
-fn explain_bind_error(error: NotBound) -> CliError {
+fn explain_bind_error(error: BindError) -> CliError {
     let hint = match error.source.kind() {
         std::io::ErrorKind::PermissionDenied => {
             "Ports below 1024 need a privilege: `sudo setcap cap_net_bind_service,cap_net_raw=ep $(command \
@@ -462,8 +462,8 @@ pub fn run_with_boot_server<T>(
         fleet,
         Offer { files: server::locate_boot_directory(cx)?, approved, cluster: None, audience },
     )?;
-    cx.out.say(&format!("Machines on {} can boot over the network.", keeper.interface.name));
-    keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));
+    cx.out.print_message(&format!("Machines on {} can boot over the network.", keeper.interface.name));
+    keeper.list_missing_files().iter().for_each(|missing| cx.out.print_message(missing));
     keeper.serve_page(cx, listen)?;
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -471,14 +471,14 @@ pub fn run_with_boot_server<T>(
             let kept = keeper.run_until(
                 cx,
                 || is_over.load(Ordering::Relaxed),
-                |news| cx.out.say(&format_timed_line(news)),
+                |news| cx.out.print_message(&format_timed_line(news)),
             );
             // The error is printed now, because `work` may wait for machines for a long time.
-            kept.inspect_err(|error| cx.out.say(&format!("No more machines can boot: {error}")))
+            kept.inspect_err(|error| cx.out.print_message(&format!("No more machines can boot: {error}")))
         });
         let done = work();
         is_over.store(true, Ordering::Relaxed);
-        cx.out.say(
+        cx.out.print_message(
             "The boot server and its page stop now. `nix8s pxe serve` keeps them running, for new machines.",
         );
         match kept.join() {

@@ -15,7 +15,7 @@ use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::overview::GitStatus;
-use nix8s_engine::wake::Caller;
+use nix8s_engine::wake::WakeSender;
 
 use crate::context::Cx;
 use crate::context::project;
@@ -34,12 +34,12 @@ use crate::report::failure::print_error;
 /// The part of the follower that the loop holds. The thread ends when the follower is dropped.
 pub struct Follower {
     clone: UserClone,
-    news: Arc<Mutex<News>>,
+    news: Arc<Mutex<FollowerState>>,
 }
 
 /// The results of the thread's last fetch, and of the loop's last checkout.
 #[derive(Default)]
-struct News {
+struct FollowerState {
     /// A commit that may be checked out.
     accepted: Option<String>,
     /// Why the newest commit was refused, or could not be fetched.
@@ -50,7 +50,7 @@ struct News {
 
 impl Follower {
     /// Starts the thread, which makes the loop reload when it has accepted a commit.
-    pub fn start(cx: &Cx<'_>, clone: UserClone, cluster: &Cluster, caller: Caller) -> Self {
+    pub fn start(cx: &Cx<'_>, clone: UserClone, cluster: &Cluster, caller: WakeSender) -> Self {
         let follower = Self { clone: clone.clone(), news: Arc::default() };
         let (news, global) = (Arc::downgrade(&follower.news), cx.global.clone());
         let (name, interval) = (cluster.name.clone(), cluster.reconciler.interval);
@@ -63,17 +63,17 @@ impl Follower {
                 let mut known = news.lock().unwrap_or_else(PoisonError::into_inner);
                 let problem = found.as_ref().err().map(ToString::to_string);
                 if problem != known.problem {
-                    caller.inspect();
+                    caller.request_observation();
                     if let Err(error) = &found {
                         print_error(&out, error);
-                        out.say("The previous commit stays in use.");
+                        out.print_message("The previous commit stays in use.");
                     }
                 }
                 let accepted = found.ok().flatten();
                 // If the loop refused the working tree, a repair must trigger a reload, even if no configuration file changes.
                 let is_repaired = known.obstacle.is_some() && problem.is_none();
                 if accepted.is_some() || is_repaired {
-                    caller.reload();
+                    caller.request_reload();
                 }
                 (known.accepted, known.problem) = (accepted, problem);
                 drop(known);
@@ -90,7 +90,7 @@ impl Follower {
         let checked_out = news.accepted.take().map_or(Ok(()), |commit| {
             self.clone.fast_forward(&commit)?;
             self.clone.prepare_working_tree()?;
-            cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch));
+            cx.out.print_message(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch));
             Ok(())
         });
         let error = checked_out.and_then(|()| self.clone.prepare_working_tree()).err();
@@ -98,7 +98,7 @@ impl Follower {
         let Some(error) = error else { return true };
         if before != news.obstacle {
             print_error(cx.out, &error);
-            cx.out.say("The previous configuration stays in use.");
+            cx.out.print_message("The previous configuration stays in use.");
         }
         false
     }
@@ -158,9 +158,9 @@ fn validate_commit(cx: &Cx<'_>, clone: &UserClone, commit: &str, name: &ClusterN
         return Ok(());
     }
     // Secrets that nix8s generated here would exist only in this clone, and would block the next checkout.
-    let existing = vault::open_vault(cx, cluster)?.read()?.all();
+    let existing = vault::open_vault(cx, cluster)?.read()?.merge_secrets();
     let missing =
-        List::of(list_wanted(cluster).iter().filter(|secret| !existing.values.contains_key(secret)));
+        List::new(list_wanted(cluster).iter().filter(|secret| !existing.values.contains_key(secret)));
     if !missing.is_empty() {
         return Err(invalid(format!("it lacks the secrets {missing}"))
             .hint("Run `nix8s secrets generate`, and commit the result."));

@@ -12,20 +12,20 @@ use jiff::Timestamp;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::overview;
 
-use super::board::Shared;
+use super::board::SharedBoard;
 use super::metrics;
 
 /// The data that the monitoring routes serve.
 #[derive(Clone)]
-pub struct Served {
+pub struct MonitoringState {
     /// The state of the loop.
-    pub board: Shared,
+    pub board: SharedBoard,
     /// The state directory.
     pub state: Arc<StateDir>,
 }
 
 /// Builds the routes for metrics, liveness and readiness.
-pub fn build_router(served: Served) -> Router {
+pub fn build_router(served: MonitoringState) -> Router {
     Router::new()
         .route("/metrics", get(serve_metrics))
         .route("/healthz", get(serve_liveness))
@@ -33,12 +33,12 @@ pub fn build_router(served: Served) -> Router {
         .with_state(served)
 }
 
-async fn serve_liveness(State(served): State<Served>) -> impl IntoResponse {
-    build_health_response(served.board.get().is_dead(Timestamp::now()))
+async fn serve_liveness(State(served): State<MonitoringState>) -> impl IntoResponse {
+    build_health_response(served.board.snapshot().find_liveness_problem(Timestamp::now()))
 }
 
-async fn serve_readiness(State(served): State<Served>) -> impl IntoResponse {
-    build_health_response(served.board.get().is_unready())
+async fn serve_readiness(State(served): State<MonitoringState>) -> impl IntoResponse {
+    build_health_response(served.board.snapshot().find_readiness_problem())
 }
 
 fn build_health_response(problem: Option<String>) -> (StatusCode, String) {
@@ -48,9 +48,9 @@ fn build_health_response(problem: Option<String>) -> (StatusCode, String) {
     }
 }
 
-async fn serve_metrics(State(served): State<Served>) -> impl IntoResponse {
+async fn serve_metrics(State(served): State<MonitoringState>) -> impl IntoResponse {
     // If the overview of the machines cannot be read, the other metrics are still useful.
     let overview = overview::read(&*served.state).ok().flatten();
-    let text = metrics::render(&served.board.get(), overview.as_ref());
+    let text = metrics::render(&served.board.snapshot(), overview.as_ref());
     ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)
 }

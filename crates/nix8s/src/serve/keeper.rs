@@ -26,8 +26,8 @@ use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
 use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
-use nix8s_engine::wake::Caller;
 use nix8s_engine::wake::Wake;
+use nix8s_engine::wake::WakeSender;
 use notify::RecommendedWatcher;
 use serde_json::Value;
 use serde_json::json;
@@ -50,31 +50,31 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::git::UserClone;
-use crate::netboot::reports::Current;
+use crate::netboot::reports::SharedFleet;
 use crate::report::failure;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::summary;
 use crate::serve::board::Board;
 use crate::serve::board::BoardObserver;
-use crate::serve::board::Shared;
+use crate::serve::board::SharedBoard;
 use crate::serve::http;
 use crate::serve::site;
 use crate::serve::systemd;
 use crate::serve::watcher;
 
 /// How long a loop may send no event before it counts as dead, in addition to `reconciler.timeout`.
-const PATIENCE: Duration = Duration::from_secs(600);
+const LIVENESS_MARGIN: Duration = Duration::from_secs(600);
 
 /// A running loop.
 struct Keeper<'a> {
     cx: &'a Cx<'a>,
     /// The state directory, without its lock.
     state: Arc<StateDir>,
-    board: Shared,
-    caller: Caller,
+    board: SharedBoard,
+    caller: WakeSender,
     /// All configured clusters, for the page.
-    fleet: Current,
+    fleet: SharedFleet,
     /// How often the configuration had been reloaded when the cluster last converged.
     settled: Mutex<Option<u64>>,
     /// The current configuration.
@@ -91,7 +91,7 @@ type Missing = Option<(BTreeSet<MachineName>, Instant)>;
 
 /// How long machines must be missing from the configuration before they count as removed: a program may still be writing the
 /// configuration files.
-const MISSING: Duration = Duration::from_secs(10);
+const REMOVAL_DELAY: Duration = Duration::from_secs(10);
 
 /// Keeps a cluster as configured until a signal stops the loop, and serves HTTP if `listen` is set.
 pub fn keep_cluster(
@@ -101,14 +101,14 @@ pub fn keep_cluster(
     listen: Option<SocketAddr>,
     clone: Option<UserClone>,
 ) -> Result<Exit, CliError> {
-    let mut state = state_dir::open_to_plan(cx, &wanted.name, state_dir::SERVICE)?;
+    let mut state = state_dir::open_locked(cx, &wanted.name, state_dir::SERVICE_COMMAND)?;
     handover::offer_handover(&state).map_err(|error| state_dir::explain_io_error(&state, error))?;
     catch_up::prepare_run(cx, &wanted, &state)?;
     systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
-    let patience = wanted.reconciler.timeout + PATIENCE;
-    let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
-    let caller = Caller::new();
-    let first_wake = caller.listen();
+    let patience = wanted.reconciler.timeout + LIVENESS_MARGIN;
+    let board = SharedBoard::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
+    let caller = WakeSender::new();
+    let first_wake = caller.subscribe();
     // An earlier service may have followed a branch.
     let _ = state.remove(layout::GIT);
     let keeper = Keeper {
@@ -124,16 +124,16 @@ pub fn keep_cluster(
         is_rolling: AtomicBool::default(),
     };
     if let Some(at) = listen {
-        let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&keeper.state) };
+        let served = http::MonitoringState { board: keeper.board.clone(), state: Arc::clone(&keeper.state) };
         let (board, more) = (Some(keeper.board.clone()), http::build_router(served));
         let site = site::serve_site(cx, site::bind_address(at)?, &keeper.fleet, board, more)?;
-        cx.out.say(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
-        cx.out.say(&site.describe_access());
+        cx.out.print_message(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
+        cx.out.print_message(&site.describe_access());
     }
     // The watch starts before the configuration is read again, so that no change is missed.
-    let mut _watcher = keeper.watch(sources::list_files(cx)?)?;
+    let mut _watcher = keeper.watch_config_files(sources::list_files(cx)?)?;
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
-    let mut stop = signal::stop_on_signal(screen.teller())?;
+    let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
     systemd::notify_ready_and_start_watchdog(&keeper.board);
     let runtime = environment::build_runtime(cx.global)?;
     let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, first_wake);
@@ -144,16 +144,16 @@ pub fn keep_cluster(
         // The receiver is created before the configuration is read: a change in between causes another read.
         let kept = if handover::is_handover_requested(&state) {
             drop(state);
-            let Some(locked) = keeper.step_aside(&cluster, &stop)? else { return Ok(Exit::Done) };
+            let Some(locked) = keeper.wait_for_other_command(&cluster, &stop)? else { return Ok(Exit::Done) };
             state = locked;
             LoopEnd::Reconfigured
         } else {
-            runtime.block_on(keeper.keep(&state, (&cluster, policy), &wake, &screen, &mut stop))?
+            runtime.block_on(keeper.run_loop(&state, (&cluster, policy), &wake, &screen, &mut stop))?
         };
-        wake = keeper.caller.listen();
+        wake = keeper.caller.subscribe();
         match kept {
             LoopEnd::Stopped => {
-                summary::describe_cordons(&state).iter().for_each(|line| cx.out.say(line));
+                summary::describe_cordons(&state).iter().for_each(|line| cx.out.print_message(line));
                 return Ok(Exit::Done);
             }
             LoopEnd::Reconfigured if handover::is_handover_requested(&state) => {}
@@ -161,15 +161,17 @@ pub fn keep_cluster(
                 if keeper.follower.as_ref().is_some_and(|it| !it.update_working_tree(cx)) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
-                match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
-                    _watcher = now;
-                    keeper.reload_config(&cluster)
-                }) {
-                    Ok(None) => keeper.read_again_after(MISSING),
+                match sources::list_files(cx).and_then(|files| keeper.watch_config_files(files)).and_then(
+                    |now| {
+                        _watcher = now;
+                        keeper.reload_config(&cluster)
+                    },
+                ) {
+                    Ok(None) => keeper.schedule_reload(REMOVAL_DELAY),
                     Ok(Some((next, allowed))) => {
                         (cluster, policy) = (next, allowed);
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
-                        cx.out.say("The new configuration is now in use.");
+                        cx.out.print_message("The new configuration is now in use.");
                     }
                     Err(error) => keeper.report_failed_reload(&cluster, &error),
                 }
@@ -182,7 +184,7 @@ impl Keeper<'_> {
     fn report_failed_reload(&self, cluster: &Cluster, error: &CliError) {
         // Only an edit fixes a mistake in the configuration. Other errors, such as a network failure or a full disk, need a retry.
         if error.kind != ErrorKind::Configuration {
-            self.read_again_after(cluster.reconciler.interval);
+            self.schedule_reload(cluster.reconciler.interval);
         }
         // The board changes first, because a client may send a request as soon as the message is printed.
         let message = error.to_string();
@@ -190,28 +192,33 @@ impl Keeper<'_> {
         // A changed configuration may have other mistakes with the same summary.
         if error.kind == ErrorKind::Configuration || before != Some(message) {
             failure::print_error(self.cx.out, error);
-            self.cx.out.say("The previous configuration stays in use until this is fixed.");
+            self.cx.out.print_message("The previous configuration stays in use until this is fixed.");
         }
     }
 
     /// Waits until other commands have ended, and takes the lock again. Returns `None` if the service is stopped meanwhile.
-    fn step_aside(&self, cluster: &Cluster, stop: &Stop) -> Result<Option<Arc<StateDir>>, CliError> {
-        self.cx.out.say("Paused while another nix8s command works on the cluster.");
+    fn wait_for_other_command(
+        &self,
+        cluster: &Cluster,
+        stop: &Stop,
+    ) -> Result<Option<Arc<StateDir>>, CliError> {
+        self.cx.out.print_message("Paused while another nix8s command works on the cluster.");
         while stop.level() == Level::Go {
             if !handover::is_handover_requested(&self.state)
-                && let Some(state) = state_dir::try_to_plan(self.cx, &cluster.name, state_dir::SERVICE)?
+                && let Some(state) =
+                    state_dir::try_open_locked(self.cx, &cluster.name, state_dir::SERVICE_COMMAND)?
             {
-                self.cx.out.say("The other command has ended: continuing.");
+                self.cx.out.print_message("The other command has ended: continuing.");
                 return Ok(Some(state));
             }
             // A person may take hours to answer a question, and the watchdog must not end the service for that.
             self.board.change(|board| board.heard = Timestamp::now());
-            std::thread::sleep(handover::POLL);
+            std::thread::sleep(handover::POLL_INTERVAL);
         }
         Ok(None)
     }
 
-    async fn keep(
+    async fn run_loop(
         &self,
         state: &Arc<StateDir>,
         (cluster, policy): (&Arc<Cluster>, Policy),
@@ -260,7 +267,7 @@ impl Keeper<'_> {
     }
 
     /// Watches these configuration files and the project's lock file.
-    fn watch(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
+    fn watch_config_files(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
         let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(self.cx)).collect();
         watcher::watch_config(&files, self.state.root(), &self.caller)
     }
@@ -288,11 +295,11 @@ impl Keeper<'_> {
     }
 
     /// Reads the configuration again later, even if it does not change.
-    fn read_again_after(&self, wait: Duration) {
+    fn schedule_reload(&self, wait: Duration) {
         let caller = self.caller.clone();
         std::thread::spawn(move || {
             std::thread::sleep(wait);
-            caller.reload();
+            caller.request_reload();
         });
     }
 
@@ -330,7 +337,7 @@ fn are_removed(known: &mut Missing, missing: BTreeSet<MachineName>, now: Instant
         return true;
     }
     match known {
-        Some((same, since)) if *same == missing => now.duration_since(*since) >= MISSING,
+        Some((same, since)) if *same == missing => now.duration_since(*since) >= REMOVAL_DELAY,
         _ => {
             *known = Some((missing, now));
             false

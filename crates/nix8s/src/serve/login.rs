@@ -22,10 +22,10 @@ use nix8s_engine::state::file;
 
 /// The file with the password, in the state directory. Its name cannot collide with a cluster's, because cluster names contain no
 /// dots.
-const FILE: &str = "page.password";
+const PASSWORD_FILE: &str = "page.password";
 
 /// How long a login is valid.
-const TIME: SignedDuration = SignedDuration::from_hours(12);
+const SESSION_LIFETIME: SignedDuration = SignedDuration::from_hours(12);
 
 /// The maximum number of logins. The oldest is removed first.
 const SESSIONS_MAX: usize = 100;
@@ -47,7 +47,7 @@ impl Logins {
     /// # Errors
     /// When the password file cannot be read or written.
     pub fn open(state: &Path) -> io::Result<Self> {
-        let place = state.join(FILE);
+        let place = state.join(PASSWORD_FILE);
         // Two servers may start at the same time.
         let _held = file::lock_directory(state)?;
         let is_typed = |word: &str| {
@@ -77,7 +77,7 @@ impl Logins {
     ///
     /// # Errors
     /// When there are no random numbers.
-    pub fn enter(&self, password: &str, now: Timestamp) -> io::Result<Option<String>> {
+    pub fn log_in(&self, password: &str, now: Timestamp) -> io::Result<Option<String>> {
         // Digests are compared, so that the timing of the comparison reveals nothing about the password.
         if sha256(password.trim().as_bytes()) != sha256(self.password.as_bytes()) {
             return Ok(None);
@@ -88,12 +88,12 @@ impl Logins {
     }
 
     /// The CSRF token of a login, if the login is valid.
-    pub fn form(&self, cookie: &str, now: Timestamp) -> Option<String> {
-        self.sessions().form(cookie, now)
+    pub fn find_csrf_token(&self, cookie: &str, now: Timestamp) -> Option<String> {
+        self.sessions().find_csrf_token(cookie, now)
     }
 
     /// Ends a login.
-    pub fn leave(&self, cookie: &str) {
+    pub fn log_out(&self, cookie: &str) {
         self.sessions().0.remove(&sha256(cookie.as_bytes()));
     }
 
@@ -118,17 +118,17 @@ impl Sessions {
             let oldest = self.0.iter().min_by_key(|(_, session)| session.until).map(|(key, _)| key.clone());
             oldest.and_then(|oldest| self.0.remove(&oldest));
         }
-        self.0.insert(sha256(cookie.as_bytes()), Session { until: now + TIME, form });
+        self.0.insert(sha256(cookie.as_bytes()), Session { until: now + SESSION_LIFETIME, form });
     }
 
-    fn form(&self, cookie: &str, now: Timestamp) -> Option<String> {
+    fn find_csrf_token(&self, cookie: &str, now: Timestamp) -> Option<String> {
         let session = self.0.get(&sha256(cookie.as_bytes())).filter(|session| session.until > now)?;
         Some(session.form.clone())
     }
 }
 
 /// Whether a form was sent by a page of this server, according to the browser.
-pub fn is_own(headers: &HeaderMap) -> bool {
+pub fn is_same_origin(headers: &HeaderMap) -> bool {
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     // Browsers only send this header over HTTPS and to localhost. It is checked first, because a proxy may have changed the `Host`
     // header.
@@ -150,7 +150,7 @@ pub fn is_allowed_host(header: &str, allowed: &str) -> bool {
 }
 
 /// Whether this is a loopback address, so that a password sent from it does not cross a network unencrypted.
-pub fn is_private(from: IpAddr) -> bool {
+pub fn is_loopback(from: IpAddr) -> bool {
     from.to_canonical().is_loopback()
 }
 
@@ -185,13 +185,16 @@ mod tests {
         assert_eq!(logins.password().len(), 19);
         assert_eq!(Logins::open(state.path()).unwrap().password(), logins.password(), "it stays the same");
         for wrong in ["", "x", &logins.password()[1..]] {
-            assert_eq!(logins.enter(wrong, at(0)).unwrap(), None, "{wrong}");
+            assert_eq!(logins.log_in(wrong, at(0)).unwrap(), None, "{wrong}");
         }
-        let cookie = logins.enter(&format!(" {} ", logins.password()), at(0)).unwrap().unwrap();
-        assert!(logins.form(&cookie, at(11)).is_some());
-        assert_eq!((logins.form(&cookie, at(12)), logins.form("", at(0))), (None, None));
-        logins.leave(&cookie);
-        assert_eq!(logins.form(&cookie, at(1)), None);
+        let cookie = logins.log_in(&format!(" {} ", logins.password()), at(0)).unwrap().unwrap();
+        assert!(logins.find_csrf_token(&cookie, at(11)).is_some());
+        assert_eq!(
+            (logins.find_csrf_token(&cookie, at(12)), logins.find_csrf_token("", at(0))),
+            (None, None)
+        );
+        logins.log_out(&cookie);
+        assert_eq!(logins.find_csrf_token(&cookie, at(1)), None);
     }
 
     #[test]
@@ -206,7 +209,7 @@ mod tests {
     fn forms_of_other_sites_are_recognised() {
         let sent = |pairs: &[(&'static str, &'static str)]| {
             let pairs = pairs.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            is_own(&pairs.collect::<HeaderMap>())
+            is_same_origin(&pairs.collect::<HeaderMap>())
         };
         assert!(sent(&[("host", "127.0.0.1:8090"), ("origin", "http://127.0.0.1:8090")]));
         assert!(!sent(&[("host", "127.0.0.1:8090"), ("origin", "http://127.0.0.1:9000")]));
@@ -221,7 +224,7 @@ mod tests {
 
     #[test]
     fn passwords_are_only_accepted_from_this_computer() {
-        let from = |ip: &str| is_private(ip.parse().unwrap());
+        let from = |ip: &str| is_loopback(ip.parse().unwrap());
         assert!(from("127.0.0.1") && from("::1") && from("::ffff:127.0.0.1"));
         assert!(!from("192.168.1.7") && !from("2001:db8::1"));
     }

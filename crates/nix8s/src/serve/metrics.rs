@@ -20,30 +20,30 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 use super::board::Board;
-use super::board::Result;
-use crate::report::waits::cause_in_json;
+use super::board::StepResult;
+use crate::report::waits::format_cause_for_json;
 
 /// The content type of [`render`]'s text.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Step {
+struct StepLabels {
     kind: String,
     result: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Why {
+struct WaitLabels {
     cause: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Got {
+struct AnswerLabels {
     got: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Machines {
+struct MachineLabels {
     role: String,
     stage: String,
 }
@@ -54,37 +54,47 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     let mut all = Registry::with_labels(labels.into_iter());
     let version = Info::new(vec![("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned())]);
     all.register("nix8s_build", "The version of nix8s", version);
-    counter(&mut all, "nix8s_looks", "Checks of the machines", board.observations);
-    counter(&mut all, "nix8s_reloads", "Configuration reloads", board.reloads);
+    register_counter(&mut all, "nix8s_looks", "Checks of the machines", board.observations);
+    register_counter(&mut all, "nix8s_reloads", "Configuration reloads", board.reloads);
     let text = "Plans that would have broken a safety rule and were not carried out: bugs in nix8s";
-    counter(&mut all, "nix8s_rule_violations", text, board.violations);
+    register_counter(&mut all, "nix8s_rule_violations", text, board.violations);
     let unfinished = i64::from(board.waits.contains_key(&Cause::Unfinished));
-    gauge(
+    register_gauge(
         &mut all,
         "nix8s_procedure_unfinished",
         "1 while a procedure, such as a restore, is unfinished",
         unfinished,
     );
-    gauge(&mut all, "nix8s_converged", "1 if everything is as configured", i64::from(board.is_converged()));
+    register_gauge(
+        &mut all,
+        "nix8s_converged",
+        "1 if everything is as configured",
+        i64::from(board.is_converged()),
+    );
     let valid = "1 if the current configuration is in use, 0 if it has errors and the previous one is kept";
-    gauge(&mut all, "nix8s_configuration_valid", valid, i64::from(board.wrong.is_none()));
+    register_gauge(&mut all, "nix8s_configuration_valid", valid, i64::from(board.wrong.is_none()));
     let steps = "Steps that could be carried out at the last check";
-    gauge(&mut all, "nix8s_planned_steps", steps, i64::try_from(board.steps).unwrap_or(i64::MAX));
+    register_gauge(&mut all, "nix8s_planned_steps", steps, i64::try_from(board.steps).unwrap_or(i64::MAX));
     let person = "Blocked steps that need user action";
-    gauge(
+    register_gauge(
         &mut all,
         "nix8s_waits_for_a_person",
         person,
-        i64::try_from(board.needs_a_person()).unwrap_or(i64::MAX),
+        i64::try_from(board.count_waits_for_user()).unwrap_or(i64::MAX),
     );
-    gauge(
+    register_gauge(
         &mut all,
         "nix8s_last_look_timestamp_seconds",
         "Time of the last check (Unix time)",
         to_unix_seconds(board.probed),
     );
     let last = "Time when everything was last as configured (Unix time), 0 if never";
-    gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, to_unix_seconds(board.converged));
+    register_gauge(
+        &mut all,
+        "nix8s_last_converged_timestamp_seconds",
+        last,
+        to_unix_seconds(board.converged),
+    );
     if let Some(git) = overview.and_then(|overview| overview.git.as_ref()) {
         let labels = vec![
             ("branch".to_owned(), git.branch.replace('"', "'")),
@@ -92,28 +102,30 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         ];
         all.register("nix8s_git", "The branch and the commit in use", Info::new(labels));
         let current = "0 if the newest commit of the branch was refused or could not be fetched";
-        gauge(&mut all, "nix8s_git_current", current, i64::from(git.problem.is_none()));
+        register_gauge(&mut all, "nix8s_git_current", current, i64::from(git.problem.is_none()));
     }
-    backups_and_certificates(&mut all, overview);
-    let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
+    register_backups_and_certificates(&mut all, overview);
+    let ended = Family::<StepLabels, Counter<u64, AtomicU64>>::default();
     // These series start at 0: alerts use `increase`, which Prometheus does not see in a series that begins with 1.
     for kind in [EffectKind::BackUp, EffectKind::CheckBackup] {
-        drop(ended.get_or_create(&Step { kind: kind.as_str().to_owned(), result: "failed".to_owned() }));
+        drop(
+            ended.get_or_create(&StepLabels { kind: kind.as_str().to_owned(), result: "failed".to_owned() }),
+        );
     }
     for ((kind, result), number) in &board.ended {
         let result = match result {
-            Result::Done => "done",
-            Result::Failed => "failed",
-            Result::Skipped => "skipped",
+            StepResult::Done => "done",
+            StepResult::Failed => "failed",
+            StepResult::Skipped => "skipped",
         };
-        let labels = Step { kind: (*kind).to_owned(), result: result.to_owned() };
+        let labels = StepLabels { kind: (*kind).to_owned(), result: result.to_owned() };
         ended.get_or_create(&labels).inc_by(*number);
     }
     all.register("nix8s_steps", "Steps by kind and result", ended);
-    let waits = Family::<Why, Gauge>::default();
+    let waits = Family::<WaitLabels, Gauge>::default();
     for (cause, number) in &board.waits {
         let number = i64::try_from(*number).unwrap_or(i64::MAX);
-        waits.get_or_create(&Why { cause: cause_in_json(*cause) }).set(number);
+        waits.get_or_create(&WaitLabels { cause: format_cause_for_json(*cause) }).set(number);
     }
     all.register("nix8s_waits", "Blocked steps at the last check, by cause", waits);
     all.register("nix8s_machines", "Machines by role and stage", count_machines(overview));
@@ -122,10 +134,10 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     text
 }
 
-fn backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
+fn register_backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
     let backup = overview.and_then(|overview| overview.backup.as_ref());
     let last = "Time of the newest backup that is in every destination (Unix time), 0 if none is known";
-    gauge(
+    register_gauge(
         all,
         "nix8s_last_backup_timestamp_seconds",
         last,
@@ -133,17 +145,17 @@ fn backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
     );
     let checked = backup.and_then(|last| Some(last.checked.as_ref()?.at));
     let last = "Time of the last successful check of a backup (Unix time), 0 if never";
-    gauge(all, "nix8s_last_backup_check_timestamp_seconds", last, to_unix_seconds(checked));
+    register_gauge(all, "nix8s_last_backup_check_timestamp_seconds", last, to_unix_seconds(checked));
     let schedule = overview.and_then(|overview| i64::try_from(overview.backup_schedule_s?).ok());
     let text = "Configured time between backups, a day if there is no schedule";
-    gauge(all, "nix8s_backup_interval_seconds", text, schedule.unwrap_or(24 * 3600));
+    register_gauge(all, "nix8s_backup_interval_seconds", text, schedule.unwrap_or(24 * 3600));
     let machines_of = overview.into_iter().flat_map(|overview| overview.machines.values());
     let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
     let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
-    gauge(all, "nix8s_certificates_end_timestamp_seconds", first, to_unix_seconds(ends));
+    register_gauge(all, "nix8s_certificates_end_timestamp_seconds", first, to_unix_seconds(ends));
     let authority = to_unix_seconds(overview.and_then(|overview| overview.authority_end));
     let text = "Time when the certificate authority expires (Unix time), 0 if not known";
-    gauge(all, "nix8s_authority_end_timestamp_seconds", text, authority);
+    register_gauge(all, "nix8s_authority_end_timestamp_seconds", text, authority);
 }
 
 /// A time as Unix time; 0 if there is none.
@@ -154,9 +166,9 @@ fn to_unix_seconds(at: Option<jiff::Timestamp>) -> i64 {
 /// The metrics of the boot server as text: how often each answer was sent, and each problem occurred.
 pub fn render_boot_counts(counts: &Counts) -> String {
     let mut all = Registry::default();
-    let family = Family::<Got, Counter>::default();
+    let family = Family::<AnswerLabels, Counter>::default();
     for (got, number) in &counts.answers {
-        family.get_or_create(&Got { got: got.clone() }).inc_by(*number);
+        family.get_or_create(&AnswerLabels { got: got.clone() }).inc_by(*number);
     }
     all.register(
         "nix8s_boot_answers",
@@ -174,23 +186,23 @@ pub fn render_boot_counts(counts: &Counts) -> String {
     text
 }
 
-fn count_machines(overview: Option<&Overview>) -> Family<Machines, Gauge> {
-    let machines = Family::<Machines, Gauge>::default();
+fn count_machines(overview: Option<&Overview>) -> Family<MachineLabels, Gauge> {
+    let machines = Family::<MachineLabels, Gauge>::default();
     for machine in overview.into_iter().flat_map(|overview| overview.machines.values()) {
         let role =
             machine.role.map_or_else(|| "former".to_owned(), |role| role.to_string().replace(' ', "-"));
-        machines.get_or_create(&Machines { role, stage: machine.stage.as_str().to_owned() }).inc();
+        machines.get_or_create(&MachineLabels { role, stage: machine.stage.as_str().to_owned() }).inc();
     }
     machines
 }
 
-fn counter(all: &mut Registry, name: &str, help: &str, number: u64) {
+fn register_counter(all: &mut Registry, name: &str, help: &str, number: u64) {
     let counter = Counter::<u64, AtomicU64>::default();
     counter.inc_by(number);
     all.register(name, help, counter);
 }
 
-fn gauge(all: &mut Registry, name: &str, help: &str, number: i64) {
+fn register_gauge(all: &mut Registry, name: &str, help: &str, number: i64) {
     let gauge = Gauge::<i64>::default();
     gauge.set(number);
     all.register(name, help, gauge);

@@ -8,7 +8,7 @@ use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;
 use sd_notify::NotifyState;
 
-use super::board::Shared;
+use super::board::SharedBoard;
 
 /// The variable parts of a unit.
 pub struct Unit<'a> {
@@ -28,7 +28,7 @@ pub struct Unit<'a> {
 
 /// The text of the unit for `nix8s run`.
 pub fn render_run_unit(unit: &Unit<'_>) -> String {
-    let environment = unit.environment();
+    let environment = unit.render_environment();
     format!(
         "[Unit]
 Description=nix8s keeps the cluster {cluster} as it is configured
@@ -58,7 +58,7 @@ ProtectSystem=full
 WantedBy=multi-user.target
 ",
         cluster = unit.cluster,
-        argv = unit.command(),
+        argv = unit.render_command(),
         user = unit.user,
         directory = escape_specifiers(unit.directory),
     )
@@ -89,20 +89,20 @@ CapabilityBoundingSet=CAP_NET_BIND_SERVICE CAP_NET_RAW
 ReadWritePaths={writes}
 ProtectSystem=strict
 ProtectHome=read-only
-{CONFINED}
+{SANDBOX_SETTINGS}
 [Install]
 WantedBy=multi-user.target
 ",
         directory = escape_specifiers(unit.directory),
-        argv = unit.command(),
+        argv = unit.render_command(),
         user = unit.user,
-        environment = unit.environment(),
+        environment = unit.render_environment(),
         writes = writes.join(" "),
     )
 }
 
 /// Restrictions that the boot server can run with (systemd.exec(5)). `nix/nixos/run.nix` has the same list.
-const CONFINED: &str = "\
+const SANDBOX_SETTINGS: &str = "\
 LockPersonality=yes
 MemoryDenyWriteExecute=yes
 NoNewPrivileges=yes
@@ -124,11 +124,11 @@ UMask=0077
 ";
 
 impl Unit<'_> {
-    fn command(&self) -> String {
+    fn render_command(&self) -> String {
         self.argv.iter().map(|word| quote_argument(word)).collect::<Vec<_>>().join(" ")
     }
 
-    fn environment(&self) -> String {
+    fn render_environment(&self) -> String {
         let mut lines = String::new();
         for (name, value) in self.environment {
             let _ = writeln!(lines, "Environment={}", quote_word(&format!("{name}={value}")));
@@ -169,14 +169,14 @@ pub fn notify_ready() {
 
 /// Notifies systemd that the loop is ready, and then pings the watchdog while the loop is alive. Does nothing if nix8s was not
 /// started as a service.
-pub fn notify_ready_and_start_watchdog(board: &Shared) {
+pub fn notify_ready_and_start_watchdog(board: &SharedBoard) {
     notify_ready();
     let Some(limit) = sd_notify::watchdog_enabled() else { return };
     let board = board.clone();
     // Half of the timeout, as sd_watchdog_enabled(3) advises.
     let pause = limit / 2;
     std::thread::spawn(move || {
-        while board.get().is_dead(Timestamp::now()).is_none() {
+        while board.snapshot().find_liveness_problem(Timestamp::now()).is_none() {
             notify_systemd(&[NotifyState::Watchdog]);
             std::thread::sleep(pause.max(Duration::from_millis(100)));
         }
@@ -187,11 +187,11 @@ pub fn notify_ready_and_start_watchdog(board: &Shared) {
 pub struct SystemdObserver<'a>(pub &'a mut dyn Observer);
 
 impl Observer for SystemdObserver<'_> {
-    fn hear(&mut self, progress: &Progress) {
+    fn on_progress(&mut self, progress: &Progress) {
         if let Progress::Rested { ending, .. } = progress {
             notify_systemd(&[NotifyState::Status(ending.as_str())]);
         }
-        self.0.hear(progress);
+        self.0.on_progress(progress);
     }
 }
 

@@ -55,57 +55,63 @@ fn step() -> Arc<Step> {
 #[test]
 fn a_loop_that_is_silent_for_longer_than_any_step_is_dead() {
     let mut board = board();
-    assert_eq!(board.is_dead(at(4200)), None);
-    assert!(board.is_dead(at(4201)).unwrap().contains("4201 s"));
-    board.hear(&Progress::Warning { text: "x".to_owned() }, at(4000));
-    assert_eq!(board.is_dead(at(8000)), None);
+    assert_eq!(board.find_liveness_problem(at(4200)), None);
+    assert!(board.find_liveness_problem(at(4201)).unwrap().contains("4201 s"));
+    board.record_progress(&Progress::Warning { text: "x".to_owned() }, at(4000));
+    assert_eq!(board.find_liveness_problem(at(8000)), None);
     // A clock that was set back does not make the loop dead.
-    assert_eq!(board.is_dead(at(-100_000)), None);
+    assert_eq!(board.find_liveness_problem(at(-100_000)), None);
 }
 
 #[test]
 fn a_loop_is_ready_after_an_observation_with_a_valid_configuration() {
     let mut board = board();
-    assert!(board.is_unready().unwrap().contains("not been checked"));
-    board.hear(&planned_with(&[]), at(5));
-    assert_eq!(board.is_unready(), None);
+    assert!(board.find_readiness_problem().unwrap().contains("not been checked"));
+    board.record_progress(&planned_with(&[]), at(5));
+    assert_eq!(board.find_readiness_problem(), None);
     board.wrong = Some("the configuration has 1 error".to_owned());
-    assert!(board.is_unready().unwrap().contains("1 error"));
+    assert!(board.find_readiness_problem().unwrap().contains("1 error"));
     board.wrong = None;
-    board.hear(&rest(Ending::Bug { violations: Vec::new() }), at(6));
-    assert!(board.is_unready().unwrap().contains("break a safety rule"));
-    board.hear(&rest(Ending::Converged), at(36));
-    assert_eq!((board.is_unready(), board.violations), (None, 1));
+    board.record_progress(&rest(Ending::Bug { violations: Vec::new() }), at(6));
+    assert!(board.find_readiness_problem().unwrap().contains("break a safety rule"));
+    board.record_progress(&rest(Ending::Converged), at(36));
+    assert_eq!((board.find_readiness_problem(), board.violations), (None, 1));
 }
 
 #[test]
 fn waits_that_only_the_user_can_end_are_counted() {
     let mut board = board();
-    board.hear(&planned_with(&[Cause::Silent, Cause::BackOff, Cause::Skipped, Cause::Earlier]), at(5));
-    assert_eq!(board.needs_a_person(), 0);
-    board.hear(&planned_with(&[Cause::NeedsErase, Cause::GivenUp, Cause::GivenUp, Cause::WrongKey]), at(5));
-    assert_eq!(board.needs_a_person(), 4);
+    board.record_progress(
+        &planned_with(&[Cause::Silent, Cause::BackOff, Cause::Skipped, Cause::Earlier]),
+        at(5),
+    );
+    assert_eq!(board.count_waits_for_user(), 0);
+    board.record_progress(
+        &planned_with(&[Cause::NeedsErase, Cause::GivenUp, Cause::GivenUp, Cause::WrongKey]),
+        at(5),
+    );
+    assert_eq!(board.count_waits_for_user(), 4);
 }
 
 #[test]
 fn an_ending_keeps_the_time_of_its_first_occurrence() {
     let mut board = board();
     for second in [10, 40, 70] {
-        board.hear(&rest(Ending::Converged), at(second));
+        board.record_progress(&rest(Ending::Converged), at(second));
     }
     assert_eq!((board.rested, board.converged), (Some(("converged", at(10))), Some(at(70))));
-    board.hear(&rest(Ending::NeedsApproval { waits: Vec::new() }), at(100));
+    board.record_progress(&rest(Ending::NeedsApproval { waits: Vec::new() }), at(100));
     assert_eq!(board.rested, Some(("needs-permit", at(100))));
 }
 
 #[test]
 fn an_observation_with_a_new_wait_ends_convergence() {
     let mut board = board();
-    board.hear(&planned_with(&[Cause::Skipped]), at(5));
+    board.record_progress(&planned_with(&[Cause::Skipped]), at(5));
     assert!(!board.is_converged());
-    board.hear(&rest(Ending::Converged), at(6));
+    board.record_progress(&rest(Ending::Converged), at(6));
     assert!(board.is_converged());
-    board.hear(&planned_with(&[Cause::Silent]), at(36));
+    board.record_progress(&planned_with(&[Cause::Silent]), at(36));
     assert!(!board.is_converged());
 }
 
@@ -130,12 +136,12 @@ fn answers_of_the_boot_server_are_counted_by_kind() {
 #[test]
 fn metrics_are_reported_as_documented() {
     let mut board = board();
-    board.hear(&planned_with(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
-    board.hear(&Progress::StepDone { at: at(6), step: step(), took_ms: 1, note: None }, at(6));
+    board.record_progress(&planned_with(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
+    board.record_progress(&Progress::StepDone { at: at(6), step: step(), took_ms: 1, note: None }, at(6));
     let failure =
         Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };
-    board.hear(&Progress::StepFailed { at: at(7), step: step(), failure }, at(7));
-    board.hear(&Progress::StepSkipped { step: step(), why: "no".to_owned() }, at(8));
+    board.record_progress(&Progress::StepFailed { at: at(7), step: step(), failure }, at(7));
+    board.record_progress(&Progress::StepSkipped { step: step(), why: "no".to_owned() }, at(8));
     let text = metrics::render(&board, None);
     // The order of series within a metric has no meaning.
     let mut lines: Vec<&str> = text.lines().collect();
@@ -153,7 +159,7 @@ fn metrics_are_reported_as_documented() {
 fn an_unfinished_procedure_is_a_metric_until_it_is_finished() {
     let mut board = board();
     for (cause, value) in [(Cause::Unfinished, 1), (Cause::Silent, 0)] {
-        board.hear(&planned_with(&[cause]), at(5));
+        board.record_progress(&planned_with(&[cause]), at(5));
         let text = metrics::render(&board, None);
         assert!(text.contains(&format!("nix8s_procedure_unfinished{{cluster=\"prod\"}} {value}")), "{text}");
     }

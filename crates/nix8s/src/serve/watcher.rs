@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use nix8s_core::model::Cluster;
 use nix8s_engine::state::layout;
-use nix8s_engine::wake::Caller;
+use nix8s_engine::wake::WakeSender;
 use notify::EventKind;
 use notify::RecommendedWatcher;
 use notify::RecursiveMode;
@@ -21,14 +21,14 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// How long files must stay unchanged before they are read: editors and version control write a file in several steps.
-const SETTLE: Duration = Duration::from_millis(300);
+const DEBOUNCE: Duration = Duration::from_millis(300);
 
 /// The longest delay before the files are read, even if they keep changing.
-const AT_LATEST: Duration = Duration::from_secs(3);
+const DEBOUNCE_MAX: Duration = Duration::from_secs(3);
 
 /// What a change means for the loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum News {
+pub enum FileChange {
     /// A configuration file has changed, or a user has made a request: the loop restarts.
     Configuration,
     /// A user has created a marker.
@@ -40,7 +40,7 @@ pub enum News {
 pub fn watch_config(
     sources: &[PathBuf],
     state: &Path,
-    caller: &Caller,
+    caller: &WakeSender,
 ) -> Result<RecommendedWatcher, CliError> {
     let (tell, hear) = mpsc::channel();
     // The paths of events are absolute.
@@ -64,15 +64,15 @@ pub fn watch_config(
     thread::spawn(move || {
         while let Ok(first) = hear.recv() {
             let (mut all, began) = (vec![first], Instant::now());
-            while began.elapsed() < AT_LATEST
-                && let Ok(more) = hear.recv_timeout(SETTLE)
+            while began.elapsed() < DEBOUNCE_MAX
+                && let Ok(more) = hear.recv_timeout(DEBOUNCE)
             {
                 all.push(more);
             }
-            if all.contains(&News::Configuration) {
-                caller.reload();
+            if all.contains(&FileChange::Configuration) {
+                caller.request_reload();
             } else {
-                caller.inspect();
+                caller.request_observation();
             }
         }
     });
@@ -95,7 +95,7 @@ pub fn watch_paths(
     directory: &Path,
     state: &Path,
     cluster: &Cluster,
-    caller: &Caller,
+    caller: &WakeSender,
 ) -> Result<Option<RecommendedWatcher>, CliError> {
     let mut paths: Vec<(PathBuf, String)> = Vec::new();
     for (name, reconciler) in cluster.bootstrap.reconcilers.iter().filter(|(_, it)| it.enable) {
@@ -117,7 +117,7 @@ pub fn watch_paths(
         }
         let touched = paths.iter().filter(|(path, _)| event.paths.iter().any(|at| at.starts_with(path)));
         let names: BTreeSet<&str> = touched.map(|(_, name)| name.as_str()).collect();
-        names.into_iter().for_each(|name| caller.touch(name));
+        names.into_iter().for_each(|name| caller.report_watched_change(name));
     })
     .map_err(explain_watch_error)?;
     for path in watched {
@@ -134,7 +134,7 @@ fn find_existing_directory(path: &Path) -> PathBuf {
 }
 
 /// Subdirectories of a project that may contain parts of the configuration.
-const PARTS: [&str; 3] = ["nodes", "clusters", "nix8s.d"];
+const CONFIG_SUBDIRECTORIES: [&str; 3] = ["nodes", "clusters", "nix8s.d"];
 
 /// The directories that contain configuration files, or may contain such files later.
 fn list_config_directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBuf> {
@@ -143,9 +143,9 @@ fn list_config_directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBu
         sources.iter().filter_map(|file| file.parent()).map(here).collect();
     // The other directories of a configuration may still be empty.
     for directory in directories.clone() {
-        let adjacent = PARTS.map(|name| directory.join(name));
+        let adjacent = CONFIG_SUBDIRECTORIES.map(|name| directory.join(name));
         directories.extend(adjacent.into_iter().filter(|path| path.is_dir()));
-        let above = directory.parent().filter(|_| is_part(&directory));
+        let above = directory.parent().filter(|_| is_config_subdirectory(&directory));
         directories.extend(above.map(here));
     }
     // A flake may read any file below its directory.
@@ -155,8 +155,8 @@ fn list_config_directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBu
     directories
 }
 
-fn is_part(directory: &Path) -> bool {
-    directory.file_name().and_then(OsStr::to_str).is_some_and(|name| PARTS.contains(&name))
+fn is_config_subdirectory(directory: &Path) -> bool {
+    directory.file_name().and_then(OsStr::to_str).is_some_and(|name| CONFIG_SUBDIRECTORIES.contains(&name))
 }
 
 /// Collects the directories of a project, except hidden directories, symlinks (`result` leads to the Nix store) and the state
@@ -182,7 +182,7 @@ fn collect_subdirectories(directory: &Path, state: &Path, directories: &mut BTre
 
 /// Classifies a file system event. Returns `None` if the event is irrelevant: nix8s itself writes many files to its state
 /// directory.
-pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<News> {
+pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<FileChange> {
     if matches!(event.kind, EventKind::Access(_)) {
         return None;
     }
@@ -194,14 +194,18 @@ pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<News> {
     };
     // A new directory may already contain its first file, and is watched from then on.
     let is_made = matches!(event.kind, EventKind::Create(_));
-    if event.paths.iter().any(|path| is_configuration(path) || is_made && is_part(path)) {
-        return Some(News::Configuration);
+    if event.paths.iter().any(|path| is_configuration(path) || is_made && is_config_subdirectory(path)) {
+        return Some(FileChange::Configuration);
     }
     // The request may be an approval, which a loop reads when it starts.
-    if event.paths.iter().any(|path| path.parent() == wake.parent() && path.ends_with(layout::WAKE_ASKED)) {
-        return Some(News::Configuration);
+    if event
+        .paths
+        .iter()
+        .any(|path| path.parent() == wake.parent() && path.ends_with(layout::WAKE_FOR_REQUEST))
+    {
+        return Some(FileChange::Configuration);
     }
-    event.paths.iter().any(|path| path == wake).then_some(News::Marker)
+    event.paths.iter().any(|path| path == wake).then_some(FileChange::Marker)
 }
 
 fn explain_watch_error(error: notify::Error) -> CliError {
@@ -218,7 +222,7 @@ mod tests {
 
     use super::*;
 
-    fn of(kind: EventKind, path: &str) -> Option<News> {
+    fn of(kind: EventKind, path: &str) -> Option<FileChange> {
         classify_event(&notify::Event::new(kind).add_path(PathBuf::from(path)), Path::new("/state/prod/wake"))
     }
 
@@ -226,18 +230,21 @@ mod tests {
     fn only_configuration_files_and_markers_cause_events() {
         let written = EventKind::Modify(ModifyKind::Any);
         let made = EventKind::Create(CreateKind::File);
-        assert_eq!(of(written, "/project/nix8s.yaml"), Some(News::Configuration));
-        assert_eq!(of(made, "/project/clusters/prod.json"), Some(News::Configuration));
-        assert_eq!(of(written, "/project/modules/disks.nix"), Some(News::Configuration));
-        assert_eq!(of(written, "/project/flake.lock"), Some(News::Configuration));
-        assert_eq!(of(EventKind::Create(CreateKind::Folder), "/project/nix8s.d"), Some(News::Configuration));
+        assert_eq!(of(written, "/project/nix8s.yaml"), Some(FileChange::Configuration));
+        assert_eq!(of(made, "/project/clusters/prod.json"), Some(FileChange::Configuration));
+        assert_eq!(of(written, "/project/modules/disks.nix"), Some(FileChange::Configuration));
+        assert_eq!(of(written, "/project/flake.lock"), Some(FileChange::Configuration));
+        assert_eq!(
+            of(EventKind::Create(CreateKind::Folder), "/project/nix8s.d"),
+            Some(FileChange::Configuration)
+        );
         assert_eq!(of(EventKind::Access(AccessKind::Any), "/project/nix8s.yaml"), None);
         assert_eq!(of(written, "/project/.nix8s.yaml.swp"), None);
         assert_eq!(of(written, "/project/.hidden.yaml"), None);
         assert_eq!(of(written, "/state/prod/overview.json"), None);
         assert_eq!(of(written, "/state/prod/events.jsonl"), None);
-        assert_eq!(of(made, "/state/prod/wake"), Some(News::Marker));
-        assert_eq!(of(made, "/state/prod/wake-asked"), Some(News::Configuration));
+        assert_eq!(of(made, "/state/prod/wake"), Some(FileChange::Marker));
+        assert_eq!(of(made, "/state/prod/wake-asked"), Some(FileChange::Configuration));
     }
 
     #[test]

@@ -36,15 +36,15 @@ impl Rack {
     /// `others` starts other programs of the network.
     fn new(dhcp: &str, others: &str) -> Option<Self> {
         let lab = Lab::with_bare_machines_or_skip()?;
-        let project =
-            lab.flake(r#"{ "prod": { "versions": ["v1.35.12+k3s1"], "machines": { "prod-cp1": {} } } }"#);
+        let project = lab
+            .write_flake(r#"{ "prod": { "versions": ["v1.35.12+k3s1"], "machines": { "prod-cp1": {} } } }"#);
         fs::write(project.join("nix8s.yaml"), CONFIGURATION.replace("DHCP", dhcp)).unwrap();
         run(
             &lab,
             &format!("{}\n{others} >/dev/null 2>&1\nnix8s secrets generate", include_str!("network.sh")),
         );
-        let Some(browser) = Browser::open_with(lab.next_to_operator("sh")) else {
-            nix8s_lab::skipped("Chromium is not installed");
+        let Some(browser) = Browser::open_with(lab.command_in_operator_network("sh")) else {
+            nix8s_lab::report_skipped("Chromium is not installed");
             return None;
         };
         let server = shell(&lab, "exec nix8s pxe serve --files /srv >../served 2>&1").spawn().unwrap();
@@ -56,9 +56,9 @@ impl Rack {
 
     /// Switches the machine on, and waits until it is listed.
     fn discover(&mut self, firmware: &str) -> Console {
-        let mut machine = self.lab.console(Command::new("power-on").args([firmware, CARD]));
-        machine.until("boots the discovery image");
-        machine.until("the installer has reported");
+        let mut machine = self.lab.start_with_console(Command::new("power-on").args([firmware, CARD]));
+        machine.read_until("boots the discovery image");
+        machine.read_until("the installer has reported");
         self.browser.wait_for("1 thread, 1 GB of memory, 42 GB");
         let found: serde_json::Value =
             serde_json::from_str(&run(&self.lab, "nix8s discover -o json")).unwrap();
@@ -72,7 +72,7 @@ impl Rack {
         let installed = "until grep -qs write-membership ../state/prod/events.jsonl; do sleep 0.5; pgrep -f 'nix8s [a]pply' >/dev/null; done";
         run(&self.lab, &format!("trap 'cat ../applied' EXIT; {installed}; pkill -KILL -f 'nix8s [a]pply'"));
         apply.wait().unwrap();
-        machine.until("prod-cp1 runs from its disk");
+        machine.read_until("prod-cp1 runs from its disk");
         self.browser.wait_for_state("prod-cp1", "it is installed");
     }
 }
@@ -116,9 +116,9 @@ fn a_bios_machine_is_approved_in_the_terminal_and_keeps_its_system_when_the_stat
     // An installed machine must neither be erased nor stay in its installer.
     run(&rack.lab, "rm -r ../state/prod/*");
     rack.browser.wait_for_state("prod-cp1", "it was never installed");
-    let mut machine = rack.lab.console(Command::new("power-on").args(["bios", CARD]));
-    machine.until("it is already installed, and a reinstallation is not approved");
-    machine.until("prod-cp1 runs from its disk");
+    let mut machine = rack.lab.start_with_console(Command::new("power-on").args(["bios", CARD]));
+    machine.read_until("it is already installed, and a reinstallation is not approved");
+    machine.read_until("prod-cp1 runs from its disk");
     rack.browser.wait_for_state("prod-cp1", "its disk has a nix8s installation");
 }
 

@@ -138,7 +138,9 @@ fn ask(at: &str, request: &str, headers: &[&str], body: &str) -> String {
 
 #[test]
 fn a_new_machine_is_approved_in_a_browser() {
-    let Some(mut browser) = Browser::open() else { return nix8s_lab::skipped("Chromium is not installed") };
+    let Some(mut browser) = Browser::open() else {
+        return nix8s_lab::report_skipped("Chromium is not installed");
+    };
     let served = Served::begin();
     browser.go(&format!("http://{}/", served.page));
     assert!(browser.text().contains("lab-one"), "{}", browser.text());
@@ -220,7 +222,9 @@ fn nothing_is_approved_without_a_login_or_by_another_site() {
 /// The whole process on simulated machines: powered on, discovered, approved in a browser, installed, Ready.
 #[test]
 fn a_machine_goes_from_power_on_to_ready_while_the_page_shows_it() {
-    let Some(mut browser) = Browser::open() else { return nix8s_lab::skipped("Chromium is not installed") };
+    let Some(mut browser) = Browser::open() else {
+        return nix8s_lab::report_skipped("Chromium is not installed");
+    };
     let dir = tempfile::tempdir().unwrap();
     let configuration = CONFIGURATION.replace("PORT", "8080").replace("dhcp: { mode: \"off\" }", "dhcp: {}");
     fs::write(dir.path().join("nix8s.yaml"), configuration).unwrap();

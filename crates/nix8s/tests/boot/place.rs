@@ -83,7 +83,7 @@ impl Place {
     pub fn run(&self, needs: &[&str], script: &str) -> Option<String> {
         let missing = |program: &&&str| !is_there(program);
         if let Some(program) = ["unshare", "ip", "curl"].iter().chain(needs).find(missing) {
-            nix8s_lab::skipped(&format!("{program} is not installed"));
+            nix8s_lab::report_skipped(&format!("{program} is not installed"));
             return None;
         }
         let whole = format!("{}\n{script}", include_str!("network.sh"));
@@ -108,7 +108,7 @@ impl Place {
         let [stdout, stderr] =
             [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         if stderr.contains("Operation not permitted") && !self.at("served").exists() {
-            nix8s_lab::skipped(&format!("networks cannot be made here: {}", stderr.trim()));
+            nix8s_lab::report_skipped(&format!("networks cannot be made here: {}", stderr.trim()));
             return None;
         }
         let served = fs::read_to_string(self.at("served")).unwrap_or_default();

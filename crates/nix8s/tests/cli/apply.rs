@@ -398,7 +398,7 @@ fn a_phase_limits_the_second_question_too() {
     project.write("nix8s.yaml", changed.as_bytes());
     let args = ["apply", "--simulate", "--phase", "kubernetes"];
     let Some(shown) = project.at_a_terminal(&args, "y\nn\n") else {
-        nix8s_lab::skipped("there is no script(1) to make a terminal");
+        nix8s_lab::report_skipped("there is no script(1) to make a terminal");
         return;
     };
     assert_eq!(shown.matches("Carry this out?").count(), 2, "{shown}");

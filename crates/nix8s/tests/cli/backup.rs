@@ -77,7 +77,7 @@ printf 'uid:1f3a9c2e-0\nsha256:%s\n\nnix8s: ended with 0\n' "$(sha256sum sent | 
 /// A project with these lines in its cluster, and a backup. Returns `None` if age is not installed.
 fn prepare_backups(settings: &str) -> Option<(Desk, Vec<u8>)> {
     if !std::path::Path::new("/usr/bin/age").exists() {
-        nix8s_lab::skipped("Debian's age is not installed");
+        nix8s_lab::report_skipped("Debian's age is not installed");
         return None;
     }
     let (desk, file) = project("http://127.0.0.1:1");
@@ -129,7 +129,7 @@ fn an_age_plugin_opens_the_secrets_and_the_backups() {
         .map(|directory| directory.join("age-plugin-pq"))
         .find(|file| file.exists())
     else {
-        return nix8s_lab::skipped("age-plugin-pq is not on the PATH");
+        return nix8s_lab::report_skipped("age-plugin-pq is not on the PATH");
     };
     std::fs::write(desk.identity(), include_str!("plugin-identity.txt")).unwrap();
     let refused = desk.run(&["secrets", "generate"]);

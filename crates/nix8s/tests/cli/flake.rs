@@ -237,7 +237,7 @@ pub fn real_nix() -> Option<PathBuf> {
 #[test]
 fn a_real_nix_gives_the_recorded_document() {
     let Some(nix) = real_nix() else {
-        nix8s_lab::skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
+        nix8s_lab::report_skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
         return;
     };
     let project = flake();

@@ -78,7 +78,7 @@ fn the_service_does_not_start_outside_a_clone_or_on_an_unsigned_commit() {
 fn openpgp_signatures_count_only_with_a_key_in_the_file() {
     const RUN: &str = "run other --simulate --pace 1 --branch main --signers .keys/signers";
     if Command::new("gpg").arg("--version").output().is_err() {
-        return nix8s_lab::skipped("gpg is not installed");
+        return nix8s_lab::report_skipped("gpg is not installed");
     }
     let project = clone_project();
     run_script(

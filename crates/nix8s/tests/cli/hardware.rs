@@ -135,7 +135,7 @@ fn the_probe_reads_interfaces_from_the_real_kernel() {
         command
     };
     if !isolated().args(["-ec", setup]).output().is_ok_and(|output| output.status.success()) {
-        return nix8s_lab::skipped("iproute2 and the right to create network namespaces are needed");
+        return nix8s_lab::report_skipped("iproute2 and the right to create network namespaces are needed");
     }
     let found = probe(isolated(), setup, Path::new(""));
     assert_eq!(found.architecture.as_deref(), Some(std::env::consts::ARCH));

@@ -163,7 +163,7 @@ fn a_flake_project_says_what_comes_next() {
 #[test]
 fn the_flake_of_a_new_project_is_a_valid_configuration() {
     let Some(nix) = crate::flake::real_nix() else {
-        nix8s_lab::skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
+        nix8s_lab::report_skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
         return;
     };
     let (project, home) = (empty(), TempDir::new().unwrap());

@@ -155,7 +155,7 @@ fn a_control_plane_takes_the_authorities_that_another_one_made() {
     assert_eq!(on_node(&project, &["k0s-authorities", "--take"], "").code, 0);
     let taken = std::fs::read_to_string(project.path().join("var/lib/k0s/pki/ca.crt")).unwrap();
     assert_eq!(taken.matches("BEGIN CERTIFICATE").count(), 1, "k0s refuses several");
-    assert!(read_staged_trust(&next).is_some() && Trust::of(&taken) == read_staged_trust(&next));
+    assert!(read_staged_trust(&next).is_some() && Trust::from_pem(&taken) == read_staged_trust(&next));
 }
 
 #[test]

@@ -70,7 +70,8 @@ fn document(seed: u64, version: &str, workers: u64) -> String {
 }
 
 fn cluster(text: &str) -> Arc<Cluster> {
-    let source = input::Source { name: "nix8s.yaml".into(), at: input::At::Document, bytes: text.into() };
+    let source =
+        input::Source { name: "nix8s.yaml".into(), at: input::DocumentPart::Document, bytes: text.into() };
     let loaded = input::load(&[source]);
     let fleet = loaded.fleet.unwrap_or_else(|| panic!("{:#?}", loaded.diagnostics));
     fleet.clusters.into_values().next().unwrap()

@@ -74,7 +74,7 @@ fn prepare_desk() -> Option<Desk> {
             .find(|path| path.is_file())
     };
     let (Some(helm), Some(curl)) = (find_program("helm"), find_program("curl")) else {
-        nix8s_lab::skipped("helm or curl is not installed");
+        nix8s_lab::report_skipped("helm or curl is not installed");
         return None;
     };
     let desk = Desk::new("");

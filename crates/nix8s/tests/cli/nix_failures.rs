@@ -64,7 +64,7 @@ fn the_real_nix_without_a_network_cannot_download_the_inputs() {
     let is_isolated =
         Command::new("unshare").args(["--net", "true"]).status().is_ok_and(|status| status.success());
     let Some(nix) = crate::flake::real_nix().filter(|_| is_isolated) else {
-        nix8s_lab::skipped("there is no nix, or no right to create a network namespace");
+        nix8s_lab::report_skipped("there is no nix, or no right to create a network namespace");
         return;
     };
     let project = project_with_nix(&format!(

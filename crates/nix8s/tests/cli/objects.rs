@@ -181,7 +181,7 @@ fn chart(project: &Project) {
 fn a_chart_is_rendered_by_helm() {
     let is_there = Command::new("helm").arg("version").output().is_ok_and(|output| output.status.success());
     if !is_there {
-        nix8s_lab::skipped("there is no helm on the PATH");
+        nix8s_lab::report_skipped("there is no helm on the PATH");
         return;
     }
     let project = with(
@@ -295,7 +295,7 @@ fn cozystack_comes_with_its_network_and_its_pools() {
 #[test]
 fn files_of_sops_are_decrypted_and_not_printed() {
     let Some(sops) = std::env::var_os("NIX8S_SOPS").map(std::path::PathBuf::from) else {
-        return nix8s_lab::skipped("NIX8S_SOPS names no sops");
+        return nix8s_lab::report_skipped("NIX8S_SOPS names no sops");
     };
     let project =
         with("    manifests: { resources: { shop: { dir: ./shop }, whole: { file: ./shop/c.enc } } }");

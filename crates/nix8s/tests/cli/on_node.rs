@@ -341,7 +341,8 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     assert_eq!(begun, expected);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("[ERROR Swap]: swap is on\n"), "{}", ran.stderr);
-    let message = "kubeadm upgrade apply exited with status 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
+    let message =
+        "kubeadm upgrade apply exited with status 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
     assert!(ran.stderr.contains(message), "{}", ran.stderr);
 
     // The settings for joining also apply to upgrades.
@@ -400,7 +401,7 @@ fn cleaning_empties_the_disk_of_etcd_and_leaves_no_sign_of_a_distribution() {
         ran.status.code() != Some(77) && !String::from_utf8_lossy(&ran.stderr).starts_with("unshare:")
     };
     let Some(ran) = ran.ok().filter(may_mount).map(Ran::from) else {
-        nix8s_lab::skipped("nothing can be mounted here (unshare of util-linux)");
+        nix8s_lab::report_skipped("nothing can be mounted here (unshare of util-linux)");
         return;
     };
     assert_eq!(ran.code, 0, "{}", ran.all());

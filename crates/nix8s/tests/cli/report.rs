@@ -149,7 +149,7 @@ fn width_in(browser: &str, project: &Project, page: &str, room: u32) -> u32 {
 #[test]
 fn nothing_of_a_report_is_wider_than_a_phone_or_a_screen() {
     let Some(browser) = chromium() else {
-        nix8s_lab::skipped("there is no Chromium to look at the page with");
+        nix8s_lab::report_skipped("there is no Chromium to look at the page with");
         return;
     };
     let project = applied();

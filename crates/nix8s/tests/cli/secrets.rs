@@ -106,7 +106,7 @@ fn the_first_connection_to_each_machine_is_verified_without_adding_a_key_by_hand
     for host in ["prod-w1", "10.0.0.21"] {
         match Command::new("ssh-keygen").args(["-F", host, "-f"]).arg(&hosts).output() {
             Ok(output) => assert!(String::from_utf8_lossy(&output.stdout).contains(key), "{output:?}"),
-            Err(_) => nix8s_lab::skipped("OpenSSH's ssh-keygen is not on the PATH"),
+            Err(_) => nix8s_lab::report_skipped("OpenSSH's ssh-keygen is not on the PATH"),
         }
     }
     desk.well(&["secrets", "rotate", "--only", "host-key/prod-w1"]);
@@ -266,7 +266,7 @@ fn age_and_nix8s_read_each_others_files() {
         command.output()
     };
     if age(&["--version"], None).is_err() {
-        nix8s_lab::skipped("age is not on the PATH (Debian: age)");
+        nix8s_lab::report_skipped("age is not on the PATH (Debian: age)");
         return;
     }
     let desk = Desk::new("provider: age");
@@ -382,7 +382,7 @@ fn a_sops_that_is_missing_fails_or_does_not_encrypt_is_reported() {
     let ran = desk.run(&["secrets", "generate"]);
     match ran.code {
         5 => assert!(ran.stderr.contains("sops is not installed"), "{}", ran.all()),
-        _ => nix8s_lab::skipped("there is a sops on the PATH: the message without one is not tested"),
+        _ => nix8s_lab::report_skipped("there is a sops on the PATH: the message without one is not tested"),
     }
     desk.program("sops", "#!/bin/sh\ncat\nprintf 'sops: {}\\n'\n");
     let ran = desk.run(&["secrets", "generate"]);

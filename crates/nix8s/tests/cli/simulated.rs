@@ -13,7 +13,7 @@ use crate::project::Project;
 /// Changes the simulation of a cluster, and saves it.
 pub fn world<T>(project: &Project, cluster: &str, f: impl FnOnce(&mut World) -> T) -> T {
     let bytes = std::fs::read(project.path().join("nix8s.yaml")).unwrap();
-    let sources = [input::Source { name: "x".to_owned(), at: input::At::Document, bytes }];
+    let sources = [input::Source { name: "x".to_owned(), at: input::DocumentPart::Document, bytes }];
     let fleet = input::load(&sources).fleet.unwrap();
     let cluster: Arc<Cluster> = Arc::clone(&fleet.clusters[&cluster.parse().unwrap()]);
     let runtime =
@@ -22,7 +22,7 @@ pub fn world<T>(project: &Project, cluster: &str, f: impl FnOnce(&mut World) -> 
         let options = Options { seed: 1, faults: Level::None, pace: None, not_before: None };
         let dir = project.path().join(format!("state/{}.sim", cluster.name));
         let simulation = nix8s_sim::open_simulation(&dir, &cluster, options).unwrap();
-        let result = simulation.with(f);
+        let result = simulation.with_world(f);
         simulation.close().unwrap();
         result
     })

@@ -16,7 +16,7 @@ fn desk() -> Option<Desk> {
         std::env::split_paths(&paths).map(|directory| directory.join("sops")).find(|path| path.is_file())
     });
     let Some(program) = program else {
-        nix8s_lab::skipped("there is no sops, on the PATH or in $NIX8S_SOPS");
+        nix8s_lab::report_skipped("there is no sops, on the PATH or in $NIX8S_SOPS");
         return None;
     };
     let desk = Desk::new("provider: sops");

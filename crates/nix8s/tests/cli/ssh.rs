@@ -40,7 +40,7 @@ impl Server {
     /// `None`, with a message, if there is no SSH server on this computer, or it may not be started.
     fn start(project: &Project) -> Option<Self> {
         if !Path::new(SSHD).exists() || !rustix::process::getuid().is_root() {
-            nix8s_lab::skipped(&format!("{SSHD} as root is needed (Debian: openssh-server)"));
+            nix8s_lab::report_skipped(&format!("{SSHD} as root is needed (Debian: openssh-server)"));
             return None;
         }
         let at = |name: &str| project.path().join(name);

@@ -13,7 +13,7 @@ struct Terminal<'a>(&'a Project);
 impl<'a> Terminal<'a> {
     fn start(project: &'a Project, columns: usize, arguments: &str) -> Option<Self> {
         if Command::new("tmux").arg("-V").output().is_err() {
-            nix8s_lab::skipped("tmux is not installed");
+            nix8s_lab::report_skipped("tmux is not installed");
             return None;
         }
         let line =

@@ -15,7 +15,7 @@ const STRUCTURES: &str = "&a { z: no, w: 1 }, *a, &b off, *b, !!str no, { z: 3, 
 #[test]
 fn values_and_manifests_are_read_as_helm_reads_a_values_file() {
     if Command::new("helm").arg("version").output().is_err() {
-        return nix8s_lab::skipped("helm is not installed");
+        return nix8s_lab::report_skipped("helm is not installed");
     }
     let pairs = |first: String| "018_.+-ex".chars().map(move |next| format!("{first}{next}"));
     let numbers =

@@ -29,10 +29,10 @@ neighbors:
 #[ignore = "takes minutes: make test-features"]
 fn a_chart_lives_behind_metallb_and_on_local_storage() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     secrets(&lab);
     sh(
         &lab,
@@ -59,7 +59,7 @@ fn a_chart_lives_behind_metallb_and_on_local_storage() {
 }
 
 fn a_router_learns_the_address(lab: &Lab) {
-    if !lab.has_program_or_skip("gobgpd") || !lab.has_program_or_skip("gobgp") {
+    if !lab.provide_program_or_skip("gobgpd") || !lab.provide_program_or_skip("gobgp") {
         return;
     }
     std::fs::write(lab.home().join("router.yaml"), ROUTER).unwrap();

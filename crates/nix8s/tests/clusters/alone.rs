@@ -24,7 +24,7 @@ fn nix8s(lab: &Lab, args: &[&str]) -> String {
 /// Sets the host's system in the flake, as a member of a cluster.
 fn system(lab: &Lab, cluster: &str, release: &str) {
     let runs = runs_k3s(&lab.host("prod-cp1"));
-    lab.flake(&format!(
+    lab.write_flake(&format!(
         r#"{{ "{cluster}": {{ "versions": ["{}"], "machines": {{ "prod-cp1": {{ {runs}, "release": "{release}" }} }} }} }}"#,
         k3s()
     ));
@@ -50,7 +50,7 @@ fn a_server_without_etcd_passes_its_health_checks() {
     ));
     let ready = r#"[.status.conditions[] | select(.type == "Ready" or .type == "EtcdIsVoter") | .type + .status] == ["ReadyTrue"]"#;
     kubernetes.wait_until("/api/v1/nodes/prod-cp1", ready);
-    let before = kubernetes.ask("GET", "/api/v1/nodes/prod-cp1", "").unwrap();
+    let before = kubernetes.send_request("GET", "/api/v1/nodes/prod-cp1", "").unwrap();
     // A k3s that was not set up by nix8s gets its role in another way.
     cp1.sh("rm /var/lib/nix8s/k3s.yaml");
 
@@ -82,7 +82,7 @@ fn a_server_without_etcd_passes_its_health_checks() {
     kubernetes.wait_until("/api/v1/nodes/prod-cp1", ready);
     let uid =
         |node: &str| serde_json::from_str::<serde_json::Value>(node).unwrap()["metadata"]["uid"].clone();
-    let node = kubernetes.ask("GET", "/api/v1/nodes/prod-cp1", "").unwrap();
+    let node = kubernetes.send_request("GET", "/api/v1/nodes/prod-cp1", "").unwrap();
     assert_eq!(uid(&node), uid(&before));
     assert_eq!(cp1.read("/var/lib/rancher/k3s/server/db/etcd/member/snap/db"), None, "it has no etcd");
 }

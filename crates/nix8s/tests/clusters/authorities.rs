@@ -63,7 +63,7 @@ fn a_cluster_of_kubeadm_grows_and_is_upgraded_while_both_authorities_are_trusted
     let releases = &VERSIONS[..2];
     let Some(lab) = Lab::with_kubernetes_or_skip(releases, &HOSTS) else { return };
     let [first, second] = [0, 1].map(|release| Distribution::Kubeadm.version(releases[release]));
-    lab.cluster_of(Distribution::Kubeadm, releases[0], &[]);
+    lab.write_cluster(Distribution::Kubeadm, releases[0], &[]);
     let mut all = String::new();
     edit(&lab, |configuration| {
         all.clone_from(&configuration);
@@ -87,7 +87,7 @@ fn a_cluster_of_kubeadm_grows_and_is_upgraded_while_both_authorities_are_trusted
 
 fn authorities_are_replaced(distribution: Distribution) {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
-    lab.cluster_of(distribution, FIRST, &[]);
+    lab.write_cluster(distribution, FIRST, &[]);
     install(&lab, distribution);
     nix8s(&lab, &["kubeconfig", "--merge"], 0);
     fs::copy(lab.home().join(".kube/config"), lab.home().join("earlier")).unwrap();
@@ -102,7 +102,7 @@ fn authorities_are_replaced(distribution: Distribution) {
     // nix8s is killed three times. The last time, a control plane restarts, and a worker is unreachable.
     kill_procedure_at(&lab, &ROTATE, "done    prod-cp1: prepare the new CAs");
     kill_procedure_at(&lab, &ROTATE, "begins  prod-cp1: restart Kubernetes");
-    lab.host("w1").cut();
+    lab.host("w1").disconnect();
     let mut broken_off = command(&lab, &ROTATE).spawn().unwrap();
     while trusted(&lab, "cp1").len() == 1 {
         assert_eq!(broken_off.try_wait().unwrap(), None);
@@ -147,7 +147,7 @@ fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
           sed -n 's/.*client-.*-data: //p' | while read -r data; do echo "$data" | base64 -d; done | tee /var/lib/kubelet/pki/short.pem
         ln -sfn /var/lib/kubelet/pki/short.pem /var/lib/kubelet/pki/kubelet-client-current.pem"#;
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
     install(&lab, Distribution::Kubeadm);
     let made = lab.host("cp1").run(&["sh", "-c", EXPIRED, "sh", FIRST]);
     assert_eq!(made.code, 0, "{}", made.stderr);

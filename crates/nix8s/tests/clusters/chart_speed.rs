@@ -88,13 +88,13 @@ fn measure_idle_loop(lab: &Lab) -> f64 {
 #[ignore = "takes ten minutes: make bench"]
 fn unchanged_charts_are_measured() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
     let binary = std::env::var_os("NIX8S_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_nix8s").into());
     copy_into_home(&lab, binary.as_ref(), "measured");
     copy_into_home(&lab, &Path::new(&binary).with_file_name("nix8s-node"), "nix8s-node");
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     let (without, idle_without) = (time_plan(&lab), measure_idle_loop(&lab));
 

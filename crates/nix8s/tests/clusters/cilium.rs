@@ -33,7 +33,7 @@ spec:
 #[ignore = "takes minutes: make test-features"]
 fn cilium_replaces_kube_proxy_and_a_control_plane_joins_through_its_host_firewall() {
     let Some(lab) = Lab::with_cilium_or_skip(&["cp1", "cp2", "cp3"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
     std::os::unix::fs::symlink("project", lab.home().join("flake")).unwrap();

@@ -29,7 +29,7 @@ const NODES: [&str; 5] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w
 #[test]
 fn k3s_is_installed_is_upgraded_and_comes_back_from_one_member() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[PREVIOUS, FIRST], &HOSTS) else { return };
-    lab.cluster_of(Distribution::K3s, PREVIOUS, &[]);
+    lab.write_cluster(Distribution::K3s, PREVIOUS, &[]);
     secrets(&lab);
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("install:prod-w1"), "{plan}");
@@ -55,8 +55,8 @@ fn k3s_is_installed_is_upgraded_and_comes_back_from_one_member() {
 fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
     let (hosts, nodes) = (&HOSTS[..4], &NODES[..4]);
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], hosts) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
-    if lab.has_program_or_skip("helm") {
+    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
+    if lab.provide_program_or_skip("helm") {
         sh(&lab, &format!("cp -r {CHARTS}/kube-flannel ."));
         set(&lab, "network", "{ cni: flannel }");
         set(&lab, "helm", "{ charts: { flannel: { chart: ./kube-flannel } } }");

@@ -23,7 +23,7 @@ const OPERATOR: &str = "deployment/cozystack-operator --namespace=cozy-system";
 #[ignore = "takes minutes: make test-features"]
 fn cozystack_is_applied_upgraded_and_destroyed() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
     secrets(&lab);
     set(
         &lab,

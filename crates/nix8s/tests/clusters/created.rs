@@ -61,7 +61,7 @@ fn cloud(host: &Host<'_>, name: &str, place: &Path, is_over: &Receiver<()>) {
 /// Installs the lab's cluster. Its `cp1` is created by this program, `terraform` or `tofu`, if this computer has it.
 pub fn install(lab: &Lab, program: &str) {
     secrets(lab);
-    if !lab.has_program_or_skip(program) {
+    if !lab.provide_program_or_skip(program) {
         nix8s(lab, &["apply", "--yes"], 0);
         return;
     }
@@ -92,7 +92,7 @@ pub fn install(lab: &Lab, program: &str) {
 #[ignore = "takes minutes: make test-features"]
 fn a_machine_of_terraform_and_one_that_is_there_are_one_cluster() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster_of(Distribution::K3s, FIRST, &[]);
+    lab.write_cluster(Distribution::K3s, FIRST, &[]);
     install(&lab, "terraform");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
 }

@@ -18,7 +18,7 @@ use crate::real::nix8s;
 #[test]
 fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     // One check of the user on this computer, and one on the machine.
     let checks =
         r#"[{ run: 'kubectl get node "$NODE"' }, { run: [systemctl, is-active, k3s.service], where: node }]"#;

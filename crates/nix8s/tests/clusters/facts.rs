@@ -25,7 +25,7 @@ fn probe(host: &Host<'_>) -> Value {
 fn a_host_reports_its_facts_at_every_stage() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
     let cp1 = lab.host("cp1");
-    cp1.put(Path::new(NIX8S), "/usr/local/sbin/nix8s");
+    cp1.copy_executable(Path::new(NIX8S), "/usr/local/sbin/nix8s");
     let is = probe(&cp1);
     assert_eq!(is["os"], "installer");
     assert_eq!(is["hardware"]["macs"], json!(["02:00:00:80:00:0b"]));
@@ -35,7 +35,7 @@ fn a_host_reports_its_facts_at_every_stage() {
     assert_eq!((&is["mark"], &is["running"], &is["kubelet"]), (&Value::Null, &Value::Null, &json!(false)));
 
     let (version, runs) = (k3s(), runs_k3s(&cp1));
-    lab.flake(&format!(
+    lab.write_flake(&format!(
         r#"{{ "prod": {{ "versions": ["{version}"], "machines": {{ "cp1": {{ {runs} }} }} }} }}"#
     ));
     let mark = r#"{"cluster":"prod","machine":"cp1","installation":"i1","booted":false}"#;

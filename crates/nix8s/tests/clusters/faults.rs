@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use nix8s_core::tool::on_node::ETCD;
+use nix8s_core::tool::on_node::ETCD_SCRIPT;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Host;
@@ -121,7 +121,7 @@ fn limit_the_database(host: &Host<'_>, distribution: Distribution) {
 /// Revisions of one object fill the database, until etcd refuses writes.
 fn the_database_is_full(lab: &Lab, distribution: Distribution) {
     lab.hosts().for_each(|host| limit_the_database(&host, distribution));
-    let alarms = format!("{ETCD}\netcd_find ''; etcd_ctl alarm list");
+    let alarms = format!("{ETCD_SCRIPT}\netcd_find ''; etcd_ctl alarm list");
     let is_full = (0..30).any(|_| {
         write_revisions(lab, 5);
         lab.host("cp1").run(&["sh", "-c", &alarms]).stdout.contains("NOSPACE")
@@ -144,11 +144,11 @@ fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
     if distribution == Distribution::Kubeadm {
         // What a join of another machine leaves behind when its etcd never starts.
         let add = "etcd_find ''; etcd_ctl member add other --learner --peer-urls=https://10.80.0.99:2380";
-        lab.host("cp2").sh(&format!("set +e\n{ETCD}{add}"));
+        lab.host("cp2").sh(&format!("set +e\n{ETCD_SCRIPT}{add}"));
         // After the loss of a leader, the next one does not know how much data it had, and does not stop it.
         for host in lab.hosts() {
             let lead = "etcd_find ''; etcd_ctl move-leader $(etcd_ctl member list | sed -n 's/,.* prod-cp1,.*//p'); true";
-            host.sh(&format!("set +e\n{ETCD}{lead}"));
+            host.sh(&format!("set +e\n{ETCD_SCRIPT}{lead}"));
         }
     }
     lab.host("cp1").sh(wipe);
@@ -158,7 +158,7 @@ fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
 
 fn three_control_planes_survive_faults(distribution: Distribution, wipe: &str) {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
-    lab.cluster_of(distribution, FIRST, &[]);
+    lab.write_cluster(distribution, FIRST, &[]);
     install(&lab, distribution);
     kubectl(&lab, &["create", "configmap", "from-before"]);
     a_version_does_not_exist(&lab, distribution);
@@ -188,7 +188,7 @@ fn faults_of_kubeadm_are_named_and_nothing_is_lost() {
 #[ignore = "takes minutes: make test-clusters ALL=1"]
 fn lost_secrets_of_a_running_cluster_are_replaced() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     std::fs::remove_file(lab.home().join("flake/secrets/prod.yaml")).unwrap();
     let plan = nix8s(&lab, &["plan"], 0);
@@ -217,7 +217,7 @@ fn edit_secrets(lab: &Lab, script: &str) {
 #[ignore = "takes minutes: make test-clusters ALL=1"]
 fn a_token_that_the_cluster_refuses_is_reported() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     secrets(&lab);
     edit(&lab, |configuration| configuration.replace("role: worker", "role: worker, skip: true"));
     nix8s(&lab, &["apply", "--yes"], 0);

@@ -26,7 +26,7 @@ const KUBECTL: &str = "kubectl --kubeconfig /etc/rancher/k3s/k3s.yaml";
 fn five_control_planes_come_back_from_a_bucket_and_from_the_newest_member() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
     let Some(bucket) = Bucket::in_lab_or_skip(&lab) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     deploy(&lab);
     apply_backs_up(&lab, &bucket);

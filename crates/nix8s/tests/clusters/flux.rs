@@ -51,10 +51,10 @@ spec:
 #[ignore = "takes minutes: make test-features"]
 fn a_chart_and_a_manifest_are_handed_over_to_flux_and_taken_back() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     write(&lab, "shop/Chart.yaml", "{ apiVersion: v2, name: shop, version: 1.0.0 }");
     write(&lab, "shop/templates/map.yaml", TEMPLATE);
     write(&lab, "plain/map.yaml", &format!("---\n{MANIFEST}"));

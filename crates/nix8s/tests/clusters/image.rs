@@ -34,7 +34,7 @@ fn built(lab: &Lab) -> String {
 
 /// Waits until the installed system of the first machine answers. Its console may ask for a login before its SSH server has started.
 fn is_up(lab: &Lab, machine: &mut Console) {
-    machine.until("prod-cp1 login:");
+    machine.read_until("prod-cp1 login:");
     place::done(
         lab,
         "timeout 300 sh -c 'until ssh-keyscan -T 30 -p 2201 127.0.0.1 2>&1 | grep -q ed25519; do sleep 1; done'",
@@ -48,24 +48,24 @@ fn a_machine_is_installed_from_a_usb_stick() {
 
     // It boots without UEFI, but the system that it installs would not: nothing is erased.
     let mut machine = lab.power_on(1, Firmware::Bios, Some(&image));
-    machine.until("This installs prod-cp1, and erases:");
-    machine.until("Type prod-cp1 to go on: ");
-    machine.enter("prod-cp1");
-    machine.until("set boot.loader to grub, or switch the firmware to UEFI");
-    machine.until("error: prod-cp1 is not installed.");
+    machine.read_until("This installs prod-cp1, and erases:");
+    machine.read_until("Type prod-cp1 to go on: ");
+    machine.type_line("prod-cp1");
+    machine.read_until("set boot.loader to grub, or switch the firmware to UEFI");
+    machine.read_until("error: prod-cp1 is not installed.");
     drop(machine);
 
     let mut machine = lab.power_on(1, Firmware::Uefi, Some(&image));
-    machine.until("Type prod-cp1 to go on: ");
-    machine.enter("yes");
-    machine.until("yes is not prod-cp1\nNothing was erased.");
-    machine.until("Press Enter to start over.");
-    machine.enter("");
-    machine.until("Type prod-cp1 to go on: ");
-    machine.enter("prod-cp1");
-    machine.until("prod-cp1 is installed.");
-    machine.until("nix8s apply --accept-host-key ");
-    let key = machine.until("\n");
+    machine.read_until("Type prod-cp1 to go on: ");
+    machine.type_line("yes");
+    machine.read_until("yes is not prod-cp1\nNothing was erased.");
+    machine.read_until("Press Enter to start over.");
+    machine.type_line("");
+    machine.read_until("Type prod-cp1 to go on: ");
+    machine.type_line("prod-cp1");
+    machine.read_until("prod-cp1 is installed.");
+    machine.read_until("nix8s apply --accept-host-key ");
+    let key = machine.read_until("\n");
     drop(machine);
 
     // Without the stick, it is the machine that nix8s expects.
@@ -80,10 +80,10 @@ fn a_stick_installs_the_minimal_system_and_nix8s_plans_the_full_one() {
     let Some(lab) = Lab::with_images_or_skip() else { return };
     ran(&lab, "sed -i 's/iso: {}/iso: { system: minimal }/' nix8s.yaml; grep -q minimal nix8s.yaml");
     let mut machine = lab.power_on(1, Firmware::Uefi, Some(&built(&lab)));
-    machine.until("Type prod-cp1 to go on: ");
-    machine.enter("prod-cp1");
-    machine.until("nix8s apply --accept-host-key ");
-    let key = machine.until("\n");
+    machine.read_until("Type prod-cp1 to go on: ");
+    machine.type_line("prod-cp1");
+    machine.read_until("nix8s apply --accept-host-key ");
+    let key = machine.read_until("\n");
     drop(machine);
 
     let mut machine = lab.power_on(1, Firmware::Uefi, None);
@@ -100,10 +100,10 @@ fn the_key_of_encrypted_disks_is_typed() {
         for (question, answer) in
             [("Type prod-w1 to go on: ", "prod-w1"), ("Key: ", first), ("Again: ", second)]
         {
-            machine.until(question);
-            machine.enter(answer);
+            machine.read_until(question);
+            machine.type_line(answer);
         }
-        machine.until(then);
+        machine.read_until(then);
     };
     typed(
         &mut machine,
@@ -111,6 +111,6 @@ fn the_key_of_encrypted_disks_is_typed() {
         "another",
         "these are two keys\nNothing was erased.\n\nPress Enter to start over.",
     );
-    machine.enter("");
+    machine.type_line("");
     typed(&mut machine, "a key", "a key", "prod-w1 is installed.");
 }

@@ -15,12 +15,12 @@ use crate::recovery::comes_back_from_one_member;
 
 /// A lab with k0s; `None` if there is no program.
 fn with_k0s(hosts: &[&str]) -> Option<Lab> {
-    if nix8s_lab::k0s().is_none() {
-        nix8s_lab::skipped("NIX8S_K0S names no directory with k0s (docs/development/lab.md)");
+    if nix8s_lab::find_k0s().is_none() {
+        nix8s_lab::report_skipped("NIX8S_K0S names no directory with k0s (docs/development/lab.md)");
         return None;
     }
     let lab = Lab::with_kubernetes_or_skip(&[FIRST], hosts)?;
-    lab.cluster_of(Distribution::K0s, FIRST, &[]);
+    lab.write_cluster(Distribution::K0s, FIRST, &[]);
     Some(lab)
 }
 
@@ -30,7 +30,7 @@ fn three_control_planes_and_a_worker_of_k0s() {
     let Some(lab) = with_k0s(&["cp1", "cp2", "cp3", "w1"]) else { return };
     install(&lab, Distribution::K0s);
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
-    is_well(&lab, &nodes, &Distribution::K0s.on_nodes(FIRST));
+    is_well(&lab, &nodes, &Distribution::K0s.node_version(FIRST));
     pods_reach_each_other(&lab, nodes.len());
     comes_back_from_a_backup(&lab, &nodes, Distribution::K0s);
     comes_back_from_one_member(&lab, &nodes, Distribution::K0s);
@@ -55,7 +55,7 @@ fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
     lab.hosts().for_each(|host| host.reboot());
     let output = nix8s(&lab, &["apply", "--yes"], 0);
     assert_eq!(output.matches("renewed the expired kubelet certificate").count(), 2, "{output}");
-    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.on_nodes(FIRST));
+    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.node_version(FIRST));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn no_machine_is_left_behind_when_authorities_of_k0s_are_replaced() {
     interrupted.wait().unwrap();
     let new = lab.host("cp1").sh("cat /var/lib/k0s/pki/ca.crt");
     println!("{}", nix8s(&lab, &ROTATE, 0));
-    is_well(&lab, &NODES, &Distribution::K0s.on_nodes(FIRST));
+    is_well(&lab, &NODES, &Distribution::K0s.node_version(FIRST));
     assert_eq!(lab.host("cp3").sh("cat /var/lib/k0s/pki/ca.crt"), new);
     pods_reach_each_other(&lab, NODES.len());
     assert!(nix8s(&lab, &["certs", "rotate", "prod", "--finish"], 0).contains("nothing to finish"));

@@ -246,7 +246,7 @@ impl Story<'_> {
             .collect();
         let settings: Vec<(&str, &str)> =
             HOSTS.into_iter().zip(settings.iter().map(String::as_str)).collect();
-        self.lab.cluster(&settings);
+        self.lab.write_k3s_cluster(&settings);
     }
 
     /// Checks that the cluster is in the desired state, and that nothing is unfinished.
@@ -315,7 +315,7 @@ fn a_run_that_gets_killed_leaves_no_cordon_timer_lock_process_or_file() {
     let web = r#"{ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" }, "spec": { "replicas": 3,
         "selector": { "matchLabels": { "app": "web" } }, "template": { "metadata": { "labels": { "app": "web" } }, "spec": {
           "terminationGracePeriodSeconds": 1, "containers": [{ "name": "web", "image": "lab/web:1" }] } } } }"#;
-    story.kubernetes.ask("POST", "/apis/apps/v1/namespaces/default/deployments", web).unwrap();
+    story.kubernetes.send_request("POST", "/apis/apps/v1/namespaces/default/deployments", web).unwrap();
     let begun = Instant::now();
     for run in ROUND.into_iter().cycle().take(kills.div_ceil(in_a_row)) {
         story.go(run);

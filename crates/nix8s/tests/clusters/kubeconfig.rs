@@ -37,7 +37,7 @@ fn a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let project = lab.home().join("project");
     fs::create_dir(&project).unwrap();
     // The cluster was created by another user, and this one has no state for it.
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     secrets(&lab);
     crate::real::nix8s(&lab, &["apply", "--yes"], 0);
     fs::remove_dir_all(lab.home().join(".local/state/nix8s")).unwrap();
@@ -61,7 +61,7 @@ fn a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     assert_eq!(mode(&kept), 0o600);
 
     // There is no answer, so it is unknown whether the kubeconfig works, which is not the same as stale.
-    cp1.cut();
+    cp1.disconnect();
     let unknown = nix8s(&lab, "-o json kubeconfig prod --check", &[]);
     assert_eq!(unknown.status.code(), Some(1));
     cp1.reconnect();

@@ -42,7 +42,7 @@ fn upgraded(lab: &Lab, from: &str, to: &str) {
 fn a_control_plane_dies_in_a_rollout(lab: &Lab, distribution: Distribution, version: &str) {
     let kernel = |host: &Host<'_>| host.sh("cat /run/current-system/kernel");
     let before = kernel(&lab.host("cp1"));
-    lab.cluster_of(distribution, FIRST, &HOSTS.map(|host| (host, r#""kernel": "6.19""#)));
+    lab.write_cluster(distribution, FIRST, &HOSTS.map(|host| (host, r#""kernel": "6.19""#)));
     let apply = Apply::begin(lab);
     let nodes = "/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane";
     lab.kubernetes().wait_until(nodes, "any(.items[]; .spec.unschedulable)");
@@ -87,7 +87,7 @@ fn a_control_plane_is_replaced(lab: &Lab, version: &str) {
 /// Three control planes and two workers, and a machine that is not in a cluster yet. nix8s is killed during the installation.
 fn installed(distribution: Distribution, versions: &[&str]) -> Option<Lab> {
     let lab = Lab::with_kubernetes_or_skip(versions, &HOSTS)?;
-    lab.cluster_of(distribution, versions[0], &[]);
+    lab.write_cluster(distribution, versions[0], &[]);
     edit(&lab, |configuration| {
         let members = configuration.lines().filter(|line| !line.contains(" cp4: "));
         members.map(|line| format!("{line}\n")).collect()

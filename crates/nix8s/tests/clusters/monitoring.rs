@@ -39,12 +39,13 @@ fn query(expression: &str) -> String {
 }
 
 pub fn prometheus_reads_machines_and_nix8s(lab: &Lab) {
-    if !lab.has_program_or_skip("prometheus") || !lab.has_program_or_skip("prometheus-node-exporter") {
+    if !lab.provide_program_or_skip("prometheus") || !lab.provide_program_or_skip("prometheus-node-exporter")
+    {
         return;
     }
     sh(lab, &format!("cp {EXPORTER} ~/exporter"));
     for host in lab.hosts() {
-        host.put(&lab.home().join("exporter"), EXPORTER);
+        host.copy_executable(&lab.home().join("exporter"), EXPORTER);
         host.sh(&format!(
             "chmod +x {EXPORTER}; systemd-run {EXPORTER} --collector.disable-defaults --collector.uname"
         ));

@@ -107,7 +107,7 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
 #[test]
 fn colmena_manages_a_cluster_for_a_while_and_nix8s_goes_on() {
     let Some(lab) = Lab::with_nixos_or_skip(&["cp1"]) else { return };
-    if !lab.has_program_or_skip("colmena") {
+    if !lab.provide_program_or_skip("colmena") {
         return;
     }
     nix8s(&lab, &["init", "other"], 0);

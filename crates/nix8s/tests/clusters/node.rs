@@ -33,7 +33,10 @@ fn configure(lab: &Lab, template: &str, provisioner: &str) {
 fn systems(lab: &Lab) {
     let machine = |name: &str| format!(r#""{name}": {{ {} }}"#, runs_k3s(&lab.host(name)));
     let machines = [machine("prod-cp1"), machine("prod-w1")].join(", ");
-    lab.flake(&format!(r#"{{ "prod": {{ "versions": ["{}"], "machines": {{ {machines} }} }} }}"#, k3s()));
+    lab.write_flake(&format!(
+        r#"{{ "prod": {{ "versions": ["{}"], "machines": {{ {machines} }} }} }}"#,
+        k3s()
+    ));
 }
 
 #[track_caller]
@@ -55,7 +58,7 @@ fn installation(host: &Host<'_>) -> String {
 }
 
 fn uid(kubernetes: &Cluster<'_>) -> String {
-    let node = kubernetes.ask("GET", "/api/v1/nodes/prod-w1", "").unwrap();
+    let node = kubernetes.send_request("GET", "/api/v1/nodes/prod-w1", "").unwrap();
     let node: serde_json::Value = serde_json::from_str(&node).unwrap();
     node["metadata"]["uid"].as_str().unwrap().to_owned()
 }
@@ -98,7 +101,7 @@ fn a_reinstalled_worker_is_removed_erased_and_joins_again() {
     let key = |text: &str| text.split(' ').nth(1).unwrap().to_owned();
     let (deploy, host) = (key(&public("deploy-key")), key(&public("host-key/prod-w1")));
     nix8s(&lab, &["secrets", "rotate", "--only", "deploy-key", "--only", "host-key/prod-w1"]);
-    lab.host("prod-cp1").cut();
+    lab.host("prod-cp1").disconnect();
     let ran = command(&lab, &["secrets", "deliver", "--yes"]).output().unwrap();
     assert_eq!(ran.status.code(), Some(1), "{ran:?}");
     assert!(
@@ -144,14 +147,14 @@ fn tokens_are_changed(lab: &Lab) {
     let started = began(&cp1);
     nix8s(lab, &["secrets", "rotate", "--only", "token", "--only", "agent-token"]);
 
-    cp1.cut();
+    cp1.disconnect();
     let ran = command(lab, &["secrets", "deliver", "--yes"]).output().unwrap();
     let stderr = String::from_utf8_lossy(&ran.stderr).into_owned();
     assert!(ran.status.code() == Some(1) && stderr.contains("Nothing was changed"), "{stderr}");
     cp1.reconnect();
     assert_eq!((token(&cp1, "token"), began(&cp1)), (before.0.clone(), started.clone()));
 
-    w1.cut();
+    w1.disconnect();
     let ran = command(lab, &["secrets", "deliver", "--yes"]).output().unwrap();
     assert_eq!(ran.status.code(), Some(1), "{ran:?}");
     w1.reconnect();
@@ -180,7 +183,7 @@ fn tokens_are_changed(lab: &Lab) {
 fn installed_by_hand(lab: &Lab, host: &Host<'_>) {
     let name = host.name();
     let machine = format!(r#"{{ "{name}": {{ "release": "25.11" }} }}"#);
-    lab.flake(&format!(r#"{{ "own": {{ "versions": ["{}"], "machines": {machine} }} }}"#, k3s()));
+    lab.write_flake(&format!(r#"{{ "own": {{ "versions": ["{}"], "machines": {machine} }} }}"#, k3s()));
     let system = format!("./flake#nixosConfigurations.{name}.config.system.build.toplevel");
     let system = done(lab, &format!("nix build --no-link --print-out-paths {system}"));
     done(lab, &format!("nix copy --no-check-sigs --to ssh-ng://{name} {system}"));

@@ -66,11 +66,11 @@ fn maps(lab: &Lab, tool: &str, colour: &str) {
 #[ignore = "takes minutes: make test-features"]
 fn many_objects_are_applied_next_to_other_tools() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
-    std::fs::copy(nix8s_lab::flux().unwrap(), lab.home().join("flux")).unwrap();
-    lab.cluster(&[]);
+    std::fs::copy(nix8s_lab::build_flux_applier().unwrap(), lab.home().join("flux")).unwrap();
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     write(&lab, "../maps/Chart.yaml", "apiVersion: v2\nname: maps\nversion: 1.0.0\n");
     set(&lab, "manifests", "{ resources: { maps: { dir: ~/maps/templates } } }");

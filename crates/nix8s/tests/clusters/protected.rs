@@ -23,7 +23,7 @@ const API_SERVER: &str = r#"{"apiServer":{"extraArgs":[{"name":"encryption-provi
 fn kubeadm_uses_your_ca_and_encrypts_secrets_on_all_control_planes() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2"]) else { return };
     let units =
-        std::fs::read_to_string(lab.cluster_of(Distribution::Kubeadm, FIRST, &[]).join("kubeadm.txt"))
+        std::fs::read_to_string(lab.write_cluster(Distribution::Kubeadm, FIRST, &[]).join("kubeadm.txt"))
             .unwrap();
     write(&lab, "kubeadm.txt", &units.replace(r#"{"apiServer":{"#, API_SERVER));
     secrets(&lab);

@@ -76,7 +76,7 @@ fn described(lab: &Lab, bytes: &[u8], key: &str, value: &str) -> String {
 
 /// All control planes are lost, and the user has a backup.
 pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distribution) {
-    let version = distribution.on_nodes(FIRST);
+    let version = distribution.node_version(FIRST);
     deploy(lab);
     let made = nix8s(lab, &["backup", "now"], 0);
     assert!(made.contains("prod-") && made.contains(".backups"), "{made}");
@@ -188,7 +188,7 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
         nix8s(lab, &["apply", "--yes", "--node", name], 0);
     }
     nix8s(lab, &["apply", "--yes"], 0);
-    is_well(lab, nodes, &distribution.on_nodes(FIRST));
+    is_well(lab, nodes, &distribution.node_version(FIRST));
     runs(lab);
 }
 
@@ -196,7 +196,7 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
 #[ignore = "takes minutes: make test-features"]
 fn k3s_comes_back_from_a_backup() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     comes_back_from_a_backup(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], Distribution::K3s);
 }
@@ -205,7 +205,7 @@ fn k3s_comes_back_from_a_backup() {
 #[ignore = "takes minutes: make test-features"]
 fn kubeadm_comes_back_from_one_member() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
     install(&lab, Distribution::Kubeadm);
     deploy(&lab);
     comes_back_from_one_member(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], Distribution::Kubeadm);
@@ -238,7 +238,7 @@ const LEARNER: &str = r#"set -eu
 fn a_learner_of_etcd_is_no_member_to_continue_with() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
     let host = lab.host("cp1");
-    host.put(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/sbin/nix8s");
+    host.copy_executable(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/sbin/nix8s");
     let ran = host.run(&["timeout", "300", "sh", "-c", LEARNER]);
     let ends: Vec<&str> = ran.stdout.lines().collect();
     assert!(matches!(ends[..], ["null", voter] if voter.contains("index")), "{ends:?}: {}", ran.stderr);
@@ -250,7 +250,7 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     let nodes: Vec<String> = hosts.iter().map(|host| format!("prod-{host}")).collect();
     let nodes: Vec<&str> = nodes.iter().map(String::as_str).collect();
     let [before, after] = [VERSIONS[0], VERSIONS[1]].map(|version| distribution.version(version));
-    lab.cluster_of(distribution, VERSIONS[0], &[]);
+    lab.write_cluster(distribution, VERSIONS[0], &[]);
     install(&lab, distribution);
     deploy(&lab);
     nix8s(&lab, &["backup", "now"], 0);
@@ -290,7 +290,7 @@ fn an_upgrade_of_kubeadm_is_taken_back() {
 #[ignore = "takes minutes: make test-features"]
 fn a_cluster_returns_on_a_new_machine() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     let new = lab.host("cp2").address().to_owned();
     edit(&lab, |configuration| {
         let members = configuration.lines().filter(|line| !line.contains(" cp2: "));

@@ -23,7 +23,7 @@ const POLICY: &str = "policy: { remove: true }\n";
 
 /// Creates a cluster of all hosts.
 fn begin(lab: &Lab) {
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     edit(lab, |text| text.replace("upgrade: { pause: 0s }", "upgrade: { pause: 0s, drainTimeout: 10s }"));
     secrets(lab);
     nix8s(lab, &["apply", "--yes"], 0);
@@ -62,14 +62,14 @@ fn web(kubernetes: &Cluster<'_>, replicas: usize) {
           "topologySpreadConstraints": [{{ "maxSkew": 1, "topologyKey": "kubernetes.io/hostname",
             "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {{ "matchLabels": {{ "app": "web" }} }} }}] }} }} }} }}"#
     );
-    kubernetes.ask("POST", "/apis/apps/v1/namespaces/default/deployments", &web).unwrap();
+    kubernetes.send_request("POST", "/apis/apps/v1/namespaces/default/deployments", &web).unwrap();
     let ready = format!(".status.readyReplicas == {replicas}");
     kubernetes.wait_until("/apis/apps/v1/namespaces/default/deployments/web", &ready);
     let budget = format!(
         r#"{{ "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {{ "name": "web" }},
         "spec": {{ "minAvailable": {replicas}, "selector": {{ "matchLabels": {{ "app": "web" }} }} }} }}"#
     );
-    kubernetes.ask("POST", BUDGETS, &budget).unwrap();
+    kubernetes.send_request("POST", BUDGETS, &budget).unwrap();
     kubernetes.wait_until(&format!("{BUDGETS}/web"), &format!(".status.expectedPods == {replicas}"));
 }
 
@@ -100,11 +100,13 @@ fn a_worker_is_drained_removed_and_may_join_again() {
     nix8s(&lab, &["node", "undelete", "w2"], 0);
     apply.succeeds();
     kubernetes.wait_until("/api/v1/nodes", &format!(r#"{WELL} == ["prod-cp1", "prod-w1", "prod-w2"]"#));
-    let node = kubernetes.ask("GET", "/api/v1/nodes/prod-w2", "").unwrap();
+    let node = kubernetes.send_request("GET", "/api/v1/nodes/prod-w2", "").unwrap();
     assert!(!node.contains("nix8s.io/cordoned"), "{node}");
 
     nix8s(&lab, &["node", "delete", "w2"], 0);
-    kubernetes.ask("PATCH", &format!("{BUDGETS}/web"), r#"{ "spec": { "minAvailable": 2 } }"#).unwrap();
+    kubernetes
+        .send_request("PATCH", &format!("{BUDGETS}/web"), r#"{ "spec": { "minAvailable": 2 } }"#)
+        .unwrap();
     let output = nix8s(&lab, &["apply", "--yes"], 0);
     assert!(output.contains("prod-w2: delete the Node object"), "{output}");
     kubernetes.wait_until("/api/v1/nodes", r#"[.items[].metadata.name] == ["prod-cp1", "prod-w1"]"#);
@@ -231,7 +233,7 @@ fn rule_1_a_lost_control_plane_is_not_waited_for() {
 #[ignore = "takes minutes: make test-features"]
 fn a_machine_is_paused_and_a_cluster_is_taken_down() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     // A pod that may run on a cordoned node, and on no other than this: whenever it is evicted, it returns.
     run_everywhere(&lab, "Deployment", "agent", "nodeName: prod-w1");
@@ -240,7 +242,7 @@ fn a_machine_is_paused_and_a_cluster_is_taken_down() {
     kubectl(&lab, &["delete", "deployment/agent"]);
     let closed = || kubectl(&lab, &["get", "node", "prod-w1", "--output=jsonpath={.spec.unschedulable}"]);
     assert_eq!(closed(), "true");
-    lab.cluster(&[("w1", r#""release": "26.11""#)]);
+    lab.write_k3s_cluster(&[("w1", r#""release": "26.11""#)]);
     nix8s(&lab, &["apply", "--yes"], 0);
     let w1 = lab.host("w1");
     assert_eq!(

@@ -9,7 +9,7 @@ use crate::real::set;
 use crate::real::write;
 
 fn configure(lab: &Lab, systems: &[(&str, &str)]) {
-    lab.cluster(systems);
+    lab.write_k3s_cluster(systems);
     set(lab, "manifests", "{ resources: { web: { file: web.yaml } } }");
 }
 

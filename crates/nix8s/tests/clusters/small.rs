@@ -26,7 +26,7 @@ pub fn without(configuration: &str, hosts: &[&str]) -> String {
 fn one_server_becomes_three() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
     let version = Distribution::K3s.version(FIRST);
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     let mut all = String::new();
     edit(&lab, |configuration| {
         all.clone_from(&configuration);
@@ -53,7 +53,7 @@ fn is_away_no_longer_than_announced(distribution: Distribution) {
     let releases = &VERSIONS[..2];
     let Some(lab) = Lab::with_kubernetes_or_skip(releases, &["cp1", "w1"]) else { return };
     let [before, after] = [0, 1].map(|release| distribution.version(releases[release]));
-    lab.cluster_of(distribution, releases[0], &[]);
+    lab.write_cluster(distribution, releases[0], &[]);
     install(&lab, distribution);
     is_well(&lab, &["prod-cp1", "prod-w1"], &before);
     // There is no place for a new pod while the control plane is drained.
@@ -88,12 +88,12 @@ fn an_upgrade_of_the_only_control_plane_of_kubeadm_takes_no_longer_than_announce
 #[ignore = "takes minutes: make test-clusters ALL=1"]
 fn a_control_plane_of_kubeadm_alone_runs_pods_when_the_configuration_says_so() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
     let (version, address) = (Distribution::Kubeadm.version(FIRST), lab.host("cp1").address().to_owned());
     let runs = format!(
         r#""distribution": "kubeadm", "role": "control-plane", "address": "{address}", "open": true"#
     );
-    lab.flake(&format!(
+    lab.write_flake(&format!(
         r#"{{ "prod": {{ "versions": ["{version}"], "machines": {{ "prod-cp1": {{ "kubernetes": {{ {runs} }} }} }} }} }}"#
     ));
     edit(&lab, |configuration| {

@@ -50,7 +50,7 @@ fn an_installation_is_timed_next_to_the_same_steps_by_hand() {
     let newest = VERSIONS[VERSIONS.len() - 1];
     let seconds = |work: &dyn Fn(&Lab)| {
         let lab = Lab::with_kubernetes_or_skip(&[newest], &HOSTS)?;
-        lab.cluster_of(Distribution::K3s, newest, &[]);
+        lab.write_cluster(Distribution::K3s, newest, &[]);
         let begun = Instant::now();
         work(&lab);
         lab.kubernetes().wait_until("/api/v1/nodes", &format!("{WELL} == {ALL}"));
@@ -162,7 +162,7 @@ fn seconds_to_restore(lab: &Lab, name: &str, restore: &dyn Fn()) -> f64 {
 #[ignore = "a figure for docs/reference/performance.md, which wants a computer that does nothing else: make test-features"]
 fn a_restore_is_timed_and_loses_only_what_came_after_the_backup() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     // The machines have had new keys since they were installed.
     done(&lab, "ssh-keyscan -t ed25519 cp1 cp2 cp3 w1 > ~/.ssh/known_hosts");

@@ -31,7 +31,7 @@ fn two_state_directories_take_turns_in_an_upgrade_a_removal_and_a_restore() {
     };
     let [from, to] = [0, 1].map(|index| Distribution::K3s.version(VERSIONS[index]));
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
-    lab.cluster_of(Distribution::K3s, VERSIONS[0], &[]);
+    lab.write_cluster(Distribution::K3s, VERSIONS[0], &[]);
     sh(&lab, "mkdir ~/nas");
     set(&lab, "backup", "{ to: ~/nas }");
     install(&lab, Distribution::K3s);
@@ -75,7 +75,7 @@ systemctl daemon-reload && systemctl start app.service || ! journalctl --unit=ap
 #[test]
 fn secret_files_are_rolled_out_and_commands_work_without_state() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster_of(Distribution::K3s, FIRST, &[]);
+    lab.write_cluster(Distribution::K3s, FIRST, &[]);
     let set_secret = |value: &str| {
         write(&lab, "../value", value);
         let value = std::fs::File::open(lab.home().join("value")).unwrap();

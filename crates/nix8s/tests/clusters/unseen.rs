@@ -27,11 +27,11 @@ fn traced(lab: &Lab, args: &[&str]) -> (std::process::Output, String) {
 fn no_secret_of_a_run_is_in_arguments_environments_outputs_or_files_of_others() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     if Command::new("strace").arg("--version").output().is_err() {
-        nix8s_lab::skipped("strace is not installed (Debian: strace)");
+        nix8s_lab::report_skipped("strace is not installed (Debian: strace)");
         return;
     }
     let kubernetes = lab.kubernetes();
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     let directory = format!("cd {}/flake", lab.home().display());
     let text = place::done(
         &lab,
@@ -78,7 +78,7 @@ fn no_secret_of_a_run_is_in_arguments_environments_outputs_or_files_of_others() 
         place::done(&lab, "cd; grep -rlFf patterns . /tmp /run --exclude=patterns 2> /dev/null || true");
     assert_eq!(found, "", "files of the operator");
     for host in lab.hosts() {
-        host.put(&patterns, "/root/patterns");
+        host.copy_executable(&patterns, "/root/patterns");
         let found = host.sh(
             "chmod 600 /root/patterns
             grep -rlFf /root/patterns /etc /var /run /root /tmp /usr/local --exclude=patterns 2> /dev/null |

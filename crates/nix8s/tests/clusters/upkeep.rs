@@ -33,7 +33,7 @@ fn list_systems(lab: &Lab) -> Vec<String> {
 }
 
 fn change_kernel(lab: &Lab, hosts: &[&str]) {
-    lab.cluster(&hosts.iter().map(|host| (*host, r#""kernel": "6.99""#)).collect::<Vec<_>>());
+    lab.write_k3s_cluster(&hosts.iter().map(|host| (*host, r#""kernel": "6.99""#)).collect::<Vec<_>>());
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_cluster_is_rebooted_shut_down_and_rolled_back_although_each_command_is_kill
     const COUNT_BOOTS: &str =
         "mkdir -p /var/boots; touch /var/boots/$(cat /proc/sys/kernel/random/boot_id); ls /var/boots | wc -l";
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     lab.hosts().for_each(|host| drop(host.sh(COUNT_BOOTS)));
 
@@ -59,7 +59,7 @@ fn a_cluster_is_rebooted_shut_down_and_rolled_back_although_each_command_is_kill
 
     kill_at(&lab, &["shutdown", "--yes"], "prod-w1: shut down");
     println!("{}", nix8s(&lab, &["shutdown", "--yes"], 0));
-    lab.hosts().for_each(|host| host.wait_for_end());
+    lab.hosts().for_each(|host| host.wait_for_power_off());
     kill_at(&lab, &["start"], "switch the machine on");
     lab.hosts().for_each(|host| host.power_on());
     println!("{}", nix8s(&lab, &["start"], 0));
@@ -89,7 +89,7 @@ const SILENT_WEBHOOK: &str = r#"perl -MIO::Socket::INET -e '$| = 1; $server = IO
 #[ignore = "takes minutes: make test-features"]
 fn a_signed_commit_rolls_out_inside_its_window_and_an_unsigned_commit_does_not() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     let before = list_systems(&lab);
     let opens = Timestamp::from_second(Timestamp::now().as_second() / 60 * 60 + 180).unwrap();

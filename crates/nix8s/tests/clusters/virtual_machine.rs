@@ -26,7 +26,7 @@ const ACTIVATION: &str = "id lima > /dev/null 2>&1 || useradd --create-home --sh
 fn nix8s(lab: &Lab, args: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
     command.args(args).current_dir(lab.home().join("flake"));
-    let output = lab.user(&command).output().unwrap();
+    let output = lab.as_user(&command).output().unwrap();
     let all = text(&output);
     println!("{args:?}\n{all}");
     assert_eq!(output.status.code(), Some(0), "{args:?}: {all}");
@@ -44,7 +44,7 @@ fn a_virtual_machine_of_lima_becomes_a_cluster_and_can_be_switched_off() {
         "units": { "lima-boot.service": SERVICE },
         "programs": ["lima-boot"],
     });
-    let flake = lab.flake(
+    let flake = lab.write_flake(
         &json!({ "prod": { "versions": [version], "machines": { "prod-cp1": machine } } }).to_string(),
     );
     fs::write(flake.join("programs/lima-boot"), BOOT).unwrap();

@@ -26,7 +26,7 @@ const UP: &str = r#""activation": "ip link set eth0 up""#;
 
 /// A cluster of the lab's hosts, with an age identity and secrets.
 fn project(lab: &Lab) {
-    lab.cluster(&[("w1", UP)]);
+    lab.write_k3s_cluster(&[("w1", UP)]);
     secrets(lab);
 }
 
@@ -49,7 +49,7 @@ pub fn rolls_out_under_a_budget(lab: &Lab, distribution: Distribution) {
 
     let kernel = r#""kernel": "6.18""#;
     let hosts = ["cp1", "cp2", "cp3", "w1", "w2"];
-    lab.cluster_of(distribution, FIRST, &hosts.map(|host| (host, kernel)));
+    lab.write_cluster(distribution, FIRST, &hosts.map(|host| (host, kernel)));
     let apply = Apply::begin(lab);
     kubernetes.wait_until("/api/v1/nodes", "[.items[] | select(.spec.unschedulable)] | length > 0");
     // `apply` prints what it waits for, and so do other commands at the same time.
@@ -112,16 +112,16 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
     assert_eq!(installs, 1, "what was done is not done again: {events}");
 
     // A system that disables the network.
-    lab.cluster(&[("w1", r#""activation": "ip link set eth0 down""#)]);
+    lab.write_k3s_cluster(&[("w1", r#""activation": "ip link set eth0 down""#)]);
     let output = nix8s(&lab, &["apply", "--yes"], 6);
     assert!(output.contains("Rolled back: prod-w1."), "{output}");
     kubernetes.wait_until("/api/v1/nodes", &well);
-    lab.cluster(&[("w1", UP)]);
+    lab.write_k3s_cluster(&[("w1", UP)]);
     nix8s(&lab, &["apply", "--yes"], 0);
 
     // Another machine answers at its address.
     let w1 = lab.host("w1");
-    w1.lie();
+    w1.replace_host_key();
     // An open connection was made to the right machine.
     let _ = lab.operator(Command::new("pkill").args(["-x", "ssh"])).status();
     let output = nix8s(&lab, &["apply", "--yes"], 1);
@@ -129,7 +129,7 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
         output.contains("the SSH host key of prod-w1 has changed") && output.contains("--accept-host-key"),
         "{output}"
     );
-    w1.be_honest();
+    w1.restore_host_key();
     let output = nix8s(&lab, &["apply", "--yes"], 0);
     assert!(output.contains("nothing was done"), "{output}");
     let config = fs::read_to_string(lab.home().join("flake/nix8s.yaml")).unwrap();
@@ -157,7 +157,7 @@ fn a_loop_repairs_what_was_broken() {
     until(&rests);
 
     let w1 = lab.host("w1");
-    w1.cut();
+    w1.disconnect();
     w1.sh("systemctl stop k3s");
     until(&|line| line["type"] == "waiting" && line["waits"][0]["cause"] == "silent");
     w1.reconnect();

@@ -65,7 +65,7 @@ fn five_machines_become_a_cluster_with_a_virtual_address() {
     assert!(first.starts_with("cp"), "{first}");
     lab.host(first).sh("journalctl --unit=keepalived --grep='Entering MASTER STATE'");
 
-    lab.host(first).cut();
+    lab.host(first).disconnect();
     user.wait_until("kubectl --request-timeout=5s create configmap after-failover --dry-run=client -o json | kubectl --request-timeout=5s apply -f -");
     let [second] = find_holders(&lab)[..] else { panic!("holders: {:?}", find_holders(&lab)) };
     assert!(second.starts_with("cp") && second != first, "{first}, then {second}");

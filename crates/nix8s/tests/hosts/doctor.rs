@@ -30,7 +30,7 @@ fn findings(lab: &Lab, code: i32) -> BTreeMap<String, Vec<(String, String)>> {
 fn doctor_finds_what_is_in_the_way_of_real_hosts() {
     let Some(lab) = Lab::start_or_skip(&["cp1", "w1"]) else { return };
     configure(&lab);
-    lab.flake(r#"{ "prod": { "versions": ["1.34.2"], "machines": { "cp1": {}, "w1": {} } } }"#);
+    lab.write_flake(r#"{ "prod": { "versions": ["1.34.2"], "machines": { "cp1": {}, "w1": {} } } }"#);
     done(&lab, "cp -r flake/. .");
     let found = findings(&lab, 0);
     // The lab's hosts have the libraries of this computer, which NixOS does not have.
@@ -53,7 +53,7 @@ fn doctor_finds_what_is_in_the_way_of_real_hosts() {
     // One host is installed, on a disk that is too small; the other has another host key.
     done(&lab, "nixos-anywhere --flake ./flake#cp1 --target-host root@cp1 --copy-host-keys");
     lab.host("cp1").wait_for_boot();
-    lab.host("w1").lie();
+    lab.host("w1").replace_host_key();
     for socket in std::fs::read_dir(lab.home().join("nix8s")).into_iter().flatten() {
         std::fs::remove_file(socket.unwrap().path()).unwrap();
     }
@@ -79,7 +79,7 @@ fn doctor_finds_what_is_in_the_way_of_real_hosts() {
     assert_eq!(says("prod-cp1"), ["installed yes", "Ready not-asked", "etcd no"]);
     assert_eq!(says("prod-w1"), ["installed not-asked"]);
 
-    lab.host("w1").cut();
+    lab.host("w1").disconnect();
     let text = &findings(&lab, 1)["prod-w1 ssh"][0].1;
     assert!(text.starts_with("prod-w1 does not answer at "), "{text}");
 }

@@ -13,7 +13,7 @@ fn a_second_computer_evaluates_only_what_the_machine_does_not_run() {
     configure(&lab, "26.05", "", "");
     run(&lab, "", &["init", "../other"], 0);
     let host = lab.host("prod-w1");
-    host.cut();
+    host.disconnect();
     let silent = run(&lab, "", &["plan"], 0);
     assert!(
         silent.contains("no answer yet from prod-w1") && silent.contains("skipped evaluating 1 machine"),

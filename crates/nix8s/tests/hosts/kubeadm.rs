@@ -56,7 +56,7 @@ fn wait_for(host: &Host<'_>, condition: &str) {
 fn kubeadm_completes_even_if_the_connection_breaks() {
     let Some(lab) = Lab::start_or_skip(&["cp1"]) else { return };
     let cp1 = lab.host("cp1");
-    cp1.put(Path::new(NIX8S), "/usr/local/sbin/nix8s");
+    cp1.copy_executable(Path::new(NIX8S), "/usr/local/sbin/nix8s");
     cp1.sh(&format!(
         "cat > /usr/local/bin/kubeadm <<'END'\n{KUBEADM}END\nchmod 755 /usr/local/bin/kubeadm
         printf '#!/bin/sh\n' > /usr/local/bin/crictl; chmod 755 /usr/local/bin/crictl"

@@ -161,7 +161,7 @@ fn apply_asks_once_for_the_host_keys_and_once_for_the_disks() {
         added.stderr
     );
 
-    lab.flake(r#"{ "prod": { "versions": ["1.36"], "machines": { "prod-cp1": {}, "prod-w1": {} } } }"#);
+    lab.write_flake(r#"{ "prod": { "versions": ["1.36"], "machines": { "prod-cp1": {}, "prod-w1": {} } } }"#);
     done(&lab, "cp -r flake/. project; rm .ssh/known_hosts .local/state/nix8s/prod/known_hosts");
     assert_ne!(type_command(&lab, "apply --config project", &[(KEYS, CTRL_C)]).1, 0);
     assert_eq!(done(&lab, "cat .local/state/nix8s/prod/known_hosts 2> /dev/null || true"), "");

@@ -48,7 +48,8 @@ fn configure(lab: &Lab, release: &str, shared_bytes: u64) {
             "members": lab.hosts().map(describe).collect::<Value>(),
         } },
     });
-    let flake = lab.flake(&json!({ "prod": { "versions": ["1.36"], "machines": systems } }).to_string());
+    let flake =
+        lab.write_flake(&json!({ "prod": { "versions": ["1.36"], "machines": systems } }).to_string());
     std::fs::write(flake.join("nix8s.yaml"), document.to_string()).unwrap();
 }
 

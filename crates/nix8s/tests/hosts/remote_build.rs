@@ -34,7 +34,7 @@ clusters:
         host.address(),
         host.public_key()
     );
-    std::fs::write(lab.flake(&systems).join("nix8s.yaml"), yaml).unwrap();
+    std::fs::write(lab.write_flake(&systems).join("nix8s.yaml"), yaml).unwrap();
 }
 
 #[track_caller]

@@ -13,7 +13,7 @@ clusters: { sim: { version: v1.33.5+k3s1, distribution: k3s, provisioner: nixos-
 fn a_loop_is_started_watched_and_stopped_by_systemd() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let host = lab.host("w1");
-    host.put(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/bin/nix8s");
+    host.copy_executable(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/bin/nix8s");
     // A directory with characters that systemd would interpret.
     host.sh(&format!(
         "mkdir -p '/root/my 100%'; cat > '/root/my 100%/nix8s.yaml' << 'END'\n{CONFIGURATION}END"
@@ -43,7 +43,7 @@ fn a_loop_is_started_watched_and_stopped_by_systemd() {
 fn the_boot_server_runs_confined_as_a_user_without_privileges() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let host = lab.host("w1");
-    host.put(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/bin/nix8s");
+    host.copy_executable(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/bin/nix8s");
     let pxe = "provisioning: { pxe: { server: { interface: eth0 } } }";
     host.sh(&format!(
         "useradd --create-home user; cat > /home/user/nix8s.yaml << 'END'\n{CONFIGURATION}{pxe}\nEND"

@@ -18,7 +18,7 @@ fn commands_run_on_hosts_whose_keys_are_known_and_on_no_other() {
     let (first, second) = ("prod-cp1\n  cp1\n", "prod-w1\n  w1\n");
     assert!([format!("{first}{second}"), format!("{second}{first}")].contains(&ran.stdout), "{}", ran.stdout);
 
-    lab.host("w1").lie();
+    lab.host("w1").replace_host_key();
     // A connection that is still shared leads to the original host.
     let _ = nix8s(&lab, &["ssh", "prod-cp1", "--", "true"]);
     for socket in std::fs::read_dir(lab.home().join("nix8s")).unwrap() {
@@ -93,7 +93,7 @@ fn the_deploy_key_opens_a_shell() {
     let made = "nix8s init other >&2; nix8s secrets generate >&2; nix8s secrets show --public --only deploy-key > key";
     done(&lab, made);
     // From now on, the machine accepts only the key that nix8s generated.
-    lab.host("cp1").put(&lab.home().join("key"), "/root/.ssh/authorized_keys");
+    lab.host("cp1").copy_executable(&lab.home().join("key"), "/root/.ssh/authorized_keys");
     let ran = nix8s(&lab, &["ssh", "cp1", "--", "hostname"]);
     assert_eq!((ran.code, ran.stdout.as_str()), (0, "cp1\n"), "{}", ran.stderr);
     assert_eq!(nix8s(&lab, &["logs", "cp1", "--unit", "ssh", "--lines", "1"]).code, 0);

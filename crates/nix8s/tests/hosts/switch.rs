@@ -35,7 +35,9 @@ fn done(lab: &Lab, script: &str) -> String {
 }
 
 fn built(lab: &Lab, machine: &str) -> String {
-    lab.flake(&format!(r#"{{ "prod": {{ "versions": ["1.34.2"], "machines": {{ "w1": {machine} }} }} }}"#));
+    lab.write_flake(&format!(
+        r#"{{ "prod": {{ "versions": ["1.34.2"], "machines": {{ "w1": {machine} }} }} }}"#
+    ));
     done(
         lab,
         "nix build --no-link --print-out-paths ./flake#nixosConfigurations.w1.config.system.build.toplevel",
@@ -327,7 +329,7 @@ fn rule_12_a_switch_survives_whatever_is_killed() {
 
     let case = Case::new(&lab, "w4", HANGS);
     let mut switch = begun(&case, 4);
-    case.host.cut();
+    case.host.disconnect();
     assert!(case.ended("n1").is_some());
     case.host.reconnect();
     let _ = switch.kill();
@@ -380,7 +382,7 @@ fn rule_12_a_cable_may_be_pulled_at_each_stage() {
     // The system is activated, and not confirmed yet.
     let case = Case::new(&lab, "w1", r#"{ "release": "26.11" }"#);
     exits(&case.switch("n1", 4), 0);
-    case.host.cut();
+    case.host.disconnect();
     assert_eq!(case.ended("n1").as_deref(), Some("it was not confirmed over a new connection"));
     case.host.reconnect();
     case.is_back();
@@ -390,7 +392,7 @@ fn rule_12_a_cable_may_be_pulled_at_each_stage() {
     // The machine is rebooting.
     let case = Case::new(&lab, "w2", r#"{ "kernel": "6.13" }"#);
     exits(&case.switch("n1", 3), 0);
-    case.host.cut();
+    case.host.disconnect();
     case.host.wait_for_boot();
     case.host.wait_for_boot();
     assert_eq!(case.ended("n1").as_deref(), Some("it was not confirmed over a new connection"));

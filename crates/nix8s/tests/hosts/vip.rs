@@ -1,7 +1,7 @@
 //! The virtual address of the API, held by real keepalived and HAProxy with the units and files of nix8s. A small TLS server that
 //! answers with its host's name takes the place of each API server.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::membership;
@@ -26,7 +26,7 @@ fn start(mode: VipMode, names: &[&str]) -> Option<Lab> {
         "openssl req -x509 -newkey ed25519 -nodes -subj /CN=kubernetes -keyout key -out crt 2> /dev/null; cat key crt | tee api.pem",
     );
     for host in lab.hosts() {
-        host.put(env!("CARGO_BIN_EXE_nix8s-node").as_ref(), NODE);
+        host.copy_executable(env!("CARGO_BIN_EXE_nix8s-node").as_ref(), NODE);
         host.sh(&format!(
             r#"mkdir -p {TLS}; cd {TLS}; echo '{pem}' | tee server-ca.crt client-admin.crt > client-admin.key
             printf '%s\n' 'sed -n "/^\r$/q"' 'printf "HTTP/1.0 200 OK\r\nContent-Length: 3\r\n\r\n{}"' > /opt/answer
@@ -50,9 +50,13 @@ fn write_membership(lab: &Lab, names: &[&str]) {
         "clusters: {{ prod: {{ version: '1.35', provisioner: nixos-anywhere, ha: {{ vip: {VIP} }}, members: {{ {} }} }} }}",
         members.join(", ")
     );
-    let loaded =
-        load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() }]);
-    let content = membership::render(loaded.fleet.unwrap().clusters.values().next().unwrap(), None).content;
+    let loaded = load(&[Source {
+        name: "nix8s.yaml".to_owned(),
+        at: DocumentPart::Document,
+        bytes: text.into_bytes(),
+    }]);
+    let content =
+        membership::render_membership(loaded.fleet.unwrap().clusters.values().next().unwrap(), None).content;
     for name in names {
         lab.host(name).sh(&format!("echo '{content}' | {NODE} on-node write {MEMBERSHIP_FILE}"));
     }
@@ -140,7 +144,7 @@ fn the_address_follows_a_working_api_and_does_not_move_back() {
     assert_eq!(cp2.read("/run/keepalived.pid"), process, "keepalived was restarted instead of reloaded");
 
     cp1.sh("systemctl stop api");
-    cp2.cut();
+    cp2.disconnect();
     wait_for_answer(&lab, mode, "cp3");
 }
 

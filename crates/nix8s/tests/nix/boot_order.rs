@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::ROOT;
-use super::skipped;
+use super::report_skipped;
 
 /// The vendor of the variables that UEFI defines.
 const GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
@@ -39,7 +39,7 @@ fn write_entry(directory: &Path, number: u16, label: &str, kind: [u8; 2], data: 
 /// The boot order after the script has run; `None` without efibootmgr.
 fn reorder(order: &[u16], booted_from: u16) -> Option<Vec<u16>> {
     if Command::new("efibootmgr").arg("--version").output().is_err() {
-        skipped("there is no efibootmgr");
+        report_skipped("there is no efibootmgr");
         return None;
     }
     let temporary = tempfile::tempdir().unwrap();

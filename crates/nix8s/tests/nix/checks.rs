@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::evaluate;
-use super::skipped;
+use super::report_skipped;
 
 /// The checks of a machine with each layout, and of machines with a Linux that cannot read mirrors created by a newer
 /// one.
@@ -62,7 +62,7 @@ fn checks_before_a_switch_are_shell_and_need_no_programs() {
         let ran = ran.expect("it can be started");
         Some((ran.status.success(), String::from_utf8_lossy(&ran.stderr).into_owned()))
     };
-    let Some((is_well, output)) = passes("6.18.9") else { return skipped("there is no bash in /bin") };
+    let Some((is_well, output)) = passes("6.18.9") else { return report_skipped("there is no bash in /bin") };
     assert!(is_well && output.is_empty(), "{output}");
     for linux in ["6.19.0", "6.19-rc1", "6.20.1-hardened", "7.0.0"] {
         let (is_well, output) = passes(linux).expect("it was there");

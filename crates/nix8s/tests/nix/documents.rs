@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::process::Command;
 use std::process::Stdio;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_resolved_document;
 use nix8s_core::input::load_written_document;
@@ -48,7 +48,7 @@ const MEANINGS: &str = r#"
   lib.mapAttrs (_: lib.mapAttrs (_: meaning)) given
 "#;
 
-fn source(name: &str, at: At, bytes: Vec<u8>) -> Vec<Source> {
+fn source(name: &str, at: DocumentPart, bytes: Vec<u8>) -> Vec<Source> {
     vec![Source { name: name.to_owned(), at, bytes }]
 }
 
@@ -87,15 +87,18 @@ fn rust_and_nix_have_the_same_defaults() {
             continue;
         }
         let name = path.file_name().expect("it has one").to_string_lossy().into_owned();
-        add(name.clone(), &source(&name, At::Document, std::fs::read(&path).expect("it can be read")));
+        add(
+            name.clone(),
+            &source(&name, DocumentPart::Document, std::fs::read(&path).expect("it can be read")),
+        );
     }
     let Some(outputs) = evaluate(&json!({}), OUTPUTS) else { return };
     for (flake, document) in outputs.as_object().expect("a map") {
-        add(flake.clone(), &source(flake, At::Flake, document.to_string().into_bytes()));
+        add(flake.clone(), &source(flake, DocumentPart::Flake, document.to_string().into_bytes()));
     }
     // Documents with few settings, and those of other tools, read by Rust first, and by Nix alone.
     for (name, document) in little() {
-        add(name.to_owned(), &source(name, At::Document, document.to_string().into_bytes()));
+        add(name.to_owned(), &source(name, DocumentPart::Document, document.to_string().into_bytes()));
     }
     let Some(meanings) = evaluate(&serde_json::to_value(&all).expect("it is JSON"), MEANINGS) else { return };
     let mut differs = Vec::new();

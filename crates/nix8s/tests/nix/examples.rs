@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_systems_document;
 use serde_json::Value;
@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::ROOT;
 use super::evaluate;
-use super::skipped;
+use super::report_skipped;
 
 /// Not a valid cluster: it has every key at once, including those that exclude each other.
 const NO_CLUSTERS: &[&str] = &["every-key.yaml"];
@@ -71,7 +71,7 @@ fn documents(project: &Path) -> BTreeMap<String, Value> {
             continue;
         }
         let bytes = std::fs::read(&path).expect("it can be read");
-        let source = Source { name: name.clone(), at: At::Document, bytes };
+        let source = Source { name: name.clone(), at: DocumentPart::Document, bytes };
         let loaded = nix8s_core::input::load(std::slice::from_ref(&source));
         let mut whole: Option<Value> = None;
         for (cluster, fleet) in &loaded.fleet.expect("examples are valid").clusters {
@@ -133,7 +133,7 @@ fn every_example_makes_systems_with_the_facts_that_are_kept() {
         }
         let kept = std::fs::read_to_string(&file).unwrap_or_default();
         if !kept.is_empty() && !kept.starts_with(&header) {
-            skipped(&format!("facts of {example}: those that are kept are of another nixpkgs"));
+            report_skipped(&format!("facts of {example}: those that are kept are of another nixpkgs"));
         } else if kept != facts {
             differs.push(format!("{}\n{}", file.display(), difference(&kept, &facts)));
         }

@@ -10,7 +10,7 @@ use nix8s_core::tool::kubeadm;
 use serde_json::json;
 
 use super::evaluate;
-use super::skipped;
+use super::report_skipped;
 
 /// The files of clusters with few and with many settings, at the version of this kubeadm.
 const FILES: &str = r#"
@@ -80,7 +80,7 @@ fn kubeadm_upgrades_etcd_only_from_a_safe_version() {
         (ran.status.success(), String::from_utf8_lossy(&ran.stderr).into_owned())
     };
     if !Command::new("jq").arg("--version").output().is_ok_and(|output| output.status.success()) {
-        return skipped("there is no jq on the PATH");
+        return report_skipped("there is no jq on the PATH");
     }
     for (one, other) in [("3.5.26", "3.5.27"), ("3.6.5", "3.5.31"), ("3.6.0-rc.1", "3.7.0")] {
         assert_eq!(goes_on(one, other, 0), (true, String::new()), "{one}, {other}");
@@ -109,7 +109,9 @@ fn kubeadm_accepts_what_it_is_given() {
     let named = std::env::var_os("NIX8S_KUBEADM").map(PathBuf::from);
     let program = match named.map_or_else(nix8s_lab::build_kubeadm, Ok) {
         Ok(program) => program,
-        Err(why) => return skipped(&format!("$NIX8S_KUBEADM names no kubeadm, and the lab has none: {why}")),
+        Err(why) => {
+            return report_skipped(&format!("$NIX8S_KUBEADM names no kubeadm, and the lab has none: {why}"));
+        }
     };
     let output = Command::new(&program).args(["version", "--output=short"]).output().expect("kubeadm runs");
     let version = String::from_utf8_lossy(&output.stdout).trim().trim_start_matches('v').to_owned();

@@ -21,7 +21,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 
-use nix8s_lab::skipped;
+use nix8s_lab::report_skipped;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -31,7 +31,7 @@ fn nix() -> Option<Command> {
     let program = std::env::var("NIX8S_NIX").unwrap_or_else(|_| "nix".to_owned());
     let found = Command::new(&program).arg("--version").output().is_ok_and(|output| output.status.success());
     if !found {
-        skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
+        report_skipped("there is no nix, neither $NIX8S_NIX nor on the PATH");
         return None;
     }
     let mut nix = Command::new(program);
@@ -43,7 +43,7 @@ fn nix() -> Option<Command> {
 fn inputs() -> Option<[String; 3]> {
     let named = ["NIX8S_NIXPKGS", "NIX8S_DISKO", "NIX8S_FLAKE_PARTS"].map(|name| std::env::var(name).ok());
     let [Some(nixpkgs), Some(disko), Some(flake_parts)] = named else {
-        skipped("NIX8S_NIXPKGS, NIX8S_DISKO and NIX8S_FLAKE_PARTS do not name directories");
+        report_skipped("NIX8S_NIXPKGS, NIX8S_DISKO and NIX8S_FLAKE_PARTS do not name directories");
         return None;
     };
     Some([nixpkgs, disko, flake_parts])
@@ -102,7 +102,7 @@ fn every_nix_file_can_be_parsed() {
     let program = adjacent.unwrap_or_else(|_| PathBuf::from("nix-instantiate"));
     let output = Command::new(&program).arg("--parse").args(&files).output();
     let Some(output) = output.ok().filter(|output| output.status.code() != Some(127)) else {
-        skipped("there is no nix-instantiate next to $NIX8S_NIX or on the PATH");
+        report_skipped("there is no nix-instantiate next to $NIX8S_NIX or on the PATH");
         return;
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

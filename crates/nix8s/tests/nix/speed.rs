@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::time::Instant;
 
-use nix8s_lab::skipped;
+use nix8s_lab::report_skipped;
 use serde_json::Value;
 use serde_json::json;
 
@@ -59,7 +59,7 @@ fn measure_first_plan(project: &YamlProject, document: &Value) -> (f64, u64) {
 /// Lets colmena evaluate the same systems, and returns the seconds. `None` if colmena is not installed.
 fn measure_colmena(project: &YamlProject) -> Option<f64> {
     let Ok(version) = Command::new("colmena").arg("--version").output() else {
-        skipped("colmena is not on the PATH");
+        report_skipped("colmena is not on the PATH");
         return None;
     };
     let planned = Vec::from_iter(project.read_planned_systems());

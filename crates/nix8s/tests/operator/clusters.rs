@@ -175,7 +175,7 @@ fn a_leader_that_is_cut_off_stops() {
     let mut operator = management.operator("one");
     let lease = "/apis/coordination.k8s.io/v1/namespaces/nix8s-system/leases/nix8s-operator";
     management.server.wait_until(lease, ".spec | .renewTime > .acquireTime");
-    management.server.cut();
+    management.server.disconnect();
     assert_eq!(operator.process.wait().unwrap().code(), Some(1));
     let log = std::fs::read_to_string(lab.home().join("one.log")).unwrap();
     assert!(log.contains("could not be renewed"), "{log}");

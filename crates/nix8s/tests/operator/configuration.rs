@@ -68,7 +68,7 @@ fn follow_the_advice_after_a_rollback(management: &Management<'_>, host: &Host<'
 fn a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
     let Some(lab) = Lab::start_or_skip(&["m1"]) else { return };
     let Some(management) = Management::install(&lab) else { return };
-    std::fs::write(lab.flake("{}").join("flake.nix"), FLAKE).unwrap();
+    std::fs::write(lab.write_flake("{}").join("flake.nix"), FLAKE).unwrap();
     let _git = git::serve(&lab);
     for release in ["26.05", "26.11"] {
         std::fs::write(lab.home().join("flake/release.nix"), format!("{release:?}")).unwrap();

@@ -37,7 +37,7 @@ fn older(management: &Management<'_>, sources: &Path, port: u16) -> Operator {
     const RUN: &str = r#"mount -t tmpfs none /mnt; cp "$1" /mnt/kubeconfig; mount -t tmpfs none /tmp; mkdir /tmp/nio-ssh-known-hosts
         echo "$6" > /tmp/nio-ssh-known-hosts/known_hosts; cd "$2"
         exec nsenter --net="$3" env KUBECONFIG=/mnt/kubeconfig METRICS_PORT="$4" HEALTH_CHECK_PORT="$5" python3 main.py"#;
-    let network = format!("/proc/{}/root/run/netns/operator", management.lab.init());
+    let network = format!("/proc/{}/root/run/netns/operator", management.lab.init_pid());
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-ec", RUN, "older"]).arg(management.server.kubeconfig()).arg(sources);
     // It trusts no host key that it has not been given.
@@ -105,7 +105,7 @@ fn measure(name: &str, start: impl FnOnce(&Management<'_>) -> Vec<Operator>) -> 
 #[ignore = "a figure for docs/reference/performance.md: NIX8S_OLDER names a directory with the sources of both in `nio` and `nico`"]
 fn it_costs_less_than_the_older_operators() {
     let Some(sources) = std::env::var_os("NIX8S_OLDER").map(PathBuf::from) else {
-        nix8s_lab::skipped("NIX8S_OLDER is not set");
+        nix8s_lab::report_skipped("NIX8S_OLDER is not set");
         return;
     };
     let both = |management: &Management<'_>| {

@@ -101,7 +101,7 @@ fn systems(lab: &Lab, cluster: &str, hosts: &[&str], kernel: &str) {
         )
     };
     let machines: serde_json::Map<_, _> = hosts.iter().map(system).collect();
-    lab.flake(
+    lab.write_flake(
         &json!({ cluster: { "versions": [Distribution::K3s.version(FIRST)], "machines": machines } })
             .to_string(),
     );
@@ -119,7 +119,7 @@ fn install(lab: &Lab) {
     run(lab, "mv flake management; cd management; nix8s secrets generate; nix8s apply --yes");
     run(lab, IMAGE);
     for host in MANAGEMENT.map(|name| lab.host(name)) {
-        host.put(&lab.home().join("image.tar"), "/opt/disk/image.tar");
+        host.copy_executable(&lab.home().join("image.tar"), "/opt/disk/image.tar");
         host.sh(&format!(
             "/opt/kubernetes/{FIRST}/ctr --address /run/k3s/containerd/containerd.sock --namespace k8s.io images import /opt/disk/image.tar
             rm /opt/disk/image.tar"
@@ -225,7 +225,7 @@ fn a_cluster_is_installed_scaled_updated_and_released_while_a_node_of_the_operat
     };
     let lab = &lab;
     install(lab);
-    lab.flake("{}");
+    lab.write_flake("{}");
     let _git = git::serve(lab);
     release(lab, "6.12");
     create(lab);

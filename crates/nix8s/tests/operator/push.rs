@@ -12,7 +12,7 @@ use crate::pod::ONLY_ITS_KEYS;
 fn a_running_cluster_is_handed_over_unchanged_and_can_be_restored() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
     let Some(management) = Management::install(&lab) else { return };
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     management.script("cd flake; unset KUBECONFIG; nix8s secrets generate; nix8s apply --yes");
     lab.host("cp1").sh(&format!("{ONLY_ITS_KEYS}; systemctl restart ssh"));
     // The repository has the secrets too, for the user's key.

@@ -92,7 +92,7 @@ fn finalizers_of_others_are_not_lost() {
 #[test]
 fn helm_takes_over_definitions_and_its_uninstallation_deletes_no_machines() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
     let Some(management) = Management::install(&lab) else { return };

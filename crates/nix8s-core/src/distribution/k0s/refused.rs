@@ -19,7 +19,7 @@ static REFUSED: LazyLock<Refused> = LazyLock::new(|| {
 
 /// The reason why a flag is refused; `None` if the flag is allowed. `argument` is a flag such as `--token-file`, with or without a
 /// value.
-pub fn check_flag(argument: &str) -> Option<&'static str> {
+pub fn find_flag_refusal(argument: &str) -> Option<&'static str> {
     let name = argument.split('=').next().unwrap_or_default();
     REFUSED.flags.get(name).map(String::as_str)
 }
@@ -40,8 +40,8 @@ mod tests {
 
     #[test]
     fn a_flag_is_known_with_its_value_and_without() {
-        assert_eq!(check_flag("--token-file"), check_flag("--token-file=/x"));
-        assert!(check_flag("--single").is_some() && check_flag("--debug").is_none());
+        assert_eq!(find_flag_refusal("--token-file"), find_flag_refusal("--token-file=/x"));
+        assert!(find_flag_refusal("--single").is_some() && find_flag_refusal("--debug").is_none());
         assert!(list_settings().any(|(key, _)| key == "network.podCIDR"));
         assert!(list_optional_components().any(|name| name == "metrics-server"));
     }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 /// The table of k3s flags, which the NixOS modules also read.
-static KNOWN: LazyLock<FlagTable> = LazyLock::new(|| {
+static FLAG_TABLE: LazyLock<FlagTable> = LazyLock::new(|| {
     let text = include_str!("../../../../../nix/distributions/k3s/flags.json");
     serde_json::from_str(text).expect("a test reads it")
 });
@@ -61,17 +61,17 @@ pub fn parse_arguments<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec
 
 /// The long name of a flag.
 pub fn expand_short_name(name: &str) -> &str {
-    KNOWN.short.get(name).map_or(name, String::as_str)
+    FLAG_TABLE.short.get(name).map_or(name, String::as_str)
 }
 
 /// The reason why users may not set a flag; `None` if the flag is allowed.
 pub fn find_refusal(name: &str) -> Option<&'static str> {
-    KNOWN.refused.get(expand_short_name(name)).map(String::as_str)
+    FLAG_TABLE.refused.get(expand_short_name(name)).map(String::as_str)
 }
 
 /// The flags of servers that an agent fetches when it starts.
 pub fn list_fetched_by_agents() -> impl Iterator<Item = &'static str> {
-    KNOWN.from_servers.iter().map(String::as_str)
+    FLAG_TABLE.from_servers.iter().map(String::as_str)
 }
 
 /// Whether a flag must be the same on all servers of a cluster.

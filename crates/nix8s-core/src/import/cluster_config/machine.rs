@@ -8,7 +8,7 @@ use super::super::source::read_mark;
 use super::Import;
 use super::Move;
 
-const MACHINE: &[Move] = &[
+const MACHINE_MOVES: &[Move] = &[
     (&["role"], &["role"]),
     (&["profiles"], &["profiles"]),
     (&["mac"], &["network", "mac"]),
@@ -18,7 +18,7 @@ const MACHINE: &[Move] = &[
     (&["ssh", "keyFile"], &["ssh", "keyFile"]),
 ];
 
-const EXTENSIONS: &[Move] = &[
+const EXTENSION_MOVES: &[Move] = &[
     (&["drbd", "enable"], &["extensions", "drbd", "enable"]),
     (&["gpu", "enable"], &["extensions", "gpu", "enable"]),
     (&["gpu", "vendor"], &["extensions", "gpu", "vendor"]),
@@ -27,7 +27,7 @@ const EXTENSIONS: &[Move] = &[
     (&["monitoring", "nodeExporter"], &["extensions", "monitoring", "nodeExporter"]),
 ];
 
-const DISKO: &[Move] = &[
+const DISKO_MOVES: &[Move] = &[
     (&["enable"], &["install", "enable"]),
     (&["profile"], &["install", "profile"]),
     (&["disks", "main"], &["install", "disks", "main"]),
@@ -40,11 +40,11 @@ const DISKO: &[Move] = &[
 
 /// Imports a node configuration.
 pub fn import_template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
-    let Some(name) = cx.templates.today(key).map(str::to_owned) else { return };
+    let Some(name) = cx.templates.find_new_name(key).map(str::to_owned) else { return };
     let at = ["nodes", name.as_str()];
     cx.draft.put(&at, Value::Object(serde_json::Map::new()));
-    if let Some(parent) = part.text(&["extends"]) {
-        let today = cx.templates.today(&parent).map(str::to_owned);
+    if let Some(parent) = part.take_text(&["extends"]) {
+        let today = cx.templates.find_new_name(&parent).map(str::to_owned);
         cx.draft.put(&["nodes", &name, "extends"], today.unwrap_or(parent));
     }
     import_shared_settings(part, &at, cx);
@@ -52,18 +52,18 @@ pub fn import_template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
 
 /// Imports a machine of a provisioner.
 pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
-    let Some(name) = cx.machines.today(key).map(str::to_owned) else { return };
-    if let Some(template) = part.text(&["configuration"]) {
-        let today = cx.templates.today(&template).map(str::to_owned);
-        cx.member(&name, &["node"], today.unwrap_or(template));
+    let Some(name) = cx.machines.find_new_name(key).map(str::to_owned) else { return };
+    if let Some(template) = part.take_text(&["configuration"]) {
+        let today = cx.templates.find_new_name(&template).map(str::to_owned);
+        cx.set_in_member(&name, &["node"], today.unwrap_or(template));
     }
     // cozystack-bootstrap uses host names without the cluster's name, and Kubernetes knows the nodes by them.
-    cx.member(&name, &["name"], name.as_str());
-    cx.member(&name, &["provisioner"], kind);
-    match part.value(&["ip"]) {
-        Some(ip) => cx.member(&name, &["ip"], ip),
-        None if matches!(kind, "terraform" | "lima") => cx.member(&name, &["ip"], "auto"),
-        None => part.note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
+    cx.set_in_member(&name, &["name"], name.as_str());
+    cx.set_in_member(&name, &["provisioner"], kind);
+    match part.take_value(&["ip"]) {
+        Some(ip) => cx.set_in_member(&name, &["ip"], ip),
+        None if matches!(kind, "terraform" | "lima") => cx.set_in_member(&name, &["ip"], "auto"),
+        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
     }
     let cluster = cx.cluster.clone();
     let at = ["clusters", cluster.as_str(), "members", name.as_str()];
@@ -76,16 +76,16 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
         }
     }
     import_shared_settings(part, &at, cx);
-    if matches!(kind, "nixos-rebuild" | "manual") && !has_root(cx, &at) {
+    if matches!(kind, "nixos-rebuild" | "manual") && !has_root_file_system(cx, &at) {
         let message =
             "the machine's root file system is not configured, and nix8s did not partition its disk";
         let help = format!("run `nix8s node hardware {name}` to detect the file systems");
-        part.note(Why::Missing, &["disko"], message, &help);
+        part.add_note(Why::Missing, &["disko"], message, &help);
     }
     if kind == "lima" {
         for key in ["cpus", "memory", "disk", "vmType", "image"] {
-            if let Some(value) = part.value(&[key]) {
-                cx.member(&name, &["lima", key], value);
+            if let Some(value) = part.take_value(&[key]) {
+                cx.set_in_member(&name, &["lima", key], value);
             }
         }
     }
@@ -95,15 +95,15 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
         for key in part.keys() {
             if part.is_empty(&[&key]) {
                 part.take(&[&key]);
-            } else if let Some(value) = part.value(&[&key]) {
-                cx.member(&name, &[above, &[&key]].concat(), value);
+            } else if let Some(value) = part.take_value(&[&key]) {
+                cx.set_in_member(&name, &[above, &[&key]].concat(), value);
             }
         }
     }
 }
 
 /// Whether a machine, or a template that it extends, defines file systems or names a module that may do so.
-fn has_root(cx: &Import<'_>, member: &[&str]) -> bool {
+fn has_root_file_system(cx: &Import<'_>, member: &[&str]) -> bool {
     let says: [&[&str]; 4] =
         [&["install", "disks", "main"], &["disko"], &["nixosModules"], &["nixos", "fileSystems"]];
     says.iter().any(|keys| find_inherited(cx, member, keys).is_some())
@@ -132,7 +132,7 @@ pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     if of("sudo").is_none() && of("user").is_some_and(|user| user != "root") {
         cx.draft.put(&[at, &["ssh", "sudo"]].concat(), "passwordless");
         let message = "this user needs sudo, so ssh.sudo is set to passwordless";
-        part.note(
+        part.add_note(
             Why::Added,
             &["ssh", "user"],
             message,
@@ -143,15 +143,15 @@ pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
 
 /// Imports the settings that templates and members share.
 fn import_shared_settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
-    move_settings(part, MACHINE, at, cx);
+    move_settings(part, MACHINE_MOVES, at, cx);
     add_default_sudo(part, at, cx);
-    move_settings(&mut part.below(&["extensions"]), EXTENSIONS, at, cx);
+    move_settings(&mut part.below(&["extensions"]), EXTENSION_MOVES, at, cx);
     import_disko(&mut part.below(&["disko"]), at, cx);
     import_nixos_options(part, "nixos", at, cx);
-    for (index, module) in part.items(&["modules"]).into_iter().enumerate() {
+    for (index, module) in part.take_items(&["modules"]).into_iter().enumerate() {
         let key = format!("modules[{index}]");
         if module.text().is_some() || read_mark(&module).is_some() {
-            if let Some(path) = part.carry(&[&key], &module) {
+            if let Some(path) = part.convert_to_json(&[&key], &module) {
                 cx.draft.push(&[at, &["nixosModules"]].concat(), path);
             }
             continue;
@@ -163,7 +163,7 @@ fn import_shared_settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>)
 
 fn move_settings(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Import<'_>) {
     for (from, to) in moves {
-        if let Some(value) = part.value(from) {
+        if let Some(value) = part.take_value(from) {
             cx.draft.put(&[at, to].concat(), value);
         }
     }
@@ -172,20 +172,20 @@ fn move_settings(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Impo
 /// Imports NixOS options. The options of cozystack-bootstrap's own modules become nix8s settings.
 fn import_nixos_options(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
     import_disko(&mut part.below(&[key, "cozystack", "disko"]), at, cx);
-    move_settings(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSIONS, at, cx);
+    move_settings(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSION_MOVES, at, cx);
     // The address under which Kubernetes knows the machine; SSH may use another one.
-    if let Some(ip) = part.value(&[key, "cozystack", "node", "ip"]) {
+    if let Some(ip) = part.take_value(&[key, "cozystack", "node", "ip"]) {
         cx.draft.put(&[at, &["nixos", "nix8s", "node", "ip"]].concat(), ip);
     }
     for (name, module) in [("sops", "sops-nix"), ("age", "agenix")] {
         let message = format!("these options belong to {module}, which nix8s does not include");
         let help = format!("move the options to a module under nixosModules that imports {module}");
-        part.below(&[key]).leave(&[name], &message, &help);
+        part.below(&[key]).discard_with_note(&[name], &message, &help);
     }
     remove_invalid_addresses(&mut part.below(&[key, "networking"]));
     let mut options = part.below(&[key]);
     for option in options.keys().into_iter().filter(|option| option != "cozystack") {
-        if let Some(value) = options.value(&[&option]) {
+        if let Some(value) = options.take_value(&[&option]) {
             cx.draft.put(&[at, &["nixos", &option]].concat(), value);
         }
     }
@@ -196,7 +196,7 @@ fn remove_invalid_addresses(networking: &mut Part<'_>) {
     for interface in networking.below(&["interfaces"]).keys() {
         for family in ["ipv4", "ipv6"] {
             let at = ["interfaces", &interface, family, "addresses"];
-            networking.retain(&at, |item| {
+            networking.discard_items(&at, |item| {
                 let address = item.get("address")?.text()?;
                 address
                     .parse::<std::net::IpAddr>()
@@ -215,37 +215,42 @@ fn import_disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
             put(&["install", "profile"], "custom".into());
         }
         for key in part.keys().into_iter().filter(|key| key != "rawConfig") {
-            part.leave(
+            part.discard_with_note(
                 &[&key],
                 "has no effect, because rawConfig describes the whole disk layout",
                 "remove it",
             );
         }
-        if let Some(devices) = part.value(&["rawConfig"]) {
+        if let Some(devices) = part.take_value(&["rawConfig"]) {
             put(&["disko", "devices"], devices);
         }
         return;
     }
-    for (from, to) in DISKO {
-        if let Some(value) = part.value(from) {
+    for (from, to) in DISKO_MOVES {
+        if let Some(value) = part.take_value(from) {
             put(to, value);
         }
     }
-    if let Some(size) = part.text(&["partitions", "swap"]) {
+    if let Some(size) = part.take_text(&["partitions", "swap"]) {
         let message = format!("swap of {size} is left out: kubeadm's kubelet does not start with swap");
-        part.note(Why::Changed, &["partitions", "swap"], message, "nothing to do: the swap was not in use");
+        part.add_note(
+            Why::Changed,
+            &["partitions", "swap"],
+            message,
+            "nothing to do: the swap was not in use",
+        );
     }
-    if let Some(size) = part.text(&["partitions", "root"]) {
+    if let Some(size) = part.take_text(&["partitions", "root"]) {
         put(&["install", "rootSize"], if size == "100%" { "rest".into() } else { size.into() });
     }
     import_file_system(&mut part.below(&["filesystems", "root"]), &mut put);
 }
 
 fn import_file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) {
-    let kind = root.text(&["type"]);
+    let kind = root.take_text(&["type"]);
     if kind.as_deref() == Some("zfs") {
         put(&["install", "profile"], "zfs".into());
-        root.note(
+        root.add_note(
             Why::Changed,
             &["type"],
             "ZFS has its own disk layout, so install.profile is set to zfs",
@@ -254,11 +259,11 @@ fn import_file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) 
     } else if let Some(kind) = &kind {
         put(&["install", "filesystem", "type"], kind.as_str().into());
     }
-    root.retain(&["options"], |option| {
+    root.discard_items(&["options"], |option| {
         let gone = matches!(option.text().as_deref(), Some("nobarrier" | "barrier"));
         gone.then(|| "XFS has had no such mount option since Linux 4.19".to_owned())
     });
-    if let Some(options) = root.value(&["options"]) {
+    if let Some(options) = root.take_value(&["options"]) {
         put(&["install", "filesystem", "options"], options);
     }
 }

@@ -16,11 +16,11 @@ pub struct Names {
 
 impl Names {
     /// The new name for an old name; `None` if the old name is unknown.
-    pub fn today(&self, name: &str) -> Option<&str> {
+    pub fn find_new_name(&self, name: &str) -> Option<&str> {
         self.today.get(name).map(String::as_str)
     }
 
-    fn add(&mut self, name: &str) -> &str {
+    fn assign_name(&mut self, name: &str) -> &str {
         let first = to_dns_label(name);
         let others = (2..).map(|number| format!("{first}-{number}"));
         let free = std::iter::once(first.clone())
@@ -44,7 +44,7 @@ pub fn to_dns_label(name: &str) -> String {
 /// Assigns new names to a map's keys, and adds a note for each name that changes.
 pub fn collect_key_names(part: &mut Part<'_>, path: &[&str]) -> Names {
     let mut names = Names::default();
-    add(part, path, &mut names);
+    assign_key_names(part, path, &mut names);
     names
 }
 
@@ -52,20 +52,20 @@ pub fn collect_key_names(part: &mut Part<'_>, path: &[&str]) -> Names {
 pub fn collect_machine_names(part: &mut Part<'_>) -> Names {
     let mut names = Names::default();
     for kind in part.below(&["provisioners"]).keys() {
-        add(part, &["provisioners", &kind, "nodes"], &mut names);
+        assign_key_names(part, &["provisioners", &kind, "nodes"], &mut names);
     }
     names
 }
 
-fn add(part: &mut Part<'_>, path: &[&str], names: &mut Names) {
+fn assign_key_names(part: &mut Part<'_>, path: &[&str], names: &mut Names) {
     for key in part.below(path).keys() {
-        if names.today(&key).is_some() {
+        if names.find_new_name(&key).is_some() {
             continue;
         }
-        let today = names.add(&key).to_owned();
+        let today = names.assign_name(&key).to_owned();
         if today != key {
             let message = format!("is not a DNS label, and is renamed to {today}");
-            part.below(path).note(
+            part.below(path).add_note(
                 Why::Changed,
                 &[&key],
                 message,
@@ -82,10 +82,10 @@ mod tests {
     #[test]
     fn names_become_unique_labels() {
         let mut names = Names::default();
-        assert_eq!(names.add("Worker_1"), "worker-1");
-        assert_eq!(names.add("worker.1"), "worker-1-2");
-        assert_eq!(names.add("$(id)"), "id");
-        assert_eq!(names.add("…"), "unnamed");
-        assert_eq!(names.today("Worker_1"), Some("worker-1"));
+        assert_eq!(names.assign_name("Worker_1"), "worker-1");
+        assert_eq!(names.assign_name("worker.1"), "worker-1-2");
+        assert_eq!(names.assign_name("$(id)"), "id");
+        assert_eq!(names.assign_name("…"), "unnamed");
+        assert_eq!(names.find_new_name("Worker_1"), Some("worker-1"));
     }
 }

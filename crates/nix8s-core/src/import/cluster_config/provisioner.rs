@@ -7,7 +7,7 @@ use super::super::source::Part;
 use super::Import;
 use super::Move;
 use super::machine;
-use super::seconds;
+use super::take_duration;
 
 /// The provisioners of cozystack-bootstrap.
 const KINDS: &[&str] = &["nixos-anywhere", "pxe", "terraform", "manual", "nixos-rebuild", "lima"];
@@ -56,7 +56,7 @@ pub fn import_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
         if *kind == "terraform" {
             let mut defaults = own.below(&["defaults"]);
             for key in defaults.keys() {
-                if let Some(value) = defaults.value(&[&key]) {
+                if let Some(value) = defaults.take_value(&[&key]) {
                     cx.draft.put(&["provisioning", kind, "defaults", &key], value);
                 }
             }
@@ -65,7 +65,7 @@ pub fn import_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
             if seen.contains(&key) {
                 let help = "list the machine under only one provisioner";
                 let message = "the machine is also listed under another provisioner, which takes precedence";
-                own.leave(&["nodes", &key], message, help);
+                own.discard_with_note(&["nodes", &key], message, help);
                 continue;
             }
             machine::import_member(&mut own.below(&["nodes", &key]), kind, &key, cx);
@@ -81,13 +81,13 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
             continue;
         }
         let mut own = part.below(&["provisioners", &kind]);
-        if let Some(run) = own.value(&["run"]).or_else(|| own.value(&["package"])) {
+        if let Some(run) = own.take_value(&["run"]).or_else(|| own.take_value(&["package"])) {
             let run = if run.is_array() { run } else { Value::Array(vec![run]) };
-            let login = own.value(&["defaults", "ssh"]);
+            let login = own.take_value(&["defaults", "ssh"]);
             for key in own.below(&["nodes"]).keys() {
-                let Some(name) = cx.machines.today(&key).map(str::to_owned) else { continue };
-                cx.member(&name, &["external", "run"], run.clone());
-                login.iter().for_each(|login| cx.member(&name, &["ssh"], login.clone()));
+                let Some(name) = cx.machines.find_new_name(&key).map(str::to_owned) else { continue };
+                cx.set_in_member(&name, &["external", "run"], run.clone());
+                login.iter().for_each(|login| cx.set_in_member(&name, &["ssh"], login.clone()));
                 machine::import_member(&mut own.below(&["nodes", &key]), "external", &key, cx);
             }
             continue;
@@ -95,7 +95,7 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
         for key in part.below(&["provisioners", &kind, "nodes"]).keys() {
             let message = format!("the machine is not imported, because nix8s has no provisioner {kind}");
             let help = "give the provisioner a program in `package` or `run`, or add the machine with provisioner: manual";
-            part.note(Why::Left, &["provisioners", &kind, "nodes", &key], message, help);
+            part.add_note(Why::Left, &["provisioners", &kind, "nodes", &key], message, help);
             part.take(&["provisioners", &kind, "nodes", &key]);
         }
     }
@@ -104,13 +104,13 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
 /// Imports settings at a provisioner's top level, below its `defaults`, or in its module's options.
 pub fn import_settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
     for key in SSH {
-        if let Some(value) = part.value(&["ssh", key]) {
+        if let Some(value) = part.take_value(&["ssh", key]) {
             cx.draft.put(&["provisioning", kind, "ssh", key], value);
         }
     }
     let moves = SETTINGS.iter().filter(|(name, _)| *name == kind).flat_map(|(_, moves)| moves.iter());
     for (from, to) in moves {
-        if let Some(value) = part.value(from) {
+        if let Some(value) = part.take_value(from) {
             cx.draft.put(&[&["provisioning", kind], *to].concat(), value);
         }
     }
@@ -126,11 +126,16 @@ pub fn import_settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
 fn import_nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["provisioning", "nixos-anywhere", "kexec"];
     // cozystack-bootstrap names the image as a Nix package, which cannot be imported. Only a path can be imported.
-    let enable = part.flag(&["kexec"]).or_else(|| part.flag(&["kexec", "enable"]));
-    match (enable, part.value(&["kexec", "image"])) {
+    let enable = part.take_bool(&["kexec"]).or_else(|| part.take_bool(&["kexec", "enable"]));
+    match (enable, part.take_value(&["kexec", "image"])) {
         (Some(false), Some(_)) => {
             cx.draft.put(AT, false);
-            part.note(Why::Left, &["kexec", "image"], "has no effect: kexec is switched off", "remove it");
+            part.add_note(
+                Why::Left,
+                &["kexec", "image"],
+                "has no effect: kexec is switched off",
+                "remove it",
+            );
         }
         (_, Some(image)) => cx.draft.put(AT, image),
         (Some(enable), None) => cx.draft.put(AT, enable),
@@ -142,13 +147,13 @@ fn import_pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let managed = ["provisioning", "pxe"];
     for from in [&["server", "dhcp"][..], &["dhcp"]] {
         let mut dhcp = part.below(from);
-        match dhcp.flag(&["enable"]) {
+        match dhcp.take_bool(&["enable"]) {
             Some(false) => cx.draft.put(&["provisioning", "pxe", "dhcp", "mode"], "off"),
             Some(true) => cx.draft.put(&["provisioning", "pxe", "dhcp", "mode"], "full"),
             None => {}
         }
         for key in ["range", "subnet", "gateway", "dns"] {
-            if let Some(value) = dhcp.value(&[key]) {
+            if let Some(value) = dhcp.take_value(&[key]) {
                 cx.draft.put(&["provisioning", "pxe", "dhcp", key], value);
             }
         }
@@ -162,7 +167,7 @@ fn import_pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
         }
     }
     for path in [&["tftp", "enable"][..], &["http", "port"]] {
-        if let Some(value) = part.value(path) {
+        if let Some(value) = part.take_value(path) {
             cx.draft.put(&[&managed, path].concat(), value);
         }
     }
@@ -172,37 +177,42 @@ fn import_pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
         (&["discovery", "heartbeat", "interval"], &["discovery", "heartbeat", "interval"]),
         (&["discovery", "heartbeat", "timeout"], &["discovery", "heartbeat", "timeout"]),
     ] {
-        if let Some(value) = seconds(part, path) {
+        if let Some(value) = take_duration(part, path) {
             cx.draft.put(&[&managed, to].concat(), value);
         }
     }
-    part.leave(
+    part.discard_with_note(
         &["server", "enable"],
         "the boot server runs only on demand",
         "start the boot server with `nix8s pxe serve` or `nix8s apply --serve`",
     );
-    part.leave(
+    part.discard_with_note(
         &["tftp", "root"],
         "the boot server does not serve a directory",
         "nothing to do: nix8s provides the boot files",
     );
-    part.leave(&["http", "enable"], "network boot always needs the HTTP server", "nothing to do");
+    part.discard_with_note(&["http", "enable"], "network boot always needs the HTTP server", "nothing to do");
     let help = "open provisioning.pxe.http.port in the firewall instead of the callback's port";
-    part.leave(&["callback", "enable"], "machines always send a signed report over HTTP", help);
-    part.leave(&["callback", "port"], "machines send their reports to the HTTP port", help);
+    part.discard_with_note(&["callback", "enable"], "machines always send a signed report over HTTP", help);
+    part.discard_with_note(&["callback", "port"], "machines send their reports to the HTTP port", help);
 }
 
 fn import_nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
-    if let Some(sudo) = part.flag(&["useRemoteSudo"]) {
+    if let Some(sudo) = part.take_bool(&["useRemoteSudo"]) {
         let word = if sudo { "passwordless" } else { "none" };
         cx.draft.put(&["provisioning", "nixos-rebuild", "ssh", "sudo"], word);
     }
-    if let Some(rollback) = part.flag(&["rollback", "enable"]) {
-        cx.put(&["upgrade", "rollback"], rollback);
+    if let Some(rollback) = part.take_bool(&["rollback", "enable"]) {
+        cx.set_in_cluster(&["upgrade", "rollback"], rollback);
     }
-    if let Some(timeout) = seconds(part, &["rollback", "timeout"]) {
-        cx.put(&["gates", "timeout"], timeout);
+    if let Some(timeout) = take_duration(part, &["rollback", "timeout"]) {
+        cx.set_in_cluster(&["gates", "timeout"], timeout);
         let help = "check gates.timeout, which applies to every machine of the cluster";
-        part.note(Why::Changed, &["rollback", "timeout"], "is imported as the cluster's gates.timeout", help);
+        part.add_note(
+            Why::Changed,
+            &["rollback", "timeout"],
+            "is imported as the cluster's gates.timeout",
+            help,
+        );
     }
 }

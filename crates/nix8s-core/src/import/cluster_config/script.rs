@@ -7,12 +7,12 @@ use super::super::note::Why;
 use super::super::source::Part;
 use super::super::source::read_mark;
 use super::Import;
-use super::seconds;
-use crate::model::EXTENSION;
+use super::take_duration;
+use crate::model::EXTENSION_RECONCILER;
 use crate::syntax::tree::Tree;
 
 /// The built-in steps of cozystack-bootstrap, which nix8s replaces with its own steps.
-const ITS_OWN: &[&str] = &[
+const BUILT_IN_STEPS: &[&str] = &[
     "check-ssh-keys",
     "nixos-anywhere-provision",
     "nixos-anywhere-cleanup",
@@ -33,7 +33,7 @@ const RECONCILERS: &[(&str, &str)] = &[
     ("terraform", "machine"),
     ("k8s-joiner", "worker"),
     ("cozystack", "platform"),
-    ("drbd", EXTENSION),
+    ("drbd", EXTENSION_RECONCILER),
 ];
 
 /// The hooks of cozystack-bootstrap's reconciler, each with the `when` value that it becomes.
@@ -49,7 +49,7 @@ const HOOKS: &[(&str, &str)] = &[
 ];
 
 /// The owner of a hook.
-pub enum Of<'n> {
+pub enum HookOwner<'n> {
     /// A hook of the whole cluster.
     Cluster,
     /// A hook of the machine with this new name.
@@ -73,10 +73,10 @@ pub fn list_script_names(part: &Part<'_>) -> Vec<String> {
 pub fn import_hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for (key, when) in HOOKS {
         let (path, before) = (["reconciler", "hooks", key], cx.hooks);
-        import_hook(part, &path, when, &Of::Cluster, cx);
+        import_hook(part, &path, when, &HookOwner::Cluster, cx);
         if cx.hooks > before {
             let message = "these hooks run once per cluster, on this computer";
-            part.note(
+            part.add_note(
                 Why::Changed,
                 &path,
                 message,
@@ -87,13 +87,13 @@ pub fn import_hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
 }
 
 /// Imports the commands of one hook; each becomes a script with a name.
-pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Import<'_>) {
+pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &HookOwner<'_>, cx: &mut Import<'_>) {
     let items = match part.peek(path) {
         None => return,
         Some(tree) if !matches!(tree.value, crate::syntax::tree::Value::List(_)) => {
             part.take(path).into_iter().collect()
         }
-        Some(_) => part.items(path),
+        Some(_) => part.take_items(path),
     };
     for (index, item) in items.iter().enumerate() {
         let Some((what, body)) = convert_hook_command(part, path, index, item) else { continue };
@@ -102,12 +102,14 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, 
         let mut script = json!({ "name": format!("{when}-{number}"), "when": when });
         // cozystack-bootstrap ran hooks locally.
         script["where"] = "local".into();
-        script["scope"] = if matches!(of, Of::Machine(_)) { "node" } else { "cluster" }.into();
+        script["scope"] = if matches!(of, HookOwner::Machine(_)) { "node" } else { "cluster" }.into();
         script[what] = body;
         let cluster = cx.cluster.clone();
         match of {
-            Of::Cluster => cx.draft.push(&["clusters", &cluster, "scripts"], script),
-            Of::Machine(name) => cx.draft.push(&["clusters", &cluster, "members", name, "scripts"], script),
+            HookOwner::Cluster => cx.draft.push(&["clusters", &cluster, "scripts"], script),
+            HookOwner::Machine(name) => {
+                cx.draft.push(&["clusters", &cluster, "members", name, "scripts"], script)
+            }
         }
     }
 }
@@ -125,11 +127,11 @@ fn convert_hook_command(
     if let Some(what) = read_mark(item) {
         let message = format!("is {what}, which YAML cannot represent");
         let help = "write the program and its arguments as a list, or a script for bash";
-        part.note(Why::Left, &[above, &[key]].concat(), message, help);
+        part.add_note(Why::Left, &[above, &[key]].concat(), message, help);
         return None;
     }
     if item.entries().is_empty() {
-        return Some(match part.carry(&[above, &[key]].concat(), item)? {
+        return Some(match part.convert_to_json(&[above, &[key]].concat(), item)? {
             run @ Value::Array(_) => ("run", run),
             Value::String(text) if text.contains([' ', '\n']) => ("text", text.into()),
             Value::String(file) => ("run", json!([file])),
@@ -138,7 +140,7 @@ fn convert_hook_command(
     }
     let mut above = part.below(above);
     above.put_back(key, item.clone());
-    ["text", "run"].into_iter().find_map(|what| Some((what, above.value(&[key, what])?)))
+    ["text", "run"].into_iter().find_map(|what| Some((what, above.take_value(&[key, what])?)))
 }
 
 /// Imports `bootstrap`.
@@ -146,7 +148,7 @@ pub fn import_bootstrap(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for phase in part.below(&["bootstrap", "phases"]).keys() {
         let mut own = part.below(&["bootstrap", "phases", &phase]);
         for key in ["order", "condition"] {
-            if let Some(value) = own.value(&[key]) {
+            if let Some(value) = own.take_value(&[key]) {
                 cx.draft.put(&["bootstrap", "phases", &phase, key], value);
             }
         }
@@ -162,25 +164,25 @@ fn import_activation_scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'
     for name in part.below(&["activationScripts"]).keys() {
         let to = [at, &["activationScripts", &name]].concat();
         let mut own = part.below(&["activationScripts", &name]);
-        if let Some(text) = own.value(&["text"]) {
+        if let Some(text) = own.take_value(&["text"]) {
             cx.draft.put(&[&to[..], &["text"]].concat(), text);
         }
-        for (index, dep) in own.texts(&["deps"]) {
+        for (index, dep) in own.take_texts(&["deps"]) {
             if cx.scripts.contains(&dep) {
                 cx.draft.push(&[&to[..], &["deps"]].concat(), dep.into());
                 continue;
             }
-            let message = match ITS_OWN.contains(&dep.as_str()) {
+            let message = match BUILT_IN_STEPS.contains(&dep.as_str()) {
                 true => {
                     format!("{dep} is a built-in step of cozystack-bootstrap, which nix8s runs automatically")
                 }
                 false => format!("there is no script {dep}"),
             };
             let help = "put the script in a later phase than its dependency: phases run in order";
-            own.note(Why::Left, &[&format!("deps[{index}]")], message, help);
+            own.add_note(Why::Left, &[&format!("deps[{index}]")], message, help);
         }
         let help = "nothing to do: the plan shows the script";
-        own.leave(&["supportsDryRun"], "a dry run never runs scripts", help);
+        own.discard_with_note(&["supportsDryRun"], "a dry run never runs scripts", help);
     }
 }
 
@@ -188,18 +190,18 @@ fn import_reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     if let Some((_, managed)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
         let message = format!("belongs to a reconciler that is built into nix8s ({managed})");
         for setting in part.keys() {
-            part.leave(&[&setting], &message, "nothing to do");
+            part.discard_with_note(&[&setting], &message, "nothing to do");
         }
         return;
     }
     let to = ["bootstrap", "reconcilers", key];
-    let run = match part.value(&["run"]) {
+    let run = match part.take_value(&["run"]) {
         Some(run) => Some(run),
-        None => part.value(&["package"]),
+        None => part.take_value(&["package"]),
     };
     let Some(run) = run else {
         for setting in part.keys() {
-            part.leave(
+            part.discard_with_note(
                 &[&setting],
                 "the reconciler is left out, because its program could not be imported",
                 "set run",
@@ -209,14 +211,14 @@ fn import_reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     };
     cx.draft.put(&[&to[..], &["run"]].concat(), if run.is_array() { run } else { json!([run]) });
     for setting in ["enable", "watchPaths"] {
-        if let Some(value) = part.value(&[setting]) {
+        if let Some(value) = part.take_value(&[setting]) {
             cx.draft.put(&[&to[..], &[setting]].concat(), value);
         }
     }
-    if let Some(interval) = seconds(part, &["interval"]) {
+    if let Some(interval) = take_duration(part, &["interval"]) {
         cx.draft.put(&[&to[..], &["interval"]].concat(), interval);
     }
-    for (_, after) in part.texts(&["after"]) {
+    for (_, after) in part.take_texts(&["after"]) {
         let today = RECONCILERS
             .iter()
             .find(|(name, _)| *name == after)

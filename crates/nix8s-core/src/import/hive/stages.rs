@@ -8,7 +8,7 @@ use crate::import::source::Part;
 use crate::import::source::read_mark;
 use crate::syntax::tree::Tree;
 
-const KEYS: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
+const AUTHORIZED_KEYS_PATH: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
 
 fn list_texts(tree: Option<&Tree>) -> Vec<String> {
     tree.map(Tree::items)
@@ -27,15 +27,15 @@ pub fn choose_admin(part: &Part<'_>, own: &[&str], draft: &mut Draft) {
     let users = part.peek(&["users", "users"]).map(Tree::entries).unwrap_or_default();
     let is_admin = |user: &Tree| {
         list_texts(user.get("extraGroups")).iter().any(|group| group == "wheel")
-            && user.at(&KEYS[..2]).is_some()
+            && user.get_path(&AUTHORIZED_KEYS_PATH[..2]).is_some()
     };
     let Some(admin) = users.iter().find(|user| is_admin(&user.tree)) else { return };
-    let asks = part.peek(&["security", "sudo", "wheelNeedsPassword"]).and_then(Tree::truth) != Some(false);
+    let asks = part.peek(&["security", "sudo", "wheelNeedsPassword"]).and_then(Tree::as_bool) != Some(false);
     draft.put(
         &[own, &["ssh"]].concat(),
         json!({ "user": &*admin.key, "sudo": if asks { "password" } else { "passwordless" } }),
     );
-    for key in list_texts(admin.tree.at(&KEYS)) {
+    for key in list_texts(admin.tree.get_path(&AUTHORIZED_KEYS_PATH)) {
         draft.push(&[own, &["ssh", "authorizedKeys"]].concat(), key.into());
     }
 }
@@ -59,7 +59,7 @@ pub fn copy_network(part: &Part<'_>, own: &[&str], (interface, length): (&str, i
 pub fn copy_disk_devices(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
     for name in part.below(&["disko", "devices", "disk"]).keys() {
         let path = ["disko", "devices", "disk", &name, "device"];
-        if let Some(device) = part.value(&path) {
+        if let Some(device) = part.take_value(&path) {
             draft.put(&[own, &path].concat(), device);
         }
     }
@@ -75,11 +75,11 @@ pub fn note_unknown_role(part: &mut Part<'_>) -> bool {
         &["services", "k3s", "enable"],
         &["services", "k3s", "role"],
     ];
-    let is_off = part.peek(PATHS[3]).and_then(Tree::truth) == Some(false);
+    let is_off = part.peek(PATHS[3]).and_then(Tree::as_bool) == Some(false);
     let unknown = PATHS.into_iter().find(|path| !is_off && part.peek(path).and_then(read_mark).is_some());
     if let Some(path) = unknown.filter(|path| !path.is_empty()) {
         let message = "is not a plain value, so the machine's role is not known";
-        part.note(Why::Missing, path, message, "write a plain value, or set the member's role");
+        part.add_note(Why::Missing, path, message, "write a plain value, or set the member's role");
     }
     unknown.is_some()
 }

@@ -30,7 +30,7 @@ use crate::input::fleet::upkeep::read_maintenance;
 use crate::input::fleet::watched::read_watched_settings;
 use crate::input::get;
 use crate::input::get::Table;
-use crate::input::get::is_asked_for;
+use crate::input::get::is_feature_enabled;
 use crate::input::schema::cluster as schema;
 use crate::input::schema::platform::COZYSTACK;
 use crate::input::table;
@@ -88,7 +88,7 @@ pub fn build_cluster(
     check::identity::check_names_and_macs(&cluster, &members.all, &cx.macs, names, report);
     check::script::check_scripts(cx.document, &cluster, &members.all, report);
     let machines: Vec<&Machine> = members.all.iter().map(|member| &member.machine).collect();
-    let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
+    let facts = cni::Facts::collect(tree, distribution, &addresses, &ha, &machines);
     check::cni::check_pod_network(&cluster, &facts, report);
     check::cozystack::check_requirements(&cluster, &facts, &ha, report);
     let files = read_secret_files(tree, distribution, &machines, path, report);
@@ -99,7 +99,7 @@ pub fn build_cluster(
     objects.extend(monitoring::build_objects(tree, &objects));
     objects.extend(cozystack::build_package(tree, &facts));
     objects.extend(gpu::add_device_plugin(&mut members.all));
-    let gates = table::read(tree.get("gates"), &schema::GATES);
+    let gates = table::read_with_defaults(tree.get("gates"), &schema::GATES);
     let platform = read_platform(tree, &facts, &version, path, report);
     let bootstrap = script::read_bootstrap(cx.document, tree, path, &members.all, &ha.first_server, report);
     let kinds: BTreeSet<Provisioner> = members.all.iter().map(|member| member.machine.provisioner).collect();
@@ -112,7 +112,7 @@ pub fn build_cluster(
     if systems_from == Some(SystemsFrom::NixosConfigurations) {
         check::own_flake::refuse_system_settings(&cluster, &ha, &members.all, report);
     }
-    let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
+    let has_cozystack = tree.get("cozystack").is_some_and(is_feature_enabled);
     let mut secrets = SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) };
     // The password of a BMC may come from a template.
     let passwords = members.all.iter().filter_map(|member| Some(&member.machine.bmc()?.password));
@@ -168,7 +168,7 @@ fn read_flake_ref(document: &Tree) -> Option<String> {
 
 fn read_distribution(tree: &Tree) -> Distribution {
     let name: String = Table::new(Some(tree), &schema::CLUSTER).parsed("distribution");
-    Distribution::named(&name).unwrap_or(Distribution::K3s)
+    Distribution::from_name(&name).unwrap_or(Distribution::K3s)
 }
 
 fn read_version(
@@ -181,13 +181,13 @@ fn read_version(
     let usual = schema::CLUSTER.default_of("version");
     let default = || usual.parse().expect("the default is a version");
     let Some(written) = tree.get("version") else {
-        if report.has_unknown(path) {
+        if report.has_unknown_key(path) {
             return default();
         }
         let message = format!("no version is given; {usual} is used");
         let help =
             Some(format!("write version: \"{usual}\", so that updating nix8s does not upgrade Kubernetes"));
-        report.warning(Problem { code: code::NO_VERSION, span: entry.key_span, path, message, help });
+        report.add_warning(Problem { code: code::NO_VERSION, span: entry.key_span, path, message, help });
         return default();
     };
     match check::version::parse_version(&written.text().unwrap_or_default(), distribution) {
@@ -202,13 +202,19 @@ fn read_version(
                         .to_owned(),
                 );
                 let path = &path.key("version");
-                report.warning(Problem { code: code::NOT_OFFERED, span: written.span, path, message, help });
+                report.add_warning(Problem {
+                    code: code::NOT_OFFERED,
+                    span: written.span,
+                    path,
+                    message,
+                    help,
+                });
             }
             version
         }
         Err((message, help)) => {
             let path = &path.key("version");
-            report.error(Problem { code: code::VERSION, span: written.span, path, message, help });
+            report.add_error(Problem { code: code::VERSION, span: written.span, path, message, help });
             default()
         }
     }
@@ -227,7 +233,7 @@ fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, membe
         (None, _) => HaMode::None,
         (Some(_), Distribution::Kubeadm) => HaMode::KubeVip,
         // Cozystack enables Cilium's host firewall, which drops keepalived's VRRP (cilium/cilium#18347).
-        (Some(_), Distribution::K3s) if tree.get("cozystack").is_some_and(get::is_asked_for) => {
+        (Some(_), Distribution::K3s) if tree.get("cozystack").is_some_and(get::is_feature_enabled) => {
             HaMode::KubeVip
         }
         (Some(_), Distribution::K3s | Distribution::K0s) => HaMode::Keepalived,
@@ -253,7 +259,7 @@ fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, membe
 
 /// Derives a VRRP id from 1 to 255 from the cluster's name, so that clusters in the same network rarely share an id.
 fn derive_vrrp_id(cluster: &ClusterName) -> u8 {
-    let hash = digest::of(cluster.as_str().as_bytes());
+    let hash = digest::short_sha256(cluster.as_str().as_bytes());
     u8::from_str_radix(&hash[..2], 16).expect("digests are hexadecimal").max(1)
 }
 
@@ -284,7 +290,7 @@ fn read_upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
 
 fn read_backup(tree: &Tree) -> Backup {
     let configured = tree.get("backup");
-    Backup { is_on: configured.is_some(), ..table::read(configured, &schema::BACKUP) }
+    Backup { is_on: configured.is_some(), ..table::read_with_defaults(configured, &schema::BACKUP) }
 }
 
 fn read_secret_settings(document: &Tree, tree: &Tree, cluster: &ClusterName) -> SecretSettings {
@@ -296,7 +302,7 @@ fn read_secret_settings(document: &Tree, tree: &Tree, cluster: &ClusterName) -> 
         ("sops-nix", SecretProvider::Sops),
         ("agenix", SecretProvider::Age),
     ];
-    let usual = SecretSettings::of(cluster);
+    let usual = SecretSettings::for_cluster(cluster);
     SecretSettings {
         provider: get::word(tree, &at("provider"), &providers).unwrap_or(usual.provider),
         file: get::text(tree, &at("file")).unwrap_or(usual.file),
@@ -323,7 +329,7 @@ fn read_platform(
     path: &Path<'_>,
     report: &mut Report,
 ) -> Option<Platform> {
-    let cozystack = tree.get("cozystack").filter(|cozystack| is_asked_for(cozystack))?;
+    let cozystack = tree.get("cozystack").filter(|cozystack| is_feature_enabled(cozystack))?;
     let written = Table::new(Some(cozystack), &COZYSTACK).parsed::<String>("version");
     let span = cozystack.get("version").map_or(cozystack.span, |tree| tree.span);
     let path = path.key("cozystack");
@@ -332,14 +338,14 @@ fn read_platform(
         let known: Vec<&str> = platform::RELEASES.iter().map(|release| release.version).collect();
         let message = format!("Cozystack {written} is not known to this nix8s");
         let help = Some(format!("known versions: {}, or latest", known.join(", ")));
-        report.error(Problem { code: code::COZYSTACK_VERSION, span, path, message, help });
+        report.add_error(Problem { code: code::COZYSTACK_VERSION, span, path, message, help });
         return None;
     };
     if kubernetes.minor < release.kubernetes {
         let message =
             format!("Cozystack {} needs Kubernetes 1.{} or newer", release.version, release.kubernetes);
         let help = Some("set the cluster's version to a newer Kubernetes release".to_owned());
-        report.warning(Problem { code: code::UNFIT, span, path, message, help });
+        report.add_warning(Problem { code: code::UNFIT, span, path, message, help });
     }
     cozystack::is_installed(tree).then(|| platform::build_installer(release, facts.endpoint))
 }

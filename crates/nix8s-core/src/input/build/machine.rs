@@ -60,7 +60,7 @@ pub struct Members<'d> {
 }
 
 /// Values that all members of a cluster share.
-struct Common<'c, 'd> {
+struct MemberBuilder<'c, 'd> {
     cx: &'c FleetContext<'d>,
     cluster: &'c check::context::CheckContext<'d>,
     name: &'c ClusterName,
@@ -87,20 +87,20 @@ impl<'d> Members<'d> {
         report: &mut Report,
     ) -> Self {
         let version = version.to_string();
-        let parts = ClusterParts::of(cx.document, cluster.tree, cluster.distribution, &version);
+        let parts = ClusterParts::collect(cx.document, cluster.tree, cluster.distribution, &version);
         let configured =
-            |row: &provision::ProvisionerRow, key| cx.document.at(&["provisioning", row.name, key]);
+            |row: &provision::ProvisionerRow, key| cx.document.get_path(&["provisioning", row.name, key]);
         let ssh = ROWS.iter().map(|row| (row.provisioner, SshSettings::read(configured(row, "ssh"))));
         let hardware = ROWS.iter().filter_map(|row| {
             let configured = configured(row, "hardwareConfig");
             let directory = hardware::resolve_directory(
-                configured.and_then(Tree::truth),
+                configured.and_then(Tree::as_bool),
                 configured.and_then(Tree::text).as_deref(),
             );
             directory.map(|directory| (row.provisioner, directory))
         });
-        let is_off = |key| !Table::of_provisioner(cx.document, Provisioner::Manual).flag(key);
-        let mut common = Common {
+        let is_off = |key| !Table::for_provisioner(cx.document, Provisioner::Manual).flag(key);
+        let mut common = MemberBuilder {
             cx,
             cluster,
             name,
@@ -108,7 +108,7 @@ impl<'d> Members<'d> {
             ssh: ssh.collect(),
             hardware: hardware.collect(),
             provisioner: default_provisioner(cx.document, cluster.tree),
-            action: Table::of_provisioner(cx.document, Provisioner::NixosRebuild).word("action", ACTIONS),
+            action: Table::for_provisioner(cx.document, Provisioner::NixosRebuild).word("action", ACTIONS),
             by_hand: ByHand {
                 release: get::text(cx.document, &["provisioning", "manual", "expectedNixosVersion"]),
                 may_be_silent: is_off("waitForSsh"),
@@ -125,7 +125,7 @@ impl<'d> Members<'d> {
                 continue;
             }
             let path = above.key(&entry.key);
-            if let Some(member) = common.member(entry, &path, report) {
+            if let Some(member) = common.build_member(entry, &path, report) {
                 built.all.push(member);
             }
         }
@@ -149,7 +149,7 @@ const TEMPLATES_MAX: usize = 32;
 
 /// The provisioner of a cluster or member.
 fn read_provisioner(tree: &Tree) -> Option<Provisioner> {
-    Provisioner::named(&get::text(tree, &["provisioner"])?)
+    Provisioner::from_name(&get::text(tree, &["provisioner"])?)
 }
 
 /// The cluster's provisioner, else the only configured provisioner, else Lima for a cluster in Lima's network, else nixos-anywhere.
@@ -158,12 +158,12 @@ fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
         return Some(kind);
     }
     let configured = document.get("provisioning").map(Tree::entries).unwrap_or_default();
-    let mut kinds = configured.iter().filter_map(|entry| Provisioner::named(&entry.key));
+    let mut kinds = configured.iter().filter_map(|entry| Provisioner::from_name(&entry.key));
     let Some(first) = kinds.next() else { return Some(Provisioner::NixosAnywhere) };
     if kinds.next().is_none() {
         return Some(first);
     }
-    if document.at(&["provisioning", "lima"]).is_some() && is_made_for_lima(document, cluster) {
+    if document.get_path(&["provisioning", "lima"]).is_some() && is_made_for_lima(document, cluster) {
         return Some(Provisioner::Lima);
     }
     let anywhere = configured.iter().any(|entry| &*entry.key == "nixos-anywhere");
@@ -188,7 +188,7 @@ fn is_made_for_lima(document: &Tree, cluster: &Tree) -> bool {
 }
 
 /// Adds the provisioner's default system disk to settings that name no disk.
-fn with_usual_disk(settings: Arc<Settings>, provisioner: Provisioner) -> Arc<Settings> {
+fn add_default_disk(settings: Arc<Settings>, provisioner: Provisioner) -> Arc<Settings> {
     let SystemDisk::Usual(disk) = provisioner.row().disk else { return settings };
     if settings.disks.main.is_some() || !settings.install || settings.tree.get("disko").is_some() {
         return settings;
@@ -197,19 +197,19 @@ fn with_usual_disk(settings: Arc<Settings>, provisioner: Provisioner) -> Arc<Set
     Arc::new(Settings { disks: Arc::new(disks), ..Settings::clone(&settings) })
 }
 
-impl<'d> Common<'_, 'd> {
-    fn member(&mut self, entry: &'d Entry, path: &Path<'_>, report: &mut Report) -> Option<Member<'d>> {
-        let settings = self.settings(&entry.tree, path, report);
+impl<'d> MemberBuilder<'_, 'd> {
+    fn build_member(&mut self, entry: &'d Entry, path: &Path<'_>, report: &mut Report) -> Option<Member<'d>> {
+        let settings = self.resolve_settings(&entry.tree, path, report);
         let role = read_role(entry, settings.as_deref(), path, report);
-        let provisioner = self.provisioner(entry, path, report);
-        let name = self.name(entry, path, report);
+        let provisioner = self.resolve_provisioner(entry, path, report);
+        let name = self.resolve_name(entry, path, report);
         let ip = read_ip(entry, provisioner, path, report);
         // Without a provisioner the fleet is invalid, but the other checks need a provisioner. `Manual` has the fewest requirements.
         let provisioner = provisioner.unwrap_or(Provisioner::Manual);
         let (settings, role, name) = (settings?, role?, name?);
-        let settings = with_usual_disk(settings, provisioner);
+        let settings = add_default_disk(settings, provisioner);
         let static_ip = entry.tree.get("ip").filter(|_| settings.has_static_address).and_then(join_texts);
-        let parts = self.parts(&settings, role, static_ip.as_deref());
+        let parts = self.digest_parts(&settings, role, static_ip.as_deref());
         let none = SshSettings::default();
         let vm = terraform::read_vm_settings(self.cx.document, provisioner, &settings.tree);
         let vm =
@@ -226,7 +226,9 @@ impl<'d> Common<'_, 'd> {
             architecture: get::word(&settings.tree, &["system"], ARCHITECTURES).unwrap_or_default(),
             provisioner,
             skip: Table::new(Some(&entry.tree), &MEMBER).flag("skip"),
-            ssh: settings.ssh.over(self.ssh.get(&provisioner).unwrap_or(&none), public_ip.or(ip)),
+            ssh: settings
+                .ssh
+                .resolve_with_defaults(self.ssh.get(&provisioner).unwrap_or(&none), public_ip.or(ip)),
             mac: settings.mac.filter(|mac| self.cx.macs.get(mac).is_none_or(|uses| uses.all < 2)),
             node: Arc::clone(&settings.node),
             disks: Arc::clone(&settings.disks),
@@ -253,17 +255,19 @@ impl<'d> Common<'_, 'd> {
 
     /// The settings of a member. `None` if the member's template does not exist, because it is then unknown which other settings
     /// are missing.
-    fn settings(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Settings>> {
+    fn resolve_settings(&self, member: &Tree, path: &Path<'_>, report: &mut Report) -> Option<Arc<Settings>> {
         let template = member.get("node").and_then(Tree::text).and_then(|name| self.cx.settings.get(&*name));
-        let tree = self.cx.templates.member(member, path, report);
+        let tree = self.cx.templates.resolve_member(member, path, report);
         match (tree, template) {
             (Some(tree), Some(template)) if Arc::ptr_eq(&tree, &template.tree) => Some(Arc::clone(template)),
-            (Some(tree), template) => Some(Arc::new(Settings::read(&tree).sharing(template.map(|t| &**t)))),
+            (Some(tree), template) => {
+                Some(Arc::new(Settings::read(&tree).share_with_template(template.map(|t| &**t))))
+            }
             (None, _) => None,
         }
     }
 
-    fn parts(&mut self, settings: &Arc<Settings>, role: Role, address: Option<&str>) -> Arc<Parts> {
+    fn digest_parts(&mut self, settings: &Arc<Settings>, role: Role, address: Option<&str>) -> Arc<Parts> {
         let is_shared = address.is_none() && Arc::strong_count(settings) > 1;
         let key = (Arc::as_ptr(settings).addr(), role);
         if let Some(known) = self.shared.get(&key).filter(|_| is_shared) {
@@ -276,7 +280,12 @@ impl<'d> Common<'_, 'd> {
         parts
     }
 
-    fn provisioner(&self, entry: &Entry, path: &Path<'_>, report: &mut Report) -> Option<Provisioner> {
+    fn resolve_provisioner(
+        &self,
+        entry: &Entry,
+        path: &Path<'_>,
+        report: &mut Report,
+    ) -> Option<Provisioner> {
         if entry.tree.get("provisioner").is_some() {
             return read_provisioner(&entry.tree);
         }
@@ -290,12 +299,13 @@ impl<'d> Common<'_, 'd> {
             let help = Some("set provisioner on the member or its cluster".to_owned());
             let tables = [*path, *self.cluster.path, Path::Root.key("provisioning")];
             let span = entry.key_span;
-            report.missing(&tables, Problem { code: code::NO_PROVISIONER, span, path, message, help });
+            report
+                .add_missing_key(&tables, Problem { code: code::NO_PROVISIONER, span, path, message, help });
         }
         self.provisioner
     }
 
-    fn name(&self, entry: &Entry, path: &Path<'_>, report: &mut Report) -> Option<MachineName> {
+    fn resolve_name(&self, entry: &Entry, path: &Path<'_>, report: &mut Report) -> Option<MachineName> {
         if entry.tree.get("name").is_some() {
             return get::parsed(&entry.tree, &["name"]);
         }
@@ -304,7 +314,7 @@ impl<'d> Common<'_, 'd> {
             let message =
                 format!("the machine name {name} has {} characters; a host name has at most 63", name.len());
             let help = Some("set name to something shorter".to_owned());
-            report.error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
+            report.add_error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
         }
         name.parse().ok()
     }
@@ -328,7 +338,7 @@ fn read_role(
         let template = entry.tree.get("node").and_then(Tree::text).unwrap_or_default();
         let above = Path::Root.key("nodes");
         let (tables, span) = ([*path, above.key(&template)], entry.key_span);
-        report.missing(&tables, Problem { code: code::NO_ROLE, span, path, message, help });
+        report.add_missing_key(&tables, Problem { code: code::NO_ROLE, span, path, message, help });
     }
     role
 }
@@ -345,7 +355,7 @@ fn read_ip(
             let message = "has no ip".to_owned();
             let help = Some("set ip to the machine's address in the cluster's network".to_owned());
             let span = entry.key_span;
-            report.missing(&[*path], Problem { code: code::NO_IP, span, path, message, help });
+            report.add_missing_key(&[*path], Problem { code: code::NO_IP, span, path, message, help });
         }
         return None;
     };
@@ -354,7 +364,7 @@ fn read_ip(
             ROWS.iter().rev().filter(|row| row.learns_address).map(|row| row.name).collect();
         let message =
             format!("ip: auto needs a provisioner that discovers addresses: {}", format_alternatives(&able));
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::NO_IP,
             span: written.span,
             path: &path.key("ip"),
@@ -374,7 +384,13 @@ fn read_ip(
             "keep the address in the cluster's network; configure a second card under network.interfaces"
                 .to_owned(),
         );
-        report.error(Problem { code: code::NO_IP, span: written.span, path: &path.key("ip"), message, help });
+        report.add_error(Problem {
+            code: code::NO_IP,
+            span: written.span,
+            path: &path.key("ip"),
+            message,
+            help,
+        });
     }
     all.first().copied()
 }

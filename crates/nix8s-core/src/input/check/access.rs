@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::content::check_required_key;
 use super::context::CheckContext;
 use super::passed_keys::check_audit_rules;
-use crate::images::split_server;
+use crate::images::split_mirror_url;
 use crate::input::fleet::access::list_registries;
 use crate::input::get;
 use crate::syntax::code;
@@ -18,7 +18,7 @@ use crate::syntax::tree::Tree;
 pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
     let (proxy, path) = (cx.tree.get("proxy"), &cx.path.key("proxy"));
     check_required_key(proxy, "url", path, report);
-    require_whole_login(proxy, path, report);
+    require_username_and_password(proxy, path, report);
     for key in ["issuer", "clientId"] {
         check_required_key(cx.tree.get("oidc"), key, &cx.path.key("oidc"), report);
     }
@@ -26,7 +26,7 @@ pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
     check_registries(cx, report);
 }
 
-fn require_whole_login(settings: Option<&Tree>, path: &Path<'_>, report: &mut Report) {
+fn require_username_and_password(settings: Option<&Tree>, path: &Path<'_>, report: &mut Report) {
     for (key, other) in [("username", "password"), ("password", "username")] {
         check_required_key(settings.filter(|settings| settings.get(key).is_some()), other, path, report);
     }
@@ -37,12 +37,12 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
     let mut logins = BTreeMap::new();
     for entry in list_registries(cx.tree) {
         let (tree, path) = (&entry.tree, &above.key(&entry.key));
-        require_whole_login(Some(tree), path, report);
+        require_username_and_password(Some(tree), path, report);
         if &*entry.key == "*" || ["username", "password", "ca"].iter().all(|key| tree.get(key).is_none()) {
             check_required_key(Some(tree), "mirror", path, report);
         }
         let mirror = get::text(tree, &["mirror"]);
-        let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_server(mirror).0).to_owned();
+        let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_mirror_url(mirror).0).to_owned();
         let login = ["username", "password", "ca"].map(|key| get::text(tree, &[key]));
         let (first, first_login) = logins.entry(host.clone()).or_insert_with(|| (&entry.key, login.clone()));
         if *first_login != login {
@@ -50,13 +50,19 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
                 "has a different login or ca for {host} than {first}, but containerd supports only one login and ca per server"
             );
             let help = Some("give both the same username, password and ca".to_owned());
-            report.error(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
+            report.add_error(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
         }
         if mirror.is_some_and(|mirror| mirror.starts_with("http://")) && tree.get("password").is_some() {
             let message = "sends its password without encryption".to_owned();
             let help =
                 Some("use an https:// address, with ca if the certificate is from a private CA".to_owned());
-            report.warning(Problem { code: code::INLINE_SECRET, span: entry.key_span, path, message, help });
+            report.add_warning(Problem {
+                code: code::INLINE_SECRET,
+                span: entry.key_span,
+                path,
+                message,
+                help,
+            });
         }
     }
 }

@@ -10,7 +10,7 @@ use super::super::fleet::distribution_setting;
 use super::super::fleet::distribution_setting::DistributionSetting;
 use super::super::fleet::member::Member;
 use super::super::fleet::member::read_addresses;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::context::CheckContext;
 use super::dhcp::check_addresses_outside_range;
 use super::host_address::check_host_address;
@@ -53,7 +53,7 @@ pub fn check_addresses(
         let Some(ip) = member.machine.ip else { continue };
         let span = member.entry.tree.get("ip").map_or(member.entry.key_span, |tree| tree.span);
         let path = above.key(&member.entry.key);
-        let length = member.settings.tree.at(&["network", "prefixLength"]).and_then(Tree::integer);
+        let length = member.settings.tree.get_path(&["network", "prefixLength"]).and_then(Tree::integer);
         let length = length.and_then(|length| u8::try_from(length).ok());
         let is_one = check_host_address(ip, length, span, &path.key("ip"), report);
         check_outside_networks(ip, span, &path.key("ip"), &networks, report);
@@ -61,12 +61,12 @@ pub fn check_addresses(
             let message = format!("the vip {ip} is the address of {}", member.entry.key);
             let help = Some("the vip moves between machines: it needs an address of its own".to_owned());
             let (span, path) = (cx.span(&["ha", "vip"]), &high.key("vip"));
-            report.error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
+            report.add_error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
         }
         route::check_machine_network(member, ip, is_one, &path, report);
         if let Some(first) = seen.insert(ip, &member.entry.key) {
             let message = format!("{ip} is also the address of {first}");
-            report.error(Problem {
+            report.add_error(Problem {
                 code: code::DUPLICATE_IP,
                 span,
                 path: &path.key("ip"),
@@ -89,7 +89,7 @@ fn check_additional_addresses<'m>(
 ) {
     for member in members {
         let path = above.key(&member.entry.key);
-        let owner = member.owner(&path, &["network"]);
+        let owner = member.find_owner(&path, &["network"]);
         let owner = owner.as_path();
         let links = route::list_links(&member.settings.tree).flat_map(route::list_static_addresses);
         let links = links.map(|(ip, written)| (ip, written.span, owner.key("network")));
@@ -100,7 +100,7 @@ fn check_additional_addresses<'m>(
             let Some(first) = first.filter(|first| *first != &*member.entry.key) else { continue };
             let message = format!("{ip} is an address of {first} and of {}", member.entry.key);
             let help = Some("set a different address on each member".to_owned());
-            report.warning(Problem { code: code::DUPLICATE_IP, span, path: &path, message, help });
+            report.add_warning(Problem { code: code::DUPLICATE_IP, span, path: &path, message, help });
         }
     }
 }
@@ -114,13 +114,13 @@ fn check_ssh_destinations(cx: &CheckContext<'_>, members: &[Member<'_>], report:
         let Some(host) = ssh.host.as_deref().filter(|host| own.as_deref() != Some(*host)) else { continue };
         if let Some(first) = seen.insert((host, ssh.port, ssh.jump.as_deref()), &member.entry.key) {
             let above = cx.path.key("members");
-            let (path, tree) = (above.key(&member.entry.key), member.entry.tree.at(&["ssh", "host"]));
+            let (path, tree) = (above.key(&member.entry.key), member.entry.tree.get_path(&["ssh", "host"]));
             let span = tree.map_or(member.entry.key_span, |tree| tree.span);
             let message = format!("{host}, port {}, is also the SSH address of {first}", ssh.port);
             let help = Some("leave `ssh.host` out where it is the machine's `ip`".to_owned());
             let path = path.key("ssh");
             let path = &path.key("host");
-            report.error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
+            report.add_error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
         }
     }
 }
@@ -139,7 +139,8 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
         return report_ip_version_mismatch(cx, kept, message, help, report);
     }
     warn_about_single_addresses(cx, members, report);
-    let (turned, members): (Vec<_>, Vec<_>) = members.iter().partition(|member| is_turned(member, services));
+    let (turned, members): (Vec<_>, Vec<_>) =
+        members.iter().partition(|member| has_wrong_address_order(member, services));
     for member in turned {
         report_address_order(cx, member, services, report);
     }
@@ -149,7 +150,7 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     ];
     let other = networks.into_iter().find_map(|(kept, net)| {
         let mut ips = members.iter().filter_map(|member| member.machine.ip);
-        ips.find(|ip| !net.is_spoken_by(*ip)).map(|ip| (kept, net, ip))
+        ips.find(|ip| !net.has_family_of(*ip)).map(|ip| (kept, net, ip))
     });
     let Some((kept, net, ip)) = other else { return };
     let (pods, services) =
@@ -160,10 +161,10 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
 }
 
 /// Whether a machine has an address of the first Service network's IP version, but not as its first address.
-fn is_turned(member: &Member<'_>, services: Networks) -> bool {
+fn has_wrong_address_order(member: &Member<'_>, services: Networks) -> bool {
     let first = Networks::from(services.first());
-    member.machine.ip.is_some_and(|ip| !first.is_spoken_by(ip))
-        && read_addresses(&member.entry.tree).skip(1).any(|ip| first.is_spoken_by(ip))
+    member.machine.ip.is_some_and(|ip| !first.has_family_of(ip))
+        && read_addresses(&member.entry.tree).skip(1).any(|ip| first.has_family_of(ip))
 }
 
 fn report_address_order(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
@@ -185,7 +186,7 @@ fn report_address_order(cx: &CheckContext<'_>, member: &Member<'_>, services: Ne
     let path = above.key(&member.entry.key);
     let problem =
         Problem { code: code::OTHER_FAMILY, span: written.span, path: &path.key("ip"), message, help };
-    report.error(problem);
+    report.add_error(problem);
 }
 
 fn report_ip_version_mismatch(
@@ -195,16 +196,16 @@ fn report_ip_version_mismatch(
     help: Option<String>,
     report: &mut Report,
 ) {
-    let place = kept.place(cx.tree, cx.distribution);
+    let place = kept.find_path(cx.tree, cx.distribution);
     let (span, path) = (cx.span(&place), format!("{}.{}", cx.path, place.join(".")));
-    report.error(Problem { code: code::OTHER_FAMILY, span, path: &Path::Printed(&path), message, help });
+    report.add_error(Problem { code: code::OTHER_FAMILY, span, path: &Path::Printed(&path), message, help });
 }
 
 /// Warns about machines with one address in a cluster whose pods have IPv4 and IPv6 addresses.
 fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("members");
     let is_configured =
-        |member: &Member<'_>| member.settings.tree.at(&["nixos", "nix8s", "node", "ip"]).is_some();
+        |member: &Member<'_>| member.settings.tree.get_path(&["nixos", "nix8s", "node", "ip"]).is_some();
     let members = members.iter().filter(|member| member.machine.role != Role::None && !is_configured(member));
     for member in members.filter(|_| cx.network.pod_cidr.is_dual()) {
         let (Some(ip), 1) = (member.machine.ip, read_addresses(&member.entry.tree).count()) else { continue };
@@ -215,7 +216,7 @@ fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], re
         ));
         let span = member.entry.tree.get("ip").map_or(member.entry.key_span, |tree| tree.span);
         let path = above.key(&member.entry.key);
-        report.warning(Problem { code: code::ONE_ADDRESS, span, path: &path.key("ip"), message, help });
+        report.add_warning(Problem { code: code::ONE_ADDRESS, span, path: &path.key("ip"), message, help });
     }
 }
 
@@ -232,18 +233,18 @@ fn list_networks(cx: &CheckContext<'_>) -> Vec<Net> {
         (distribution_setting::PODS, cx.network.pod_cidr),
         (distribution_setting::SERVICES, cx.network.service_cidr),
     ] {
-        let place = kept.place(cx.tree, cx.distribution);
+        let place = kept.find_path(cx.tree, cx.distribution);
         all.extend(networks.iter().map(|net| Net { name: place.join("."), net, span: cx.span(&place) }));
     }
-    let cozystack = cx.tree.get("cozystack").filter(|cozystack| is_asked_for(cozystack));
+    let cozystack = cx.tree.get("cozystack").filter(|cozystack| is_feature_enabled(cozystack));
     if let Some(cozystack) = cozystack {
         let path = ["cozystack", "network", "joinCidr"];
         let net = read_join_cidr(cozystack);
         all.push(Net { name: path.join("."), net, span: cx.span(&path) });
     }
-    let chart = cx.tree.at(&["helm", "charts", "kube-ovn"]);
+    let chart = cx.tree.get_path(&["helm", "charts", "kube-ovn"]);
     let may_be_moved = chart.is_some_and(|chart| {
-        chart.get("valuesFile").or(chart.at(&["values", "networking", "join"])).is_some()
+        chart.get("valuesFile").or(chart.get_path(&["values", "networking", "join"])).is_some()
     });
     if cx.network.cni == "kube-ovn" && cozystack.is_none() && !may_be_moved {
         let (name, net) = (
@@ -264,7 +265,7 @@ fn check_overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) 
                 let help = Some("choose networks that do not overlap".to_owned());
                 let span = if other.span == cx.entry.key_span { one.span } else { other.span };
                 let path = format!("{}.{}", cx.path, if span == one.span { &one.name } else { &other.name });
-                report.error(Problem {
+                report.add_error(Problem {
                     code: code::OVERLAP,
                     span,
                     path: &Path::Printed(&path),
@@ -279,15 +280,23 @@ fn check_overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) 
 fn check_dns_address(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("network");
     let (dns, services) = (cx.network.cluster_dns, cx.network.service_cidr);
-    if cx.tree.at(&["network", "clusterDns"]).is_some() && !services.iter().any(|net| net.contains(&dns)) {
+    if cx.tree.get_path(&["network", "clusterDns"]).is_some()
+        && !services.iter().any(|net| net.contains(&dns))
+    {
         let message = format!("{dns} is not inside serviceCidr ({})", cx.network.service_cidr);
         let (span, path) = (cx.span(&["network", "clusterDns"]), &above.key("clusterDns"));
         let help = Some("remove it to use the tenth address of serviceCidr".to_owned());
-        report.error(Problem { code: code::DNS_OUTSIDE, span, path, message, help });
+        report.add_error(Problem { code: code::DNS_OUTSIDE, span, path, message, help });
     } else if dns == services.first().network() {
         let message = format!("{} is too small for services", cx.network.service_cidr);
         let (span, path) = (cx.span(&["network", "serviceCidr"]), &above.key("serviceCidr"));
-        report.error(Problem { code: code::RANGE, span, path, message, help: Some("use a /16".to_owned()) });
+        report.add_error(Problem {
+            code: code::RANGE,
+            span,
+            path,
+            message,
+            help: Some("use a /16".to_owned()),
+        });
     }
 }
 
@@ -295,6 +304,6 @@ fn check_outside_networks(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[N
     for net in networks.iter().filter(|net| net.net.contains(&ip)) {
         let message = format!("{ip} is inside {} ({})", net.name, net.net);
         let help = Some("machines need addresses outside the cluster's own networks".to_owned());
-        report.error(Problem { code: code::INSIDE, span, path, message, help });
+        report.add_error(Problem { code: code::INSIDE, span, path, message, help });
     }
 }

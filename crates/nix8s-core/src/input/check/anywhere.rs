@@ -14,7 +14,7 @@ use crate::tool::nixos_anywhere::classify_flag;
 
 /// Checks the phases and the extra flags of nixos-anywhere.
 pub fn check_anywhere_settings(document: &Tree, report: &mut Report) {
-    let Some(anywhere) = document.at(&["provisioning", "nixos-anywhere"]) else { return };
+    let Some(anywhere) = document.get_path(&["provisioning", "nixos-anywhere"]) else { return };
     let root = Path::Root;
     let path = root.key("provisioning");
     let path = path.key("nixos-anywhere");
@@ -28,7 +28,7 @@ fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let has = |phase: &str| named.iter().any(|name| name == phase);
     let mut wrong = |span: Span, key: &str, message: &str, help: &str| {
         let (message, help) = (message.to_owned(), Some(help.to_owned()));
-        report.error(Problem { code: code::PHASES, span, path: &path.key(key), message, help });
+        report.add_error(Problem { code: code::PHASES, span, path: &path.key(key), message, help });
     };
     if !has("install") {
         let help = "add install, or remove phases to run all four phases";
@@ -39,7 +39,7 @@ fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
         wrong(tree.span, "phases", message, help);
     }
     let Some(kexec) = anywhere.get("kexec").filter(|kexec| kexec.value != Value::Null) else { return };
-    match (kexec.truth(), has("kexec")) {
+    match (kexec.as_bool(), has("kexec")) {
         (Some(false), true) => {
             wrong(kexec.span, "kexec", "is false, but phases contains kexec", "remove one of the two");
         }
@@ -78,6 +78,6 @@ fn check_extra_flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
         };
         let problem =
             Problem { code: code::FLAG, span: item.span, path: &path.item(index), message, help: Some(help) };
-        report.error(problem);
+        report.add_error(problem);
     }
 }

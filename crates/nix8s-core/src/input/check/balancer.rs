@@ -3,7 +3,7 @@
 use super::super::fleet::metallb;
 use super::super::fleet::objects;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::context::CheckContext;
 use crate::model::Distribution;
 use crate::syntax::code;
@@ -11,25 +11,26 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 
 /// The load balancer of k3s.
-const OF_K3S: &str = "servicelb";
+const K3S_BALANCER: &str = "servicelb";
 
 /// Parts of the names of charts, manifests and pod networks that can give addresses to Services.
-const OTHERS: &[&str] =
+const OTHER_BALANCERS: &[&str] =
     &["balancer", "cilium", "cloud-controller", "cloud-provider", "kube-vip", "loxilb", "openelb", "purelb"];
 
 /// Checks the load balancers of a cluster.
 pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
-    let asks = |key: &str| cx.tree.get(key).is_some_and(is_asked_for);
+    let asks = |key: &str| cx.tree.get(key).is_some_and(is_feature_enabled);
     // `metallb` switches off the load balancer of k3s, and Cozystack has its own. kubeadm and k0s have no load balancer.
     if asks("cozystack") || asks("metallb") || cx.distribution != Distribution::K3s {
         return;
     }
     let sets = objects::read_object_sets(cx.tree, None);
     let brought = sets.iter().find(|set| metallb::is_installed_by(set));
-    let is_off = get::texts(cx.tree, &["k3s", "disable"]).iter().any(|word| word == OF_K3S);
-    let has_other = get::text(cx.tree, &["network", "cni"]).is_some_and(|cni| OTHERS.contains(&cni.as_str()))
-        || sets.iter().any(|set| OTHERS.iter().any(|name| set.name.contains(name)));
-    match (brought, cx.tree.at(&["k3s", "disable"])) {
+    let is_off = get::texts(cx.tree, &["k3s", "disable"]).iter().any(|word| word == K3S_BALANCER);
+    let has_other = get::text(cx.tree, &["network", "cni"])
+        .is_some_and(|cni| OTHER_BALANCERS.contains(&cni.as_str()))
+        || sets.iter().any(|set| OTHER_BALANCERS.iter().any(|name| set.name.contains(name)));
+    match (brought, cx.tree.get_path(&["k3s", "disable"])) {
         (Some(set), _) if !is_off => {
             let message =
                 format!("{} and the load balancer of k3s would both assign addresses to Services", set.name);
@@ -37,7 +38,7 @@ pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
             let (above, span) = (cx.path, cx.tree.span);
             let key = if set.name.starts_with("helm.") { "helm" } else { "manifests" };
             let (span, path) = (cx.tree.entry(key).map_or(span, |entry| entry.key_span), &above.key(key));
-            report.error(Problem { code: code::UNFIT, span, path, message, help: Some(help.to_owned()) });
+            report.add_error(Problem { code: code::UNFIT, span, path, message, help: Some(help.to_owned()) });
         }
         (None, Some(disable)) if is_off && !has_other => {
             let message =
@@ -45,7 +46,7 @@ pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
             let help = "configure `metallb`, or leave servicelb on, unless you run another load balancer";
             let above = cx.path.key("k3s");
             let (span, path) = (disable.span, &above.key("disable"));
-            report.warning(Problem {
+            report.add_warning(Problem {
                 code: code::NO_BALANCER,
                 span,
                 path,

@@ -22,18 +22,18 @@ type Mistake = (Span, String, String);
 pub fn check_stacked_links(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let settings = &*member.settings.tree;
     let Some(network) = settings.get("network") else { return };
-    let owner = member.owner(path, &["network"]);
+    let owner = member.find_owner(path, &["network"]);
     let above = owner.as_path();
     let path = &above.key("network");
     for (span, message, help) in
         find_bridge_mistakes(settings, network).into_iter().chain(find_misplaced_dhcp(settings, network))
     {
-        report.error(Problem { code: code::UNFIT, span, path, message, help: Some(help) });
+        report.add_error(Problem { code: code::UNFIT, span, path, message, help: Some(help) });
     }
     for (span, message, help) in
-        list_entries(network, "vlans").iter().filter_map(|vlan| compare_mtu(settings, network, vlan))
+        list_entries(network, "vlans").iter().filter_map(|vlan| find_oversized_mtu(settings, network, vlan))
     {
-        report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: Some(help) });
+        report.add_warning(Problem { code: code::NO_EFFECT, span, path, message, help: Some(help) });
     }
     if let Some(vpn) = get::text(network, &["interface"]).filter(|name| is_vpn_interface(name))
         && route::list_links(settings).next().is_none()
@@ -43,7 +43,7 @@ pub fn check_stacked_links(member: &Member<'_>, path: &Path<'_>, report: &mut Re
         );
         let help =
             Some("configure the card under network.interfaces, for example eno1: { dhcp: true }".to_owned());
-        report.warning(Problem { code: code::NO_WAY_OUT, span: network.span, path, message, help });
+        report.add_warning(Problem { code: code::NO_WAY_OUT, span: network.span, path, message, help });
     }
 }
 
@@ -94,7 +94,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
                     format!("{port} is part of the bond {}, and cannot be a port of {bridge}", bond.key),
                     format!("make {} the port", bond.key),
                 );
-            } else if used_ports.contains(&port) || network.at(&["bridges", &port]).is_some() {
+            } else if used_ports.contains(&port) || network.get_path(&["bridges", &port]).is_some() {
                 add(
                     format!("{port} is a bridge, or a port of another bridge"),
                     format!("remove {port} from {bridge}"),
@@ -106,7 +106,8 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
                     format!("{port} is a port of {bridge}, and cannot have addresses"),
                     format!("move addresses and dhcp to {bridge}"),
                 );
-            } else if network.at(&["vlans", &port]).is_some_and(|vlan| vlan.get("interface").is_none()) {
+            } else if network.get_path(&["vlans", &port]).is_some_and(|vlan| vlan.get("interface").is_none())
+            {
                 add(
                     format!("the VLAN {port} is a port of {bridge}, and names no interface"),
                     format!("set network.vlans.{port}.interface"),
@@ -121,7 +122,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
 /// Finds a `dhcp` key on the link with the machine's address. Only `network.dhcp` applies to that link.
 fn find_misplaced_dhcp(settings: &Tree, network: &Tree) -> Option<Mistake> {
     let link = find_link(settings, &get::text(network, &["interface"])?)?;
-    let flag = link.tree.get("dhcp").filter(|_| network.at(&["interfaces", &link.key]).is_none())?;
+    let flag = link.tree.get("dhcp").filter(|_| network.get_path(&["interfaces", &link.key]).is_none())?;
     Some((
         flag.span,
         format!("{} has the machine's address, so its own dhcp has no effect", link.key),
@@ -130,7 +131,7 @@ fn find_misplaced_dhcp(settings: &Tree, network: &Tree) -> Option<Mistake> {
 }
 
 /// Finds a VLAN whose MTU is larger than the MTU of its parent, which Linux refuses.
-fn compare_mtu(settings: &Tree, network: &Tree, vlan: &Entry) -> Option<Mistake> {
+fn find_oversized_mtu(settings: &Tree, network: &Tree, vlan: &Entry) -> Option<Mistake> {
     let main = get::text(network, &["interface"]);
     let resolve = |name: String| find_bond(network, &name).map_or(name, |bond| bond.key.to_string());
     let is_main = |name: &str| main.clone().is_some_and(|main| resolve(main) == name);

@@ -27,14 +27,15 @@ pub fn check_cloud_servers(
     let servers = || members.iter().filter(|member| member.machine.provisioner == Provisioner::Terraform);
     let above = cx.path.key("members");
     for member in servers() {
-        let Some(settings) = member.machine.vm.as_ref().map(|vm| cloud.settings(&vm.settings)) else {
+        let Some(settings) = member.machine.vm.as_ref().map(|vm| cloud.translate_settings(&vm.settings))
+        else {
             continue;
         };
         let path = above.key(&member.entry.key);
-        let owner = member.owner(&path, &["terraform", "system"]);
+        let owner = member.find_owner(&path, &["terraform", "system"]);
         let span = member.settings.tree.get("terraform").map_or(member.entry.key_span, |tree| tree.span);
         let mut warn = |message: String, help: String| {
-            report.warning(Problem {
+            report.add_warning(Problem {
                 code: code::CLOUD_UNFIT,
                 span,
                 path: &owner.as_path(),
@@ -68,7 +69,7 @@ pub fn check_cloud_servers(
                 .to_owned(),
         );
         let above = cx.path.key("ha");
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::CLOUD_UNFIT,
             span: cx.span(&["ha", "vip"]),
             path: &above.key("vip"),

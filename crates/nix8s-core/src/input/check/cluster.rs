@@ -2,7 +2,7 @@
 
 use super::super::fleet::member::Member;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use crate::distribution::DistributionRow;
@@ -56,15 +56,15 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
     let (voters, workers) = (count(Role::ControlPlane), count(Role::Worker));
     let written = cx.tree.get("members").map(Tree::entries).unwrap_or_default().len();
     let (span, path) = (cx.entry.key_span, cx.path);
-    if written == 0 && !report.has_unknown(path) {
+    if written == 0 && !report.has_unknown_key(path) {
         let message = "has no members, so there is nothing to do for it".to_owned();
-        report.warning(Problem { code: code::NO_MEMBERS, span, path, message, help: None });
+        report.add_warning(Problem { code: code::NO_MEMBERS, span, path, message, help: None });
     } else if voters == 0 && workers > 0 && written == members.len() {
         let message = "has workers and no control plane".to_owned();
         let help = Some("give at least one member the role control-plane".to_owned());
-        report.error(Problem { code: code::NO_CONTROL_PLANE, span, path, message, help });
+        report.add_error(Problem { code: code::NO_CONTROL_PLANE, span, path, message, help });
     }
-    let is_behind_ports = members.iter().any(has_no_address_here);
+    let is_behind_ports = members.iter().any(is_behind_forwarded_ports);
     if voters > 1 && ha.vip.is_none() && !is_behind_ports {
         let message = format!(
             "has {voters} control planes and no vip: when the first control plane is down, no machine can join"
@@ -76,7 +76,7 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
             false => "set ha.vip to a free address of the machines' network",
         };
         let help = Some(help.to_owned());
-        report.warning(Problem { code: code::NO_VIP, span, path, message, help });
+        report.add_warning(Problem { code: code::NO_VIP, span, path, message, help });
     }
     if voters > 0 && voters.is_multiple_of(2) {
         let message = match voters {
@@ -88,13 +88,13 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
             ),
         };
         let help = Some("use 1, 3 or 5".to_owned());
-        report.warning(Problem { code: code::EVEN_VOTERS, span, path, message, help });
+        report.add_warning(Problem { code: code::EVEN_VOTERS, span, path, message, help });
     }
 }
 
 /// Whether a member is a control plane in Lima's default network, where this computer reaches machines only through forwarded
 /// ports.
-fn has_no_address_here(member: &Member<'_>) -> bool {
+fn is_behind_forwarded_ports(member: &Member<'_>) -> bool {
     let network = member.machine.vm.as_ref().and_then(|vm| vm.settings.get("network"));
     let is_usual =
         network.and_then(|network| network.as_str()).is_none_or(|network| network == NETWORKS[0].0);
@@ -111,10 +111,13 @@ fn check_schedulable_machines(cx: &CheckContext<'_>, members: &[Member<'_>], rep
             && member
                 .settings
                 .tree
-                .at(&["kubernetes", "taints"])
+                .get_path(&["kubernetes", "taints"])
                 .is_none_or(|taints| !taints.items().is_empty())
-            && !cx.tree.get("cozystack").is_some_and(is_asked_for)
-            && cx.tree.at(&["kubeadm", "config", "InitConfiguration", "nodeRegistration", "taints"]).is_none()
+            && !cx.tree.get("cozystack").is_some_and(is_feature_enabled)
+            && cx
+                .tree
+                .get_path(&["kubeadm", "config", "InitConfiguration", "nodeRegistration", "taints"])
+                .is_none()
     };
     let mut nodes = members.iter().filter(|member| member.machine.role != Role::None).peekable();
     if nodes.peek().is_none()
@@ -131,38 +134,44 @@ fn check_schedulable_machines(cx: &CheckContext<'_>, members: &[Member<'_>], rep
         ("has a taint on every machine, so no pods would run", "leave one machine without taints")
     };
     let (span, path, help) = (cx.entry.key_span, cx.path, Some(help.to_owned()));
-    report.warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
+    report.add_warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
 }
 
 fn check_high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("ha");
-    if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(has_no_address_here) {
+    if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(is_behind_forwarded_ports) {
         let message = "does not work in this Lima network, where this computer reaches machines through forwarded ports";
         let help = Some("remove it, or, on macOS, set provisioning.lima.network".to_owned());
         let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
-        report.warning(Problem { code: code::NO_EFFECT, span, path, message: message.to_owned(), help });
+        report.add_warning(Problem { code: code::NO_EFFECT, span, path, message: message.to_owned(), help });
     }
-    if ha.mode != HaMode::None && cx.tree.at(&["ha", "vip"]).is_none() {
+    if ha.mode != HaMode::None && cx.tree.get_path(&["ha", "vip"]).is_none() {
         let span = cx.span(&["ha", "mode"]);
         let message = format!("{} needs a vip", get::text(cx.tree, &["ha", "mode"]).unwrap_or_default());
         let help = Some("set ha.vip to a free address of the machines' network".to_owned());
-        report.error(Problem { code: code::HA_WITHOUT_VIP, span, path: &above.key("mode"), message, help });
+        report.add_error(Problem {
+            code: code::HA_WITHOUT_VIP,
+            span,
+            path: &above.key("mode"),
+            message,
+            help,
+        });
     }
-    if ha.mode == HaMode::None && cx.tree.at(&["ha", "vip"]).is_some() {
+    if ha.mode == HaMode::None && cx.tree.get_path(&["ha", "vip"]).is_some() {
         let message = "has no effect, because high availability is switched off".to_owned();
         let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
-        report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
+        report.add_warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
     }
     if ha.mode == HaMode::Haproxy && ha.port == API_PORT {
         let message = "HAProxy cannot listen on 6443: the API server of the same machine does".to_owned();
         let (span, path) = (cx.span(&["ha", "port"]), &above.key("port"));
         let help = Some("remove it to use 8443".to_owned());
-        report.error(Problem { code: code::PORT_TAKEN, span, path, message, help });
+        report.add_error(Problem { code: code::PORT_TAKEN, span, path, message, help });
     }
 }
 
 fn check_first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
-    let Some(named) = cx.tree.at(&["ha", "firstServer"]) else { return };
+    let Some(named) = cx.tree.get_path(&["ha", "firstServer"]) else { return };
     let Some(name) = named.text() else { return };
     let is_it = |m: &&Member<'_>| *m.entry.key == *name || m.machine.name.as_str() == name;
     let above = cx.path.key("ha");
@@ -174,11 +183,11 @@ fn check_first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mu
         Some(member) if member.machine.role == Role::ControlPlane => {}
         Some(_) => {
             let message = format!("{} is not a control plane", quote_for_message(&name));
-            report.error(Problem { code: code::FIRST_SERVER, span, path, message, help });
+            report.add_error(Problem { code: code::FIRST_SERVER, span, path, message, help });
         }
         None => {
             let message = format!("{} is not a member of this cluster", quote_for_message(&name));
-            report.error(Problem { code: code::FIRST_SERVER, span, path, message, help });
+            report.add_error(Problem { code: code::FIRST_SERVER, span, path, message, help });
         }
     }
 }
@@ -194,7 +203,7 @@ fn check_test_action(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     let help = Some("set action to switch or boot, or reboot to auto or never".to_owned());
     let (span, above) = (cx.span(&["upgrade", "reboot"]), cx.path.key("upgrade"));
     let path = &above.key("reboot");
-    report.error(Problem { code: code::TEST_RESTARTS, span, path, message, help });
+    report.add_error(Problem { code: code::TEST_RESTARTS, span, path, message, help });
 }
 
 fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
@@ -211,7 +220,7 @@ fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
     let refers = |tree: &&Tree| tree.text().is_some_and(|text| has_reference(&text));
     let bucket = cx
         .tree
-        .at(&["etcd", "snapshot", "s3"])
+        .get_path(&["etcd", "snapshot", "s3"])
         .filter(|bucket| bucket.get("secretKey").as_ref().is_some_and(refers));
     super::content::check_required_key(
         bucket,
@@ -225,11 +234,11 @@ fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
         (&["etcd", "snapshot", "s3", "secretKey"], kept),
     ];
     for (keys, help) in all {
-        if let Some(tree) = cx.tree.at(keys).filter(|tree| !refers(tree)) {
+        if let Some(tree) = cx.tree.get_path(keys).filter(|tree| !refers(tree)) {
             let message = "is in plain text in the configuration".to_owned();
             let path = format!("{}.{}", cx.path, keys.join("."));
             let (span, path, help) = (tree.span, &Path::Printed(&path), Some(help.to_owned()));
-            report.warning(Problem { code: code::INLINE_SECRET, span, path, message, help });
+            report.add_warning(Problem { code: code::INLINE_SECRET, span, path, message, help });
         }
     }
 }
@@ -237,10 +246,10 @@ fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
 fn warn_about_other_distributions(cx: &CheckContext<'_>, report: &mut Report) {
     for &DistributionRow { name: key, distribution, .. } in ROWS {
         let Some(entry) = cx.tree.entry(key) else { continue };
-        if distribution != cx.distribution && is_asked_for(&entry.tree) {
+        if distribution != cx.distribution && is_feature_enabled(&entry.tree) {
             let message = format!("has no effect, because the distribution is {}", cx.distribution);
             let (span, path) = (entry.key_span, &cx.path.key(key));
-            report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
+            report.add_warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
         }
     }
 }

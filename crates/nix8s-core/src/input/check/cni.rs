@@ -4,7 +4,7 @@ use super::super::fleet::cni::Facts;
 use super::super::fleet::cni::find_pod_network;
 use super::super::fleet::distribution_setting::FLANNEL;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::context::CheckContext;
 use super::context::refuse_setting;
 use crate::model::Distribution;
@@ -12,13 +12,14 @@ use crate::syntax::code;
 use crate::syntax::report::Report;
 
 /// The path of the setting.
-const AT: &[&str] = &["network", "cni"];
+const CNI_PATH: &[&str] = &["network", "cni"];
 
 /// Checks the pod network of a cluster.
 pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
-    let Some(cni) = get::text(cx.tree, AT) else { return };
-    let mut unfit = |message: String, help: &str| refuse_setting(cx, AT, code::UNFIT, message, help, report);
-    if cx.tree.get("cozystack").is_some_and(is_asked_for) {
+    let Some(cni) = get::text(cx.tree, CNI_PATH) else { return };
+    let mut unfit =
+        |message: String, help: &str| refuse_setting(cx, CNI_PATH, code::UNFIT, message, help, report);
+    if cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
         return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
     }
     if let Some(other) = find_conflicting_setting(cx, &cni) {

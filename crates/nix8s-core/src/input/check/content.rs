@@ -3,7 +3,7 @@
 use super::super::fleet::cni;
 use super::super::fleet::objects;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use crate::syntax::code;
@@ -19,10 +19,10 @@ pub fn check_feature_settings(cx: &CheckContext<'_>, report: &mut Report) {
     check_manifests(cx, report);
     check_metallb(cx, report);
     check_backup_recipients(cx, report);
-    if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
+    if cx.tree.get_path(&["etcd", "snapshot", "s3"]).is_some() {
         let above = cx.path.key("etcd");
         let above = above.key("snapshot");
-        check_required_key(cx.tree.at(&["etcd", "snapshot", "s3"]), "bucket", &above.key("s3"), report);
+        check_required_key(cx.tree.get_path(&["etcd", "snapshot", "s3"]), "bucket", &above.key("s3"), report);
     }
 }
 
@@ -33,7 +33,7 @@ pub fn check_required_key(tree: Option<&Tree>, key: &str, path: &Path<'_>, repor
     };
     if tree.get(key).is_none() {
         let message = format!("has no {key}");
-        report.error(Problem { code: code::MISSING, span: tree.span, path, message, help: None });
+        report.add_error(Problem { code: code::MISSING, span: tree.span, path, message, help: None });
     }
 }
 
@@ -46,7 +46,7 @@ pub fn check_command_not_empty(tree: &Tree, key: &str, path: &Path<'_>, report: 
     };
     if first.is_none_or(|first| first.trim().is_empty()) {
         let (path, message) = (&path.key(key), "names no program".to_owned());
-        report.error(Problem { code: code::MISSING, span: command.span, path, message, help: None });
+        report.add_error(Problem { code: code::MISSING, span: command.span, path, message, help: None });
     }
 }
 
@@ -61,25 +61,25 @@ pub fn check_exactly_one_key(tree: &Tree, keys: &[&str], path: &Path<'_>, report
         several => format!("has {} at once", several.join(" and ")),
     };
     let help = Some(format!("give exactly one of {}", keys.join(", ")));
-    report.error(Problem { code: code::ONE_OF, span: tree.span, path, message, help });
+    report.add_error(Problem { code: code::ONE_OF, span: tree.span, path, message, help });
 }
 
-fn items<'t>(tree: &'t Tree, path: &[&str]) -> &'t [Tree] {
-    tree.at(path).map(Tree::items).unwrap_or_default()
+fn list_items_at<'t>(tree: &'t Tree, path: &[&str]) -> &'t [Tree] {
+    tree.get_path(path).map(Tree::items).unwrap_or_default()
 }
 
 fn check_gates(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("gates");
-    for (index, gate) in items(cx.tree, &["gates", "http"]).iter().enumerate() {
+    for (index, gate) in list_items_at(cx.tree, &["gates", "http"]).iter().enumerate() {
         check_required_key(Some(gate), "url", &above.key("http").item(index), report);
     }
-    for (index, gate) in items(cx.tree, &["gates", "script"]).iter().enumerate() {
+    for (index, gate) in list_items_at(cx.tree, &["gates", "script"]).iter().enumerate() {
         let above = above.key("script");
         let path = &above.item(index);
         check_required_key(Some(gate), "run", path, report);
         check_command_not_empty(gate, "run", path, report);
     }
-    for (index, gate) in items(cx.tree, &["gates", "promql"]).iter().enumerate() {
+    for (index, gate) in list_items_at(cx.tree, &["gates", "promql"]).iter().enumerate() {
         let above = above.key("promql");
         let path = &above.item(index);
         check_required_key(Some(gate), "url", path, report);
@@ -90,7 +90,7 @@ fn check_gates(cx: &CheckContext<'_>, report: &mut Report) {
 
 fn check_charts(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("helm");
-    let charts = cx.tree.at(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
+    let charts = cx.tree.get_path(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
     // nix8s knows the charts of the pod network and of other features.
     let mut known: Vec<&str> = objects::list_feature_charts(cx.tree).iter().map(|own| own.row.name).collect();
     known.extend(cni::find_pod_network(cx.tree, cx.distribution).map(|row| row.chart.name));
@@ -101,12 +101,12 @@ fn check_charts(cx: &CheckContext<'_>, report: &mut Report) {
         check_ignored_fields(&entry.tree, &above.key("charts").key(&entry.key), report);
     }
     let names: Vec<&str> = charts.iter().map(|entry| &*entry.key).collect();
-    check_order(items(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
+    check_order(list_items_at(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
 }
 
 fn check_manifests(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("manifests");
-    let resources = cx.tree.at(&["manifests", "resources"]).map(Tree::entries).unwrap_or_default();
+    let resources = cx.tree.get_path(&["manifests", "resources"]).map(Tree::entries).unwrap_or_default();
     for entry in resources {
         let kinds = ["file", "dir", "url", "content", "kustomize"];
         let resources = above.key("resources");
@@ -118,11 +118,11 @@ fn check_manifests(cx: &CheckContext<'_>, report: &mut Report) {
         }
     }
     let names: Vec<&str> = resources.iter().map(|entry| &*entry.key).collect();
-    check_order(items(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);
+    check_order(list_items_at(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);
 }
 
 fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
-    for (index, entry) in items(set, &["ignoreFields"]).iter().enumerate() {
+    for (index, entry) in list_items_at(set, &["ignoreFields"]).iter().enumerate() {
         for key in ["kind", "paths"] {
             check_required_key(Some(entry), key, &path.key("ignoreFields").item(index), report);
         }
@@ -135,12 +135,12 @@ fn check_order(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Rep
         let message = format!("there is no {}", crate::syntax::report::quote_for_message(&name));
         let help = suggest_name(&name, names.iter().copied());
         let path = &path.item(index);
-        report.error(Problem { code: code::UNKNOWN_NAME, span: item.span, path, message, help });
+        report.add_error(Problem { code: code::UNKNOWN_NAME, span: item.span, path, message, help });
     }
 }
 
 fn check_metallb(cx: &CheckContext<'_>, report: &mut Report) {
-    let Some(metallb) = cx.tree.get("metallb").filter(|tree| is_asked_for(tree)) else {
+    let Some(metallb) = cx.tree.get("metallb").filter(|tree| is_feature_enabled(tree)) else {
         return;
     };
     let path = &cx.path.key("metallb");
@@ -153,10 +153,10 @@ fn check_metallb(cx: &CheckContext<'_>, report: &mut Report) {
 /// Checks that backups have an age recipient. Backups are always encrypted with age, even if sops encrypts the secrets with other
 /// kinds of keys.
 fn check_backup_recipients(cx: &CheckContext<'_>, report: &mut Report) {
-    let recipients = items(cx.tree, &["secrets", "recipients"]);
+    let recipients = list_items_at(cx.tree, &["secrets", "recipients"]);
     let is_for_age = |recipient: &Tree| recipient.text().is_none_or(|text| text.starts_with("age1"));
     if cx.tree.get("backup").is_some() && !recipients.is_empty() && !recipients.iter().any(is_for_age) {
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::MISSING,
             span: recipients[0].span,
             path: &cx.path.key("secrets").key("recipients"),

@@ -27,7 +27,7 @@ pub struct CheckContext<'d> {
 impl CheckContext<'_> {
     /// The source position of a setting, or of the cluster if the setting is absent.
     pub fn span(&self, path: &[&str]) -> Span {
-        self.tree.at(path).map_or(self.entry.key_span, |tree| tree.span)
+        self.tree.get_path(path).map_or(self.entry.key_span, |tree| tree.span)
     }
 }
 
@@ -42,5 +42,5 @@ pub fn refuse_setting(
 ) {
     let path = format!("{}.{}", cx.path, at.join("."));
     let (span, help) = (cx.span(at), Some(help.to_owned()));
-    report.error(Problem { code, span, path: &Path::Printed(&path), message, help });
+    report.add_error(Problem { code, span, path: &Path::Printed(&path), message, help });
 }

@@ -19,7 +19,7 @@ pub fn check_requirements(cx: &CheckContext<'_>, facts: &Facts<'_>, ha: &Ha, rep
     let mut warn = |at: &[&str], message: &str, help: &str| {
         let path = format!("{}.{}", cx.path, at.join("."));
         let (span, message, help) = (cx.span(at), message.to_owned(), Some(help.to_owned()));
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::COZYSTACK_UNFIT,
             span,
             path: &Path::Printed(&path),

@@ -57,7 +57,7 @@ pub fn collect_credentials(document: &Tree, report: &mut Report) -> Vec<Redacted
             ),
             _ => return,
         };
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::INLINE_SECRET,
             span: string.tree.span,
             path: string.path,

@@ -35,9 +35,9 @@ pub fn check_range_in_subnet(document: &Tree, report: &mut Report) {
     let above = root.key("provisioning");
     let above = above.key("pxe");
     let above = above.key("dhcp");
-    report.warning(Problem {
+    report.add_warning(Problem {
         code: code::RANGE_OUTSIDE_SUBNET,
-        span: document.at(&["provisioning", "pxe", "dhcp", "range"]).unwrap_or(document).span,
+        span: document.get_path(&["provisioning", "pxe", "dhcp", "range"]).unwrap_or(document).span,
         path: &above.key("range"),
         message: format!(
             "{first}-{last} is not inside the subnet {subnet}, so the boot server will not start"
@@ -61,7 +61,7 @@ pub fn check_addresses_outside_range(
             let message =
                 format!("{ip} is inside the DHCP range {from}-{to}: another machine may be given it");
             let help = Some("take it out of provisioning.pxe.dhcp.range".to_owned());
-            report.warning(Problem { code: code::IN_DHCP_RANGE, span, path, message, help });
+            report.add_warning(Problem { code: code::IN_DHCP_RANGE, span, path, message, help });
         }
     };
     if let Some(vip) = ha.vip {

@@ -18,7 +18,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// The valid keys of `kubeadm.config`: kinds, and keys of ClusterConfiguration.
-const KUBEADM: &[&str] = &[
+const KUBEADM_CONFIG_KEYS: &[&str] = &[
     "InitConfiguration",
     "ClusterConfiguration",
     "JoinConfiguration",
@@ -43,11 +43,11 @@ const KUBEADM: &[&str] = &[
 ];
 
 /// Keys of ClusterConfiguration that move files or services which the safety of a cluster depends on.
-const PLACES: &[(&str, &str)] =
+const RELOCATING_KEYS: &[(&str, &str)] =
     &[("certificatesDir", "certificates"), ("etcd.external", "etcd"), ("etcd.local.dataDir", "etcd's data")];
 
 /// The ports that Kubernetes itself uses on control planes.
-const TAKEN: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 10257, 10259];
+const RESERVED_PORTS: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 10257, 10259];
 
 /// Checks the settings of the distribution.
 pub fn check_distribution(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
@@ -74,7 +74,7 @@ pub fn check_distribution(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
 fn check_api_port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     let is_own =
         matches!(ha.mode, HaMode::Keepalived | HaMode::KubeVip | HaMode::None) && ha.port != API_PORT;
-    let is_taken = ha.mode == HaMode::Haproxy && ha.port != API_PORT && TAKEN.contains(&ha.port);
+    let is_taken = ha.mode == HaMode::Haproxy && ha.port != API_PORT && RESERVED_PORTS.contains(&ha.port);
     let message = if is_own {
         "the API uses port 6443 unless HAProxy or an external load balancer is in front of it".to_owned()
     } else if is_taken {
@@ -91,7 +91,7 @@ fn check_own_authority(cx: &CheckContext<'_>, report: &mut Report) {
     let is_own = get::flag(cx.tree, &["pki", "external"]) == Some(true);
     let files = ["caCert", "caKey"];
     let Some(file) =
-        files.iter().find(|key| cx.tree.at(&["pki", key]).is_some()).or(is_own.then_some(&"external"))
+        files.iter().find(|key| cx.tree.get_path(&["pki", key]).is_some()).or(is_own.then_some(&"external"))
     else {
         return;
     };
@@ -162,7 +162,7 @@ fn check_mesh(cx: &CheckContext<'_>, report: &mut Report) {
     };
     let (span, above) = (cx.span(&at), cx.path.key("network"));
     let help = Some("remove one of the two".to_owned());
-    report.warning(Problem { code: code::NO_EFFECT, span, path: &above.key("mesh"), message, help });
+    report.add_warning(Problem { code: code::NO_EFFECT, span, path: &above.key("mesh"), message, help });
 }
 
 /// Refuses flags that nix8s sets itself.
@@ -171,13 +171,19 @@ fn check_k3s_flags(cx: &CheckContext<'_>, report: &mut Report) {
     let mut refuse = |name: &str, span, path: &Path<'_>| {
         let Some(why) = flags::find_refusal(name) else { return };
         let message = format!("{name} cannot be set: {why}");
-        report.error(Problem { code: code::FLAG, span, path, message, help: Some("remove it".to_owned()) });
+        report.add_error(Problem {
+            code: code::FLAG,
+            span,
+            path,
+            message,
+            help: Some("remove it".to_owned()),
+        });
     };
-    for entry in cx.tree.at(&["k3s", "config"]).map(Tree::entries).unwrap_or_default() {
+    for entry in cx.tree.get_path(&["k3s", "config"]).map(Tree::entries).unwrap_or_default() {
         refuse(&entry.key, entry.key_span, &above.key("config").key(&entry.key));
     }
     for role in ["control-plane", "worker"] {
-        let items = cx.tree.at(&["k3s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
+        let items = cx.tree.get_path(&["k3s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
         for (index, item) in items.iter().enumerate() {
             let text = item.text().unwrap_or_default();
             let (configured, _) = flags::parse_arguments([&*text]);
@@ -189,25 +195,25 @@ fn check_k3s_flags(cx: &CheckContext<'_>, report: &mut Report) {
 }
 
 /// Components of k3s that can be disabled (https://docs.k3s.io/installation/packaged-components).
-const COMPONENTS: &[&str] =
+const K3S_COMPONENTS: &[&str] =
     &["coredns", "local-storage", "metrics-server", "runtimes", "servicelb", "traefik"];
 
 /// Warns about unknown components, which k3s ignores silently.
 fn check_k3s_components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let above = above.key("disable");
-    let items = cx.tree.at(&["k3s", "disable"]).map(Tree::items).unwrap_or_default();
+    let items = cx.tree.get_path(&["k3s", "disable"]).map(Tree::items).unwrap_or_default();
     for (index, item) in items.iter().enumerate() {
-        let Some(word) = item.text().filter(|word| !COMPONENTS.contains(&&**word)) else { continue };
+        let Some(word) = item.text().filter(|word| !K3S_COMPONENTS.contains(&&**word)) else { continue };
         let path = &above.item(index);
         let help = match &*word {
             "kube-proxy" => Some("write config: { disable-kube-proxy: true }".to_owned()),
             "flannel" => Some("write config: { flannel-backend: none }".to_owned()),
             "network-policy" => Some("write config: { disable-network-policy: true }".to_owned()),
-            other => super::super::resolve::suggest_name(other, COMPONENTS.iter().copied()),
+            other => super::super::resolve::suggest_name(other, K3S_COMPONENTS.iter().copied()),
         };
         let message = format!("{word} is not a component of k3s: nothing changes");
-        report.warning(Problem { code: code::NO_EFFECT, span: item.span, path, message, help });
+        report.add_warning(Problem { code: code::NO_EFFECT, span: item.span, path, message, help });
     }
 }
 
@@ -229,22 +235,22 @@ fn check_snapshot_interval(cx: &CheckContext<'_>, report: &mut Report) {
 fn check_kubeadm_settings(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("kubeadm");
     let above = above.key("config");
-    for entry in cx.tree.at(&["kubeadm", "config"]).map(Tree::entries).unwrap_or_default() {
-        if KUBEADM.contains(&&*entry.key) {
+    for entry in cx.tree.get_path(&["kubeadm", "config"]).map(Tree::entries).unwrap_or_default() {
+        if KUBEADM_CONFIG_KEYS.contains(&&*entry.key) {
             continue;
         }
         let message = format!(
             "{} is neither a kubeadm configuration kind nor a key of ClusterConfiguration",
             entry.key
         );
-        let help = super::super::resolve::suggest_name(&entry.key, KUBEADM.iter().copied());
+        let help = super::super::resolve::suggest_name(&entry.key, KUBEADM_CONFIG_KEYS.iter().copied());
         let (span, path) = (entry.key_span, &above.key(&entry.key));
-        report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
+        report.add_error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
     }
-    for (key, what) in PLACES {
+    for (key, what) in RELOCATING_KEYS {
         for above in [&["kubeadm", "config"][..], &["kubeadm", "config", "ClusterConfiguration"]] {
             let at: Vec<&str> = above.iter().copied().chain(key.split('.')).collect();
-            if cx.tree.at(&at).is_some() {
+            if cx.tree.get_path(&at).is_some() {
                 let message = format!("nix8s finds {what} only at kubeadm's default path");
                 refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
             }
@@ -278,7 +284,7 @@ fn refuse_k3s_only_settings(cx: &CheckContext<'_>, report: &mut Report) {
         let message = "nix8s encrypts Secrets only with k3s and kubeadm".to_owned();
         refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
     }
-    if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
+    if cx.tree.get_path(&["etcd", "snapshot", "s3"]).is_some() {
         let message = "nix8s copies snapshots to a bucket with k3s only".to_owned();
         refuse_setting(
             cx,
@@ -298,7 +304,7 @@ mod tests {
     #[test]
     fn keys_of_kubeadm_are_those_of_its_module() {
         let module = include_str!("../../../../../nix/distributions/kubeadm/configuration.nix");
-        for key in KUBEADM {
+        for key in KUBEADM_CONFIG_KEYS {
             assert!(
                 module.contains(&format!("\"{key}\"")) || module.contains(&format!("    {key} = ")),
                 "{key}"

@@ -58,7 +58,7 @@ pub fn check_tunnel_exposure(
         "{} has a public address, and the pod network ({}) is open to everyone: anyone on the internet can reach every pod",
         exposed.entry.key, tunnel.port
     );
-    report.warning(Problem {
+    report.add_warning(Problem {
         code: code::OPEN_POD_NETWORK,
         span: cx.span(&["network"]),
         path: &cx.path.key("network"),
@@ -86,7 +86,7 @@ fn find_tunnel(cx: &CheckContext<'_>) -> Option<Tunnel> {
 }
 
 fn names_its_interface(member: &Member<'_>) -> bool {
-    ["interface", "mac", "bonds"].iter().any(|key| member.settings.tree.at(&["network", key]).is_some())
+    ["interface", "mac", "bonds"].iter().any(|key| member.settings.tree.get_path(&["network", key]).is_some())
 }
 
 /// Whether Terraform creates the machine with the defaults of a cloud: a public address and no firewall.
@@ -95,7 +95,7 @@ fn is_unprotected_cloud_server(document: &Tree, member: &Member<'_>) -> bool {
     let is_set = |key: &str| machine.vm.as_ref().is_some_and(|vm| vm.settings.contains_key(key));
     machine.provisioner == Provisioner::Terraform
         && get::text(document, &["provisioning", "terraform", "provider"]).is_some()
-        && document.at(&["provisioning", "terraform", "dir"]).is_none()
+        && document.get_path(&["provisioning", "terraform", "dir"]).is_none()
         && !is_set("firewall_ids")
         && !machine.vm.as_ref().is_some_and(|vm| terraform::is_private_server(&vm.settings))
 }

@@ -8,7 +8,7 @@ use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
 /// Where a cluster's object sets name files: the table, the map of entries in that table, and the keys that hold paths.
-const SETS: [(&str, &str, &[&str]); 2] =
+const OBJECT_SET_PATHS: [(&str, &str, &[&str]); 2] =
     [("manifests", "resources", &["file", "dir", "kustomize"]), ("helm", "charts", &["valuesFile"])];
 
 /// Reports missing files. `is_there` says whether a path exists.
@@ -16,7 +16,7 @@ pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, repor
     let mut observation = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
         for entry in tree.entries().iter().filter(|entry| keys.contains(&&*entry.key)) {
             let Some(name) = entry.tree.text().filter(|name| !is_there(name)) else { continue };
-            report.warning(Problem {
+            report.add_warning(Problem {
                 code: code::NO_FILE,
                 span: entry.tree.span,
                 path: &above.key(&entry.key),
@@ -25,7 +25,7 @@ pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, repor
             });
         }
     };
-    if let Some(terraform) = document.at(&["provisioning", "terraform"]) {
+    if let Some(terraform) = document.get_path(&["provisioning", "terraform"]) {
         observation(terraform, &["dir"], &Path::Root.key("provisioning").key("terraform"));
     }
     let clusters = Path::Root.key("clusters");
@@ -34,8 +34,8 @@ pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, repor
         if let Some(pki) = cluster.tree.get("pki") {
             observation(pki, &["caCert"], &cluster_path.key("pki"));
         }
-        for (table, below, keys) in SETS {
-            let (table_path, entries) = (cluster_path.key(table), cluster.tree.at(&[table, below]));
+        for (table, below, keys) in OBJECT_SET_PATHS {
+            let (table_path, entries) = (cluster_path.key(table), cluster.tree.get_path(&[table, below]));
             let above = table_path.key(below);
             for entry in entries.map(Tree::entries).unwrap_or_default() {
                 observation(&entry.tree, keys, &above.key(&entry.key));
@@ -50,6 +50,6 @@ pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, repor
 /// Whether an entry names a chart by its path: the chart is neither a URL nor in one of the cluster's repositories.
 fn is_local_chart(cluster: &Tree, entry: &Tree) -> bool {
     let Some(chart) = entry.get("chart").and_then(Tree::text) else { return false };
-    let repository = chart.split_once('/').and_then(|(name, _)| cluster.at(&["helm", "repos", name]));
+    let repository = chart.split_once('/').and_then(|(name, _)| cluster.get_path(&["helm", "repos", name]));
     repository.is_none() && !chart.contains("://")
 }

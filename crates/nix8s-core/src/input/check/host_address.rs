@@ -24,7 +24,7 @@ pub fn check_host_address(
     if ip.is_loopback() {
         let message = format!("{ip} is a loopback address");
         let help = Some("give it an address in the machines' network".to_owned());
-        report.warning(Problem { code: code::LOOPBACK, span, path, message, help });
+        report.add_warning(Problem { code: code::LOOPBACK, span, path, message, help });
         return false;
     }
     let what = match ip {
@@ -41,7 +41,7 @@ pub fn check_host_address(
     };
     let message = format!("{ip} means {what}");
     let help = Some("give it an address of its own in the machines' network".to_owned());
-    report.error(Problem { code: code::NO_MACHINE, span, path, message, help });
+    report.add_error(Problem { code: code::NO_MACHINE, span, path, message, help });
     false
 }
 

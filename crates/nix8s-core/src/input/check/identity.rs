@@ -17,7 +17,7 @@ use crate::syntax::tree::Tree;
 
 /// The number of members with a MAC address, in the whole document.
 #[derive(Debug, Default, Clone, Copy)]
-pub struct Uses {
+pub struct MacUses {
     /// All members with the address, including members that inherit it from a template.
     pub all: u32,
     /// The members that set the address themselves.
@@ -28,7 +28,7 @@ pub struct Uses {
 pub type Names = BTreeMap<MachineName, Span>;
 
 /// MAC addresses and their uses.
-pub type Macs = BTreeMap<MacAddr, Uses>;
+pub type Macs = BTreeMap<MacAddr, MacUses>;
 
 /// Counts the uses of MAC addresses in the whole document.
 pub fn count_macs(document: &Tree, templates: &Templates) -> Macs {
@@ -36,7 +36,7 @@ pub fn count_macs(document: &Tree, templates: &Templates) -> Macs {
     let clusters = document.get("clusters").map(Tree::entries).unwrap_or_default();
     let members = clusters.iter().filter_map(|c| c.tree.get("members")).flat_map(|members| members.entries());
     for member in members {
-        let own: Option<MacAddr> = own_mac(&member.tree);
+        let own: Option<MacAddr> = read_own_mac(&member.tree);
         let from_template = || {
             let node = &["node", "extends"];
             let name = get::text(&member.tree, &node[..1]).or_else(|| get::text(&member.tree, node))?;
@@ -51,7 +51,7 @@ pub fn count_macs(document: &Tree, templates: &Templates) -> Macs {
     macs
 }
 
-fn own_mac(member: &Tree) -> Option<MacAddr> {
+fn read_own_mac(member: &Tree) -> Option<MacAddr> {
     get::parsed(member, &["network", "mac"]).or_else(|| get::parsed(member, &["node", "network", "mac"]))
 }
 
@@ -68,9 +68,10 @@ pub fn check_names_and_macs(
         let path = above.key(&member.entry.key);
         let span = member.entry.key_span;
         if let Some(first) = names.insert(member.machine.name.clone(), span) {
-            let message = format!("the machine name {} is taken {}", member.machine.name, report.show(first));
+            let message =
+                format!("the machine name {} is taken {}", member.machine.name, report.format_span(first));
             let help = Some("host names must be unique: set name".to_owned());
-            report.error(Problem { code: code::DUPLICATE_NAME, span, path: &path, message, help });
+            report.add_error(Problem { code: code::DUPLICATE_NAME, span, path: &path, message, help });
         }
         let length = member.machine.name.as_str().len();
         let is_control_plane = member.machine.role == Role::ControlPlane;
@@ -82,13 +83,13 @@ pub fn check_names_and_macs(
                 "has a machine name of {length} characters, and control planes of {distribution} may have {max}"
             );
             let help = Some("set a shorter name".to_owned());
-            report.error(Problem { code: code::UNFIT, span, path: &path, message, help });
+            report.add_error(Problem { code: code::UNFIT, span, path: &path, message, help });
         }
         let Some(mac) = member.settings.mac else {
             if member.machine.provisioner.row().needs_mac {
                 let message = "is installed by network boot, which needs its MAC address".to_owned();
                 let help = Some("set network.mac".to_owned());
-                report.error(Problem { code: code::NO_MAC, span, path: &path, message, help });
+                report.add_error(Problem { code: code::NO_MAC, span, path: &path, message, help });
             }
             continue;
         };
@@ -96,20 +97,20 @@ pub fn check_names_and_macs(
         if uses.all < 2 {
             continue;
         }
-        let owner = member.owner(&path, &["network"]);
+        let owner = member.find_owner(&path, &["network"]);
         let owner = owner.as_path();
         let network = owner.key("network");
-        let span = member.settings.tree.at(&["network", "mac"]).map_or(span, |tree| tree.span);
+        let span = member.settings.tree.get_path(&["network", "mac"]).map_or(span, |tree| tree.span);
         let path = &network.key("mac");
-        if own_mac(&member.entry.tree).is_some() || member.machine.provisioner.row().needs_mac {
+        if read_own_mac(&member.entry.tree).is_some() || member.machine.provisioner.row().needs_mac {
             let message = format!("{mac} is the MAC address of {} members", uses.all);
             let help = Some("set a different network.mac on each member".to_owned());
-            report.error(Problem { code: code::DUPLICATE_MAC, span, path, message, help });
+            report.add_error(Problem { code: code::DUPLICATE_MAC, span, path, message, help });
         } else {
             let message =
                 format!("{mac} comes from a template that {} members share, so it is ignored", uses.all);
             let help = Some("set network.mac on the members".to_owned());
-            report.warning(Problem { code: code::SHARED_MAC, span, path, message, help });
+            report.add_warning(Problem { code: code::SHARED_MAC, span, path, message, help });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Refuses k0s settings that nix8s's NixOS modules do not support. `nix/distributions/k0s` refuses the same settings.
 
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use super::context::refuse_setting;
@@ -25,7 +25,7 @@ pub fn check_k0s(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
         let message = "nix8s supports kube-vip with k3s and kubeadm only";
         unfit(&["ha", "mode"], message, "use keepalived, which is the default with k0s");
     }
-    if cx.tree.get("cozystack").is_some_and(is_asked_for) {
+    if cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
         unfit(&["cozystack"], "nix8s supports it with k3s and kubeadm, not with k0s", "use one of these");
     }
     let (pods, services) = (cx.network.pod_cidr.first(), cx.network.service_cidr.first());
@@ -41,15 +41,15 @@ fn check_flags(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("extraArgs");
     for role in ["control-plane", "worker"] {
-        let items = cx.tree.at(&["k0s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
+        let items = cx.tree.get_path(&["k0s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
         for (index, item) in items.iter().enumerate() {
             let text = item.text().unwrap_or_default();
-            let Some(why) = refused::check_flag(&text) else { continue };
+            let Some(why) = refused::find_flag_refusal(&text) else { continue };
             let name = text.split('=').next().unwrap_or_default();
             let message = format!("{name} cannot be set: {why}");
             let (span, above) = (item.span, above.key(role));
             let (path, help) = (&above.item(index), Some("remove it".to_owned()));
-            report.error(Problem { code: code::FLAG, span, path, message, help });
+            report.add_error(Problem { code: code::FLAG, span, path, message, help });
         }
     }
 }
@@ -58,17 +58,17 @@ fn check_flags(cx: &CheckContext<'_>, report: &mut Report) {
 fn check_config(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("config");
-    for entry in cx.tree.at(&["k0s", "config"]).map(Tree::entries).unwrap_or_default() {
+    for entry in cx.tree.get_path(&["k0s", "config"]).map(Tree::entries).unwrap_or_default() {
         if &*entry.key != "spec" {
             let message = format!("{} is not a part of k0s's configuration that you can set", entry.key);
             let (span, path) = (entry.key_span, &above.key(&entry.key));
             let help = Some("write settings under spec, as in k0s.yaml".to_owned());
-            report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
+            report.add_error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
         }
     }
     for (key, why) in refused::list_settings() {
         let at: Vec<&str> = ["k0s", "config", "spec"].into_iter().chain(key.split('.')).collect();
-        if cx.tree.at(&at).is_some() {
+        if cx.tree.get_path(&at).is_some() {
             refuse_setting(cx, &at, code::UNFIT, format!("it cannot be set: {why}"), "remove it", report);
         }
     }
@@ -78,18 +78,18 @@ fn check_config(cx: &CheckContext<'_>, report: &mut Report) {
 fn check_components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("disable");
-    let items = cx.tree.at(&["k0s", "disable"]).map(Tree::items).unwrap_or_default();
+    let items = cx.tree.get_path(&["k0s", "disable"]).map(Tree::items).unwrap_or_default();
     for (index, item) in items.iter().enumerate() {
         let word = item.text().unwrap_or_default();
         let (span, path): (_, &Path<'_>) = (item.span, &above.item(index));
         if word == "control-api" {
             let message = "cannot be disabled: control planes join through control-api".to_owned();
             let help = Some("remove it".to_owned());
-            report.error(Problem { code: code::UNFIT, span, path, message, help });
+            report.add_error(Problem { code: code::UNFIT, span, path, message, help });
         } else if !refused::list_optional_components().any(|known| known == word) {
             let message = format!("{word} is not a component of k0s");
             let help = suggest_name(&word, refused::list_optional_components());
-            report.error(Problem { code: code::WORD, span, path, message, help });
+            report.add_error(Problem { code: code::WORD, span, path, message, help });
         }
     }
 }

@@ -13,10 +13,10 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
     let tree = &*member.settings.tree;
     let Some(install) = tree.get("install").filter(|_| member.settings.install) else { return };
     let mut say = |at: &[&str], message: &str, help: &str| {
-        let Some(found) = tree.at(at) else { return };
-        let path = format!("{}.{}", member.owner(path, &at[..1]).as_path(), at.join("."));
+        let Some(found) = tree.get_path(at) else { return };
+        let path = format!("{}.{}", member.find_owner(path, &at[..1]).as_path(), at.join("."));
         let (message, help) = (message.to_owned(), Some(help.to_owned()));
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::UNFIT,
             span: found.span,
             path: &Path::Printed(&path),
@@ -36,7 +36,7 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
         }
         return;
     }
-    if tree.at(&["install", "disks", "main"]).is_none() {
+    if tree.get_path(&["install", "disks", "main"]).is_none() {
         return;
     }
     let profile = get::text(install, &["profile"]).unwrap_or_default();
@@ -64,13 +64,13 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
         say(&["install", "filesystem", "type"], "the profile zfs always uses ZFS", "remove it");
     }
     let share = ["extensions", "linstor", "partitionFromRoot"];
-    let Some(size) = tree.at(&share).filter(|size| size.truth() != Some(false)) else { return };
+    let Some(size) = tree.get_path(&share).filter(|size| size.as_bool() != Some(false)) else { return };
     if profile == "raid" {
         let help = "name disks in extensions.linstor.disks";
         say(&share, "the disks of the profile raid are mirrors of each other", help);
     } else if profile == "thin" {
         say(&share, "with the profile thin LINSTOR takes the thin pool vg0/thinpool", "remove it");
-    } else if size.truth() == Some(true) && !is_size("rootSize") {
+    } else if size.as_bool() == Some(true) && !is_size("rootSize") {
         let help = "set install.rootSize, or the size of the partition here";
         say(&share, "install.rootSize leaves no space for this partition", help);
     }

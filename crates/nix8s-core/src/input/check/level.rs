@@ -34,8 +34,8 @@ fn check_disko(tree: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(disko) = tree.get("disko") else { return };
     let profile = get::text(tree, &["install", "profile"]);
     let layout = tree
-        .at(&["install", "disks"])
-        .or_else(|| tree.at(&["install", "profile"]).filter(|_| profile.as_deref() != Some("custom")));
+        .get_path(&["install", "disks"])
+        .or_else(|| tree.get_path(&["install", "profile"]).filter(|_| profile.as_deref() != Some("custom")));
     if let Some(layout) = layout {
         let message = "install and disko both define the disk layout".to_owned();
         let help = Some(
@@ -43,12 +43,18 @@ fn check_disko(tree: &Tree, path: &Path<'_>, report: &mut Report) {
                 .to_owned(),
         );
         let path = &path.key("install");
-        report.error(Problem { code: code::INSTALL_AND_DISKO, span: layout.span, path, message, help });
+        report.add_error(Problem { code: code::INSTALL_AND_DISKO, span: layout.span, path, message, help });
     }
     for (device, span) in list_disko_devices(disko) {
         if (form::DEVICE.check)(&device).is_err() {
             let message = format!("{} is not {}", quote_for_message(&device), form::DEVICE.what);
-            report.error(Problem { code: code::FORM, span, path: &path.key("disko"), message, help: None });
+            report.add_error(Problem {
+                code: code::FORM,
+                span,
+                path: &path.key("disko"),
+                message,
+                help: None,
+            });
         }
     }
 }

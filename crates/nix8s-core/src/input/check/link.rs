@@ -62,15 +62,15 @@ pub fn check_links(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         bridges: entries("bridges"),
         named: get::text(network, &["interface"]),
         has_mac: member.machine.mac.is_some(),
-        is_reported: !member.machine.provisioner.row().learns_address || report.has_unknown(path),
+        is_reported: !member.machine.provisioner.row().learns_address || report.has_unknown_key(path),
     };
-    let owner = member.owner(path, &["network"]);
+    let owner = member.find_owner(path, &["network"]);
     let above = owner.as_path();
     let above = above.key("network");
     let mut say = |span: Span, key: &str, message: String, help: &str| {
         let path = if key.is_empty() { above } else { Path::Key(&above, key) };
         let help = Some(help.to_owned());
-        report.error(Problem { code: code::UNFIT, span, path: &path, message, help });
+        report.add_error(Problem { code: code::UNFIT, span, path: &path, message, help });
     };
     links.check_main_link(member, network.span, &mut say);
     links.check_bonds(&mut say);
@@ -79,46 +79,48 @@ pub fn check_links(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     links.check_naming_scheme(&mut say);
 }
 
-type Say<'s> = &'s mut dyn FnMut(Span, &str, String, &str);
+type ReportError<'s> = &'s mut dyn FnMut(Span, &str, String, &str);
 
-fn interfaces(bond: &Entry) -> Vec<String> {
+fn list_link_interfaces(bond: &Entry) -> Vec<String> {
     get::texts(&bond.tree, &["interfaces"])
 }
 
-fn find<'t>(entries: &'t [Entry], name: &str) -> Option<&'t Entry> {
+fn find_entry<'t>(entries: &'t [Entry], name: &str) -> Option<&'t Entry> {
     entries.iter().find(|entry| *entry.key == *name)
 }
 
 impl Links<'_> {
-    fn bond_of(&self, interface: &str) -> Option<&str> {
-        let bond = self.bonds.iter().find(|bond| interfaces(bond).iter().any(|name| name == interface));
+    fn find_bond(&self, interface: &str) -> Option<&str> {
+        let bond =
+            self.bonds.iter().find(|bond| list_link_interfaces(bond).iter().any(|name| name == interface));
         bond.map(|bond| &*bond.key)
     }
 
     fn is_virtual(&self, name: &str) -> bool {
-        [self.bonds, self.vlans, self.bridges].iter().any(|links| find(links, name).is_some())
+        [self.bonds, self.vlans, self.bridges].iter().any(|links| find_entry(links, name).is_some())
     }
 
     /// The name of the link with the machine's address, if known.
-    fn main(&self) -> Option<&str> {
+    fn find_main_link(&self) -> Option<&str> {
         match &self.named {
-            Some(named) => self.bond_of(named).or(Some(named)),
+            Some(named) => self.find_bond(named).or(Some(named)),
             None => self.bonds.iter().map(|bond| &*bond.key).min(),
         }
     }
 
-    fn check_main_link(&self, member: &Member<'_>, span: Span, say: Say<'_>) {
+    fn check_main_link(&self, member: &Member<'_>, span: Span, say: ReportError<'_>) {
         let is_static = member.settings.has_static_address;
         match member.machine.ip {
-            Some(ip) if is_static && self.main().is_none() && !self.has_mac => {
+            Some(ip) if is_static && self.find_main_link().is_none() && !self.has_mac => {
                 let message = format!("{ip} is a static address, and no interface is configured for it");
                 say(span, "", message, "set network.interface, or network.mac on the member");
             }
             None if !self.is_reported
                 && get::flag(&member.settings.tree, &["network", "dhcp"]) == Some(false) =>
             {
-                let own =
-                    self.main().and_then(|main| find(self.bonds, main).or_else(|| find(self.vlans, main)));
+                let own = self
+                    .find_main_link()
+                    .and_then(|main| find_entry(self.bonds, main).or_else(|| find_entry(self.vlans, main)));
                 if own.is_none_or(|own| own.tree.get("addresses").is_none()) {
                     say(
                         span,
@@ -137,10 +139,10 @@ impl Links<'_> {
         }
     }
 
-    fn check_bonds(&self, say: Say<'_>) {
+    fn check_bonds(&self, say: ReportError<'_>) {
         let mut seen: Vec<String> = Vec::new();
         for bond in self.bonds {
-            let (span, parts) = (bond.key_span, interfaces(bond));
+            let (span, parts) = (bond.key_span, list_link_interfaces(bond));
             if parts.is_empty() {
                 say(
                     span,
@@ -171,10 +173,10 @@ impl Links<'_> {
         }
     }
 
-    fn check_vlans(&self, say: Say<'_>) {
+    fn check_vlans(&self, say: ReportError<'_>) {
         let on = |vlan: &Entry| get::text(&vlan.tree, &["interface"]).filter(|on| **on != *vlan.key);
-        let main = self.main();
-        let base = match main.and_then(|main| find(self.vlans, main)) {
+        let main = self.find_main_link();
+        let base = match main.and_then(|main| find_entry(self.vlans, main)) {
             None => main.is_some(),
             Some(vlan) => on(vlan).is_some() || self.bonds.len() == 1,
         };
@@ -194,20 +196,20 @@ impl Links<'_> {
         }
     }
 
-    fn check_cards(&self, say: Say<'_>) {
+    fn check_cards(&self, say: ReportError<'_>) {
         let Some(first) = self.cards.first() else { return };
-        if self.main().is_none() {
+        if self.find_main_link().is_none() {
             let message =
                 "there are several network cards, and none is configured for the member's ip".to_owned();
             say(first.key_span, "interfaces", message, "set network.interface");
         }
         for card in self.cards {
             let name = &*card.key;
-            let what = if self.bond_of(name).is_some() {
+            let what = if self.find_bond(name).is_some() {
                 "part of a bond"
             } else if self.is_virtual(name) {
                 "a bond, a VLAN or a bridge, not a network card"
-            } else if self.main() == Some(name) {
+            } else if self.find_main_link() == Some(name) {
                 "the interface with the member's ip"
             } else {
                 continue;
@@ -222,12 +224,12 @@ impl Links<'_> {
     }
 
     /// Refuses a mix of kernel names (`eth0`) and predictable names (`enp1s0`): a machine has only one kind.
-    fn check_naming_scheme(&self, say: Say<'_>) {
+    fn check_naming_scheme(&self, say: ReportError<'_>) {
         let parts = self
             .bonds
             .iter()
             .chain(self.bridges)
-            .flat_map(|link| interfaces(link).into_iter().map(|name| (name, link.key_span)));
+            .flat_map(|link| list_link_interfaces(link).into_iter().map(|name| (name, link.key_span)));
         let cards = self.cards.iter().map(|card| (card.key.to_string(), card.key_span));
         let parents = self
             .vlans

@@ -18,18 +18,18 @@ pub fn check_login(
     report: &mut Report,
 ) {
     let (ssh, settings) = (&member.machine.ssh, &*member.settings.tree);
-    let owner = member.owner(path, &["ssh"]);
+    let owner = member.find_owner(path, &["ssh"]);
     let above = owner.as_path();
     let above = above.key("ssh");
     let kind = ["provisioning", member.machine.provisioner.as_str(), "ssh"];
-    let shared = document.at(&kind);
+    let shared = document.get_path(&kind);
     let place = |key: &str| {
-        let own = settings.at(&["ssh", key]).or_else(|| shared.and_then(|ssh| ssh.get(key)));
+        let own = settings.get_path(&["ssh", key]).or_else(|| shared.and_then(|ssh| ssh.get(key)));
         own.map_or(member.entry.key_span, |tree| tree.span)
     };
     let mut say = |key: &str, message: String, help: String| {
         let (span, path) = (place(key), &above.key(key));
-        report.error(Problem { code: code::LOCKED_OUT, span, path, message, help: Some(help) });
+        report.add_error(Problem { code: code::LOCKED_OUT, span, path, message, help: Some(help) });
     };
     let user = &ssh.user;
     if user == "root" {
@@ -49,7 +49,7 @@ pub fn check_login(
     if (form::USER.check)(user).is_err() {
         return;
     }
-    let configured = document.at(&["users", user]);
+    let configured = document.get_path(&["users", user]);
     let is = |word: &str| configured.and_then(|user| get::text(user, &["sudo"])).as_deref() == Some(word);
     if ssh.sudo == Sudo::None && !is("passwordless") && !is("password") {
         let message = format!("{user} cannot become root, so nix8s could not manage the machine");
@@ -57,7 +57,7 @@ pub fn check_login(
     }
     // NixOS options can set a password too.
     let is_known = configured.is_some_and(|user| user.get("hashedPasswordFile").is_some())
-        || settings.at(&["nixos", "users"]).is_some()
+        || settings.get_path(&["nixos", "users"]).is_some()
         || cluster.get("systemsFrom").is_some()
         || settings.get("nixosModules").is_some();
     if ssh.sudo == Sudo::Password && !is("passwordless") && !is_known {

@@ -2,7 +2,7 @@
 
 use super::super::fleet::member::Member;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::matching::is_extension;
 use super::context::CheckContext;
 use crate::input::fleet::settings::list_named_disks;
@@ -26,20 +26,20 @@ pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>
     super::bridge::check_stacked_links(member, path, report);
     check_hardware(member, path, report);
     warn_about_unknown_profiles(member, path, report);
-    check_nixos_options(member, &member.owner(path, &["nixos"]).as_path(), report);
+    check_nixos_options(member, &member.find_owner(path, &["nixos"]).as_path(), report);
     let extensions = member.settings.tree.get("extensions").map(Tree::entries).unwrap_or_default();
-    let owner = member.owner(path, &["extensions"]);
+    let owner = member.find_owner(path, &["extensions"]);
     extensions.iter().for_each(|extension| {
         warn_about_empty_feature(extension, &owner.as_path().key("extensions"), report);
     });
     let encryption = member.settings.tree.get("install").and_then(|install| install.entry("encryption"));
-    let owner = member.owner(path, &["install"]);
+    let owner = member.find_owner(path, &["install"]);
     encryption
         .into_iter()
         .for_each(|entry| warn_about_empty_feature(entry, &owner.as_path().key("install"), report));
-    if !is_plain(&member.settings.tree) {
-        check_disks(member, &member.owner(path, &["install", "extensions", "disko"]).as_path(), report);
-        let owner = member.owner(path, &["install"]);
+    if !has_simple_disk_layout(&member.settings.tree) {
+        check_disks(member, &member.find_owner(path, &["install", "extensions", "disko"]).as_path(), report);
+        let owner = member.find_owner(path, &["install"]);
         check_file_system(member, &owner.as_path(), report);
         check_swap(cx, member, &owner.as_path(), report);
     }
@@ -54,10 +54,10 @@ fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mu
         let message =
             format!("nix8s has no profile {name}, so the name has no effect unless your own modules read it");
         let (owner, help) = (
-            member.owner(path, &["profiles"]),
+            member.find_owner(path, &["profiles"]),
             super::super::resolve::suggest_name(&name, PROFILES.into_iter()),
         );
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::NO_EFFECT,
             span: profile.span,
             path: &owner.as_path().key("profiles"),
@@ -71,11 +71,11 @@ fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mu
 fn check_hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let mut say = |at: &[&str], message: &str| {
-        let Some(found) = tree.at(at) else { return };
-        let owner = member.owner(path, &at[..1]);
+        let Some(found) = tree.get_path(at) else { return };
+        let owner = member.find_owner(path, &at[..1]);
         let path = format!("{}.{}", owner.as_path(), at.join("."));
         let (path, help) = (&Path::Printed(&path), Some("remove it".to_owned()));
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::UNFIT,
             span: found.span,
             path,
@@ -86,7 +86,7 @@ fn check_hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     if get::text(tree, &["system"]).as_deref() == Some("aarch64-linux") {
         say(&["hardware", "cpu", "vendor"], "Intel and AMD make no aarch64 processors");
     }
-    let gpu = tree.at(&["extensions", "gpu"]).filter(|gpu| is_asked_for(gpu));
+    let gpu = tree.get_path(&["extensions", "gpu"]).filter(|gpu| is_feature_enabled(gpu));
     let is = |key, word| gpu.and_then(|gpu| get::text(gpu, &[key])).is_some_and(|text| text == word);
     if is("vendor", "amd") && (is("package", "beta") || is("package", "production")) {
         say(
@@ -103,15 +103,15 @@ pub fn warn_about_empty_feature(feature: &Entry, above: &Path<'_>, report: &mut 
         let message = format!("has no effect: it is empty, so {} stays off", feature.key);
         let help = Some("write enable: true, or remove it".to_owned());
         let path = &above.key(&feature.key);
-        report.warning(Problem { code: code::NO_EFFECT, span: feature.key_span, path, message, help });
+        report.add_warning(Problem { code: code::NO_EFFECT, span: feature.key_span, path, message, help });
     }
 }
 
 /// Whether a machine has one disk and no settings that need the disk checks. Most machines qualify, so skipping the checks saves
 /// time.
-fn is_plain(tree: &Tree) -> bool {
+fn has_simple_disk_layout(tree: &Tree) -> bool {
     let install = tree.get("install").map(Tree::entries).unwrap_or_default();
-    let disks = tree.at(&["install", "disks"]).map(Tree::entries).unwrap_or_default();
+    let disks = tree.get_path(&["install", "disks"]).map(Tree::entries).unwrap_or_default();
     let alone = |entry: &Entry| matches!(&*entry.key, "disks" | "profile" | "enable" | "rootSize");
     install.iter().all(alone)
         && disks.len() < 2
@@ -134,17 +134,18 @@ fn check_install_settings(member: &Member<'_>, path: &Path<'_>, report: &mut Rep
         let above = Path::Root.key("nodes");
         let above = above.key(&template);
         let tables = [*path, path.key("install"), above, above.key("install")];
-        report.missing(&tables, Problem { code: code::NO_DISK, span, path, message, help });
+        report.add_missing_key(&tables, Problem { code: code::NO_DISK, span, path, message, help });
     }
-    let Some(profile) = tree.at(&["install", "profile"]) else { return };
+    let Some(profile) = tree.get_path(&["install", "profile"]) else { return };
     let is_laid_out = installs || (member.settings.install && disks.main.is_some());
-    let has_mirror = tree.at(&["install", "disks", "data"]).is_some_and(|disks| !disks.items().is_empty())
-        || tree.get("disko").is_some();
+    let has_mirror =
+        tree.get_path(&["install", "disks", "data"]).is_some_and(|disks| !disks.items().is_empty())
+            || tree.get("disko").is_some();
     let install = path.key("install");
     let mut missing = |what: &str, help: &str| {
         let message = format!("the profile {} needs {what}", profile.text().unwrap_or_default());
         let (span, path) = (profile.span, &install.key("profile"));
-        report.error(Problem { code: code::MISSING, span, path, message, help: Some(help.to_owned()) });
+        report.add_error(Problem { code: code::MISSING, span, path, message, help: Some(help.to_owned()) });
     };
     match profile.text().as_deref() {
         Some("etcd-optimized") if is_laid_out && disks.etcd.is_none() => {
@@ -170,7 +171,7 @@ fn check_nixos_options(member: &Member<'_>, path: &Path<'_>, report: &mut Report
         let message = "is read as a single key with dots, and NixOS has no option of that name".to_owned();
         let help = Some(advise_nesting(&entry.key));
         let (span, path) = (entry.key_span, &above.key(&entry.key));
-        report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
+        report.add_error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
     }
 }
 
@@ -187,7 +188,7 @@ fn check_disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         let Some(device) = tree.text() else { continue };
         if seen.contains(&device) {
             let message = format!("{device} is named for two purposes");
-            report.error(Problem { code: code::DISK_TWICE, span: tree.span, path, message, help: None });
+            report.add_error(Problem { code: code::DISK_TWICE, span: tree.span, path, message, help: None });
         }
         if is_kernel_name(&device) {
             by_kernel.push((tree.span, device.to_string()));
@@ -213,13 +214,14 @@ fn warn_about_kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>
         names.join(", ")
     );
     let help = Some("name them by /dev/disk/by-id/…".to_owned());
-    report.warning(Problem { code: code::KERNEL_NAME, span, path, message, help });
+    report.add_warning(Problem { code: code::KERNEL_NAME, span, path, message, help });
 }
 
 fn check_file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let install = path.key("install");
-    let encryption = tree.at(&["install", "encryption"]).filter(|encryption| is_asked_for(encryption));
+    let encryption =
+        tree.get_path(&["install", "encryption"]).filter(|encryption| is_feature_enabled(encryption));
     if let Some(encryption) = encryption {
         let path = &install.key("encryption");
         if member.settings.install {
@@ -229,17 +231,17 @@ fn check_file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) 
                 "has no effect: nix8s does not partition the disks of this machine (install.enable: false)"
                     .to_owned();
             let help = Some("remove it, or set enable: false here as well".to_owned());
-            report.warning(Problem { code: code::NO_EFFECT, span: encryption.span, path, message, help });
+            report.add_warning(Problem { code: code::NO_EFFECT, span: encryption.span, path, message, help });
         }
     }
     let is_xfs = get::text(tree, &["install", "filesystem", "type"]).as_deref() == Some("xfs");
-    let options = tree.at(&["install", "filesystem", "options"]).map(Tree::items).unwrap_or_default();
+    let options = tree.get_path(&["install", "filesystem", "options"]).map(Tree::items).unwrap_or_default();
     for option in options.iter().filter(|_| is_xfs) {
         if matches!(option.text().as_deref(), Some("nobarrier" | "barrier")) {
             let message = "XFS has had no such option since Linux 4.19: mounting fails".to_owned();
             let help = Some("remove it".to_owned());
             let path = &install.key("filesystem");
-            report.error(Problem { code: code::MOUNT_OPTION, span: option.span, path, message, help });
+            report.add_error(Problem { code: code::MOUNT_OPTION, span: option.span, path, message, help });
         }
     }
 }
@@ -249,12 +251,12 @@ fn check_swap(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, repor
     if cx.distribution.row().accepts_swap || member.machine.role == Role::None {
         return;
     }
-    let Some(size) = member.settings.tree.at(&["install", "swapSize"]) else { return };
+    let Some(size) = member.settings.tree.get_path(&["install", "swapSize"]) else { return };
     if size.text().as_deref() != Some("none") {
         let message = "kubeadm's kubelet does not start with swap".to_owned();
         let help = Some("remove swapSize".to_owned());
         let install = path.key("install");
         let path = &install.key("swapSize");
-        report.error(Problem { code: code::SWAP, span: size.span, path, message, help });
+        report.add_error(Problem { code: code::SWAP, span: size.span, path, message, help });
     }
 }

@@ -7,11 +7,11 @@ use crate::syntax::report::Report;
 
 /// Warns about each manifest with `serverSide: false`.
 pub fn check_server_side_apply(cx: &CheckContext<'_>, report: &mut Report) {
-    let Some(sets) = cx.tree.at(&["manifests", "resources"]) else {
+    let Some(sets) = cx.tree.get_path(&["manifests", "resources"]) else {
         return;
     };
     for set in sets.entries() {
-        let Some(entry) = set.tree.entry("serverSide").filter(|entry| entry.tree.truth() == Some(false))
+        let Some(entry) = set.tree.entry("serverSide").filter(|entry| entry.tree.as_bool() == Some(false))
         else {
             continue;
         };
@@ -21,6 +21,6 @@ pub fn check_server_side_apply(cx: &CheckContext<'_>, report: &mut Report) {
         let path = &set.key("serverSide");
         let message = "it has no effect: nix8s always uses server-side apply".to_owned();
         let help = Some("remove it".to_owned());
-        report.warning(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
+        report.add_warning(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
     }
 }

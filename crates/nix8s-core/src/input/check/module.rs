@@ -22,13 +22,13 @@ pub fn check_modules_exist(
         let members = members.key("members");
         for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
             // Problems in templates have already been reported.
-            let settings = templates.member(&member.tree, &Path::Root, &mut Report::default());
+            let settings = templates.resolve_member(&member.tree, &Path::Root, &mut Report::default());
             let modules = settings.as_ref().and_then(|settings| settings.get("nixosModules"));
             let at = members.key(&member.key);
             let at = at.key("nixosModules");
             for (index, module) in modules.map(Tree::items).unwrap_or_default().iter().enumerate() {
                 let Some(name) = module.text().filter(|name| !is_in_project(name)) else { continue };
-                report.error(Problem {
+                report.add_error(Problem {
                     code: code::NO_MODULE,
                     span: module.span,
                     path: &at.item(index),

@@ -40,8 +40,11 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
         let path = above.key(&member.entry.key);
         let path = path.key("network");
         let path = &path.key("publicIp");
-        let span =
-            member.settings.tree.at(&["network", "publicIp"]).map_or(member.entry.key_span, |tree| tree.span);
+        let span = member
+            .settings
+            .tree
+            .get_path(&["network", "publicIp"])
+            .map_or(member.entry.key_span, |tree| tree.span);
         let (code, message, help) = match owners.insert(public, &member.entry.key) {
             _ if !member.machine.ip.is_some_and(|ip| ip.is_ipv4()) => (
                 code::NO_IP,
@@ -60,7 +63,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
             ),
             None => continue,
         };
-        report.error(Problem { code, span, path, message, help: Some(help.to_owned()) });
+        report.add_error(Problem { code, span, path, message, help: Some(help.to_owned()) });
     }
     let has_control_plane_behind_nat =
         members.iter().any(|it| it.machine.role == Role::ControlPlane && it.machine.public_ip.is_some());
@@ -74,7 +77,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
                 .to_owned();
         let help = Some("forward a public address to the vip, and set it as ha.publicIp".to_owned());
         let above = cx.path.key("ha");
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::VIP_ELSEWHERE,
             span: cx.span(&["ha", "vip"]),
             path: &above.key("vip"),
@@ -86,7 +89,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
         let message = "members behind NAT exchange pod traffic without encryption".to_owned();
         let help =
             Some("set network.mesh: wireguard, unless you trust the networks between the members".to_owned());
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::OPEN_POD_NETWORK,
             span: cx.span(&["network"]),
             path: &cx.path.key("network"),

@@ -18,7 +18,7 @@ use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
 /// The owner of an address.
-struct Taken<'f> {
+struct AddressOwner<'f> {
     cluster: &'f Cluster,
     /// The machine; `None` if the address is the cluster's virtual IP.
     machine: Option<&'f Machine>,
@@ -33,12 +33,12 @@ pub fn check_addresses_across_clusters(
     if clusters.len() < 2 {
         return;
     }
-    let mut seen: BTreeMap<IpAddr, Vec<Taken<'_>>> = BTreeMap::new();
+    let mut seen: BTreeMap<IpAddr, Vec<AddressOwner<'_>>> = BTreeMap::new();
     for cluster in clusters.values() {
         let machines = cluster.machines.values().filter(|machine| !machine.skip);
         let machines = machines.filter_map(|machine| Some((machine.ip?, Some(&**machine))));
         for (ip, machine) in cluster.ha.vip.map(|vip| (vip, None)).into_iter().chain(machines) {
-            let this = Taken { cluster, machine };
+            let this = AddressOwner { cluster, machine };
             let others = seen.entry(ip).or_default();
             if let Some(first) = others.iter().find(|other| other.cluster.name != cluster.name) {
                 report_shared_address(document, ip, first, &this, report);
@@ -53,19 +53,19 @@ pub fn check_addresses_across_clusters(
 fn check_metallb_pools(
     document: &Tree,
     clusters: &BTreeMap<ClusterName, Arc<Cluster>>,
-    seen: &BTreeMap<IpAddr, Vec<Taken<'_>>>,
+    seen: &BTreeMap<IpAddr, Vec<AddressOwner<'_>>>,
     report: &mut Report,
 ) {
-    let mut before: Vec<(Pool<'_>, Taken<'_>)> = Vec::new();
+    let mut before: Vec<(Pool<'_>, AddressOwner<'_>)> = Vec::new();
     for cluster in clusters.values() {
         let above = Path::Root.key("clusters");
         let path = above.key(cluster.name.as_str());
-        let Some(tree) = document.at(&["clusters", cluster.name.as_str()]) else { continue };
+        let Some(tree) = document.get_path(&["clusters", cluster.name.as_str()]) else { continue };
         let first = before.len();
         for pool in pool::list_pools(tree) {
-            let this = Taken { cluster, machine: None };
-            let is_near = |other: &Taken<'_>| {
-                other.cluster.name != cluster.name && this.compare_networks(other) != Meets::Never
+            let this = AddressOwner { cluster, machine: None };
+            let is_near = |other: &AddressOwner<'_>| {
+                other.cluster.name != cluster.name && this.compare_networks(other) != NetworkOverlap::Never
             };
             let mut all = seen.range(pool.ends.0..=pool.ends.1);
             let whose = all.find_map(|(ip, all)| Some((ip, all.iter().find(|other| is_near(other))?)));
@@ -91,15 +91,15 @@ fn check_metallb_pools(
 fn report_shared_address(
     document: &Tree,
     ip: IpAddr,
-    first: &Taken<'_>,
-    this: &Taken<'_>,
+    first: &AddressOwner<'_>,
+    this: &AddressOwner<'_>,
     report: &mut Report,
 ) {
     let meets = this.compare_networks(first);
-    if meets == Meets::Never || (this.is_balancer() && first.is_balancer()) {
+    if meets == NetworkOverlap::Never || (this.is_balancer() && first.is_balancer()) {
         return;
     }
-    let (keys, span) = this.place(document);
+    let (keys, span) = this.locate_setting(document);
     let path = format!("clusters.{}.{}", this.cluster.name, keys.join("."));
     let whose = first.describe_owner();
     let code = match (this.machine, first.machine) {
@@ -108,16 +108,16 @@ fn report_shared_address(
         (None, Some(_)) | (Some(_), None) => code::VIP_IS_MACHINE,
     };
     let perhaps =
-        if meets == Meets::Here { "" } else { ": correct only if the two are in separate networks" };
+        if meets == NetworkOverlap::Here { "" } else { ": correct only if the two are in separate networks" };
     let message = format!("{ip} is also {whose}{perhaps}");
     let help = Some("give each an address of its own; a machine is in one cluster only".to_owned());
     let problem = Problem { code, span, path: &Path::Printed(&path), message, help };
-    if meets == Meets::Here { report.error(problem) } else { report.warning(problem) }
+    if meets == NetworkOverlap::Here { report.add_error(problem) } else { report.add_warning(problem) }
 }
 
 /// Whether two equal addresses are in the same network.
 #[derive(Clone, Copy, PartialEq)]
-enum Meets {
+enum NetworkOverlap {
     /// Both are in the same network.
     Here,
     /// It is not known whether the addresses are in the same network.
@@ -126,7 +126,7 @@ enum Meets {
     Never,
 }
 
-impl Taken<'_> {
+impl AddressOwner<'_> {
     /// Describes the owner of the address, for messages.
     fn describe_owner(&self) -> String {
         match self.machine {
@@ -140,19 +140,19 @@ impl Taken<'_> {
         self.machine.or_else(|| self.cluster.control_planes().next().map(|machine| &**machine))
     }
 
-    fn compare_networks(&self, other: &Self) -> Meets {
+    fn compare_networks(&self, other: &Self) -> NetworkOverlap {
         let (Some(one), Some(two)) = (self.find_representative(), other.find_representative()) else {
-            return Meets::Here;
+            return NetworkOverlap::Here;
         };
         let is_by_ip = |machine: &Machine| machine.ip.map(|ip| ip.to_string()) == machine.ssh.host;
         if one.ssh.jump != two.ssh.jump {
-            Meets::Never
+            NetworkOverlap::Never
         } else if (is_by_ip(one) && is_by_ip(two) && one.ssh.port == two.ssh.port)
             || (one.ssh.host == two.ssh.host && one.ssh.port == two.ssh.port)
         {
-            Meets::Here
+            NetworkOverlap::Here
         } else {
-            Meets::Perhaps
+            NetworkOverlap::Perhaps
         }
     }
 
@@ -162,13 +162,14 @@ impl Taken<'_> {
     }
 
     /// The path of the address's setting within its cluster, and the setting's source position.
-    fn place(&self, document: &Tree) -> (Vec<&str>, Span) {
+    fn locate_setting(&self, document: &Tree) -> (Vec<&str>, Span) {
         let keys = match self.machine {
             Some(machine) => vec!["members", machine.member.as_str(), "ip"],
             None => vec!["ha", "vip"],
         };
-        let cluster = document.at(&["clusters", self.cluster.name.as_str()]);
-        let span = cluster.and_then(|cluster| cluster.at(&keys)).map_or(document.span, |tree| tree.span);
+        let cluster = document.get_path(&["clusters", self.cluster.name.as_str()]);
+        let span =
+            cluster.and_then(|cluster| cluster.get_path(&keys)).map_or(document.span, |tree| tree.span);
         (keys, span)
     }
 }

@@ -25,7 +25,7 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 
 /// The flags whose value identifies one machine.
-const OWN_ADDRESSES: [&str; 5] =
+const MACHINE_IDENTITY_FLAGS: [&str; 5] =
     ["advertise-address", "hostname-override", "node-external-ip", "node-ip", "provider-id"];
 
 /// The flags with which a member of etcd would leave its cluster, or start without its data.
@@ -49,7 +49,7 @@ pub fn check_flags(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
     let (above, mut seen_flags) = (cx.path.key("members"), BTreeSet::new());
     for member in members.iter().filter(|member| member.machine.role != Role::None) {
         let (settings, path) = (&*member.settings.tree, above.key(&member.entry.key));
-        let owner = member.owner(&path, &[distribution.row().name]);
+        let owner = member.find_owner(&path, &[distribution.row().name]);
         let mut own = read_configuration(settings, distribution);
         own.extend(read_arguments(settings, distribution, &format!("{distribution}.extraArgs")));
         for flag in &own {
@@ -63,7 +63,8 @@ pub fn check_flags(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
 
         let is_control_plane = member.machine.role == Role::ControlPlane;
         let of_role = if is_control_plane { &of_control_planes } else { &of_workers };
-        for name in OWN_ADDRESSES.into_iter().filter(|name| is_control_plane || *name != "advertise-address")
+        for name in
+            MACHINE_IDENTITY_FLAGS.into_iter().filter(|name| is_control_plane || *name != "advertise-address")
         {
             // Only the first machine reads the InitConfiguration.
             let inherited = shared
@@ -92,8 +93,8 @@ fn report_flag(
     let path = format!("{above}.{}", flag.key);
     let problem = Problem { code, span: flag.span, path: &Path::Printed(&path), message, help: Some(help) };
     match code {
-        code::UNKNOWN_FLAG | code::SHARED_ADDRESS => report.warning(problem),
-        _ => report.error(problem),
+        code::UNKNOWN_FLAG | code::SHARED_ADDRESS => report.add_warning(problem),
+        _ => report.add_error(problem),
     }
 }
 
@@ -183,7 +184,7 @@ fn refuse_flag_of_machine(
     let name = &flag.name;
     let managed = match flag.program {
         known_flags::K3S => flags::find_refusal(name),
-        known_flags::K0S => refused::check_flag(&format!("--{name}")),
+        known_flags::K0S => refused::find_flag_refusal(&format!("--{name}")),
         _ => None,
     };
     if let Some(why) = managed {
@@ -241,7 +242,7 @@ fn warn_about_older_format(cx: &CheckContext<'_>, report: &mut Report) {
                 .to_owned();
         let help = Some(format!("write a list: [{{ name: {}, value: VALUE }}]", first.key));
         let path = format!("{}.{key}", cx.path);
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::OLDER_FORMAT,
             span: first.key_span,
             path: &Path::Printed(&path),
@@ -261,7 +262,7 @@ fn warn_about_other_distributions(
     let others = ROWS.iter().filter(|row| row.distribution != distribution);
     for entry in others.filter_map(|row| member.entry.tree.entry(row.name)) {
         let message = format!("has no effect, because the distribution is {distribution}");
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::NO_EFFECT,
             span: entry.key_span,
             path: &path.key(&entry.key),

@@ -30,7 +30,7 @@ pub fn check_kubeadm_keys(settings: &Tree, above: &Path<'_>, report: &mut Report
                 let message =
                     format!("{name} has no key {}, so Kubernetes ignores it", quote_for_message(&entry.key));
                 let help = suggest_name(&entry.key, known.split_whitespace());
-                report.warning(Problem {
+                report.add_warning(Problem {
                     code: code::UNKNOWN_FLAG,
                     span: entry.key_span,
                     path,
@@ -41,7 +41,7 @@ pub fn check_kubeadm_keys(settings: &Tree, above: &Path<'_>, report: &mut Report
             if let Some(first) = tree.get("extraEnvs").and_then(|variables| variables.entries().first()) {
                 let message = "extraEnvs must be a list, not a map".to_owned();
                 let help = Some(format!("write [{{ name: {}, value: VALUE }}]", first.key));
-                report.error(Problem { code: code::KIND, span: first.key_span, path, message, help });
+                report.add_error(Problem { code: code::KIND, span: first.key_span, path, message, help });
             }
         }
     }
@@ -52,7 +52,7 @@ pub fn check_audit_rules(cluster: &Tree, above: &Path<'_>, report: &mut Report) 
     let audit = above.key("audit");
     let rules = audit.key("rules");
     for (index, rule) in
-        cluster.at(&["audit", "rules"]).map(Tree::items).unwrap_or_default().iter().enumerate()
+        cluster.get_path(&["audit", "rules"]).map(Tree::items).unwrap_or_default().iter().enumerate()
     {
         let path = &rules.item(index);
         check_required_key(Some(rule), "level", path, report);
@@ -61,12 +61,12 @@ pub fn check_audit_rules(cluster: &Tree, above: &Path<'_>, report: &mut Report) 
         {
             let message = format!("{} is not a level of an audit policy", quote_for_message(&level));
             let help = suggest_name(&level, AUDIT_LEVELS.into_iter());
-            report.error(Problem { code: code::UNFIT, span: rule.span, path, message, help });
+            report.add_error(Problem { code: code::UNFIT, span: rule.span, path, message, help });
         }
         for entry in list_unknown_keys(rule, known_flags::AUDIT_RULE_KEYS) {
             let message = format!("an audit rule has no key {}", quote_for_message(&entry.key));
             let help = suggest_name(&entry.key, known_flags::AUDIT_RULE_KEYS.split_whitespace());
-            report.error(Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
+            report.add_error(Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
         }
     }
 }

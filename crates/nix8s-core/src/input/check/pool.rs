@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use super::super::fleet::member::Member;
 use super::super::fleet::member::read_addresses;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::context::CheckContext;
 use super::route;
 use crate::model::Ha;
@@ -32,7 +32,7 @@ pub struct Pool<'d> {
 
 /// The ranges of a cluster's MetalLB.
 pub fn list_pools(cluster: &Tree) -> impl Iterator<Item = Pool<'_>> {
-    let metallb = cluster.get("metallb").filter(|metallb| is_asked_for(metallb));
+    let metallb = cluster.get("metallb").filter(|metallb| is_feature_enabled(metallb));
     let written = metallb.and_then(|metallb| metallb.get("addresses")).map(Tree::items).unwrap_or_default();
     written.iter().enumerate().filter_map(|(index, tree)| {
         let text = tree.text()?;
@@ -91,5 +91,5 @@ pub fn report_address_in_pool(cluster: &Path<'_>, pool: &Pool<'_>, message: Stri
     let above = above.key("addresses");
     let help = Some("use a range of the machines' network that nothing else uses".to_owned());
     let (span, path) = (pool.tree.span, &above.item(pool.index));
-    report.warning(Problem { code: code::IN_POOL, span, path, message, help });
+    report.add_warning(Problem { code: code::IN_POOL, span, path, message, help });
 }

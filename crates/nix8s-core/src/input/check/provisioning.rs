@@ -17,7 +17,13 @@ pub fn check_provisioning(document: &Tree, report: &mut Report) {
     if document.get("clusters").is_none_or(|clusters| clusters.entries().is_empty()) && report.is_clean() {
         let message = "there are no clusters, so there is nothing to do".to_owned();
         let help = Some("add one under clusters; `nix8s init` writes an example".to_owned());
-        report.warning(Problem { code: code::NO_CLUSTERS, span: document.span, path: &path, message, help });
+        report.add_warning(Problem {
+            code: code::NO_CLUSTERS,
+            span: document.span,
+            path: &path,
+            message,
+            help,
+        });
     }
     super::anywhere::check_anywhere_settings(document, report);
     check_discovery_rules(document, report);
@@ -27,8 +33,10 @@ pub fn check_provisioning(document: &Tree, report: &mut Report) {
 
 /// Checks that discovery rules assign existing templates.
 fn check_discovery_rules(document: &Tree, report: &mut Report) {
-    let rules =
-        document.at(&["provisioning", "pxe", "discovery", "rules"]).map(Tree::items).unwrap_or_default();
+    let rules = document
+        .get_path(&["provisioning", "pxe", "discovery", "rules"])
+        .map(Tree::items)
+        .unwrap_or_default();
     let names =
         || document.get("nodes").map(Tree::entries).unwrap_or_default().iter().map(|entry| &*entry.key);
     let root = Path::Root;
@@ -46,13 +54,13 @@ fn check_discovery_rules(document: &Tree, report: &mut Report) {
         let message = format!("there is no template {} in nodes", quote_for_message(&name));
         let help = suggest_name(&name, names());
         let path = &path.key("assign");
-        report.error(Problem { code: code::UNKNOWN_TEMPLATE, span: assign.span, path, message, help });
+        report.add_error(Problem { code: code::UNKNOWN_TEMPLATE, span: assign.span, path, message, help });
     }
 }
 
 /// Checks that Terraform has exactly one source of files: the user's directory, or a provider for which nix8s writes the files.
 fn check_terraform_source(document: &Tree, report: &mut Report) {
-    let Some(configured) = document.at(&["provisioning", "terraform"]) else { return };
+    let Some(configured) = document.get_path(&["provisioning", "terraform"]) else { return };
     if matches!(configured.value, Value::Map(_))
         && get::text(configured, &["dir"]).is_some() == configured.get("provider").is_some()
     {
@@ -73,7 +81,7 @@ fn check_terraform_source(document: &Tree, report: &mut Report) {
         let message = format!("nix8s writes no Terraform files for {name}, only for {}", known.join(", "));
         let help = "write your own Terraform files (one resource is enough), and set dir to their directory";
         let (span, path) = (provider.span, &path.key("provider"));
-        report.error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });
+        report.add_error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });
     }
     if let Some(backend) = configured.get("backend").filter(|_| configured.get("provider").is_some()) {
         super::content::check_required_key(Some(backend), "type", &path.key("backend"), report);

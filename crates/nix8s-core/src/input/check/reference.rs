@@ -44,7 +44,7 @@ pub fn check_references(document: &Tree, report: &mut Report) {
                 None => return,
             },
         };
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::UNUSABLE_SECRET,
             span: string.tree.span,
             path: string.path,
@@ -66,7 +66,8 @@ fn resembles_reference(text: &str) -> bool {
 fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
     match keys {
         ["provisioning", "terraform", "backend", key] => {
-            let kind = document.at(&["provisioning", "terraform", "backend", "type"]).and_then(Tree::text);
+            let kind =
+                document.get_path(&["provisioning", "terraform", "backend", "type"]).and_then(Tree::text);
             kind.is_some_and(|kind| find_backend_variable(&kind, key).is_some())
         }
         ["nodes", _, "power", "password"] => true,

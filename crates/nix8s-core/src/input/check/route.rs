@@ -23,7 +23,7 @@ pub fn check_machine_network(
     report: &mut Report,
 ) {
     let Some(network) = member.settings.tree.get("network") else { return };
-    let owner = member.owner(path, &["network"]);
+    let owner = member.find_owner(path, &["network"]);
     let above = owner.as_path();
     let above = above.key("network");
     let bits = if ip.is_ipv4() { 32 } else { 128 };
@@ -33,7 +33,7 @@ pub fn check_machine_network(
         let message = format!("is more than the {bits} bits of {ip}");
         let (span, path) = (length.span, &above.key("prefixLength"));
         let help = Some("most IPv4 networks have 24".to_owned());
-        report.error(Problem { code: code::RANGE, span, path, message, help });
+        report.add_error(Problem { code: code::RANGE, span, path, message, help });
     }
     let gateway: Option<IpAddr> = get::parsed(network, &["gateway"]);
     if gateway == Some(ip) {
@@ -41,7 +41,7 @@ pub fn check_machine_network(
         let (span, path) =
             (network.get("gateway").map_or(network.span, |tree| tree.span), &above.key("gateway"));
         let help = Some("set the gateway to the router's address".to_owned());
-        report.error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
+        report.add_error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
         return;
     }
     if is_one {
@@ -53,7 +53,7 @@ pub fn check_machine_network(
 /// The subnet of a machine's address, and whether its prefix length is configured. The default prefix length is 24 for IPv4 and 64
 /// for IPv6.
 pub fn find_subnet(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
-    let configured = settings.at(&["network", "prefixLength"]).and_then(Tree::integer);
+    let configured = settings.get_path(&["network", "prefixLength"]).and_then(Tree::integer);
     let length =
         configured.and_then(|length| u8::try_from(length).ok()).unwrap_or(if ip.is_ipv4() { 24 } else { 64 });
     IpNet::new(ip, length).ok().map(|net| (net, configured.is_some()))
@@ -89,7 +89,7 @@ fn check_gateway(
             "set network.gateway",
         ),
     };
-    report.warning(Problem {
+    report.add_warning(Problem {
         code: code::NO_WAY_OUT,
         span,
         path: &path.key("ip"),
@@ -101,7 +101,7 @@ fn check_gateway(
 /// Additional interfaces, bonds, VLANs and bridges.
 pub fn list_links(settings: &Tree) -> impl Iterator<Item = &Entry> {
     let kinds = ["interfaces", "bonds", "vlans", "bridges"].into_iter();
-    kinds.filter_map(|kind| settings.at(&["network", kind])).flat_map(Tree::entries)
+    kinds.filter_map(|kind| settings.get_path(&["network", kind])).flat_map(Tree::entries)
 }
 
 /// The static addresses of a link, each with its node in the document.
@@ -120,7 +120,7 @@ fn has_route(link: &Entry) -> bool {
 
 /// Whether NixOS options may configure the network as well.
 fn is_configured_otherwise(settings: &Tree) -> bool {
-    ["networking", "systemd"].iter().any(|key| settings.at(&["nixos", key]).is_some())
+    ["networking", "systemd"].iter().any(|key| settings.get_path(&["nixos", key]).is_some())
 }
 
 /// Checks that the SSH address of a machine is still on one of its interfaces after installation.
@@ -131,10 +131,12 @@ fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &
         return;
     };
     // Without any of these, every card uses DHCP.
-    let is_chosen = ["interface", "mac", "bonds"].iter().any(|key| settings.at(&["network", key]).is_some());
+    let is_chosen =
+        ["interface", "mac", "bonds"].iter().any(|key| settings.get_path(&["network", key]).is_some());
     let is_on_one = list_links(settings)
         .any(|link| uses_dhcp(link) || list_static_addresses(link).any(|(address, _)| address == host));
-    let is_forwarded = settings.at(&["network", "interfaces"]).is_some_and(|all| all.entries().is_empty());
+    let is_forwarded =
+        settings.get_path(&["network", "interfaces"]).is_some_and(|all| all.entries().is_empty());
     if !(is_chosen || member.settings.has_static_address)
         || is_on_one
         || is_forwarded
@@ -142,14 +144,14 @@ fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &
     {
         return;
     }
-    let owner = member.owner(path, &["ssh"]);
+    let owner = member.find_owner(path, &["ssh"]);
     let above = owner.as_path();
     let above = above.key("ssh");
     let message = format!(
         "{host} is on no interface of the installed machine, which has only {ip}: SSH would no longer reach it"
     );
     let help = "configure the interface with this address under network.interfaces.NAME (dhcp: true, or addresses and gateway); if a router forwards the address to the machine, write network.interfaces: {}";
-    let span = settings.at(&["ssh", "host"]).map_or(member.entry.key_span, |tree| tree.span);
+    let span = settings.get_path(&["ssh", "host"]).map_or(member.entry.key_span, |tree| tree.span);
     let problem = Problem {
         code: code::NO_INTERFACE,
         span,
@@ -157,5 +159,5 @@ fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &
         message,
         help: Some(help.to_owned()),
     };
-    report.warning(problem);
+    report.add_warning(problem);
 }

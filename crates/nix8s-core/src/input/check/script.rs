@@ -10,7 +10,7 @@ use super::content::check_command_not_empty;
 use super::content::check_exactly_one_key;
 use super::content::check_required_key;
 use super::context::CheckContext;
-use crate::model::EXTENSION;
+use crate::model::EXTENSION_RECONCILER;
 use crate::model::PHASE_DEFAULT;
 use crate::syntax::code;
 use crate::syntax::report::Path;
@@ -40,12 +40,12 @@ pub const RECONCILERS: &[&str] = &[
     "objects",
     "backup",
     "datastore",
-    EXTENSION,
+    EXTENSION_RECONCILER,
     "script",
 ];
 
 /// A script or reconciler with dependencies.
-struct Waiting<'d> {
+struct DependencyNode<'d> {
     name: &'d str,
     tree: &'d Tree,
     path: String,
@@ -61,7 +61,7 @@ pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'
     let mut all = Vec::new();
     let root = Path::Root;
     let bootstrap = root.key("bootstrap");
-    let at = |path: &[&str]| document.at(path).map(Tree::entries).unwrap_or_default();
+    let at = |path: &[&str]| document.get_path(path).map(Tree::entries).unwrap_or_default();
     for phase in at(&["bootstrap", "phases"]) {
         let scripts = phase.tree.get("activationScripts").map(Tree::entries).unwrap_or_default();
         let order = phases.get(&*phase.key).copied();
@@ -69,12 +69,12 @@ pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'
         let above = above.key(&phase.key);
         for script in scripts {
             let path = above.key("activationScripts").key(&script.key).to_string();
-            all.push(Waiting { name: &script.key, tree: &script.tree, path, order, after: "deps" });
+            all.push(DependencyNode { name: &script.key, tree: &script.tree, path, order, after: "deps" });
         }
     }
     for script in at(&["bootstrap", "activationScripts"]) {
         let path = bootstrap.key("activationScripts").key(&script.key).to_string();
-        all.push(Waiting {
+        all.push(DependencyNode {
             name: &script.key,
             tree: &script.tree,
             path,
@@ -110,21 +110,24 @@ fn check_phase_order(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut
             continue;
         }
         let written = |name: &str| {
-            document.at(&["bootstrap", "phases", name, "order"]).map(|tree| (name.to_owned(), tree.span))
+            document
+                .get_path(&["bootstrap", "phases", name, "order"])
+                .map(|tree| (name.to_owned(), tree.span))
         };
         let Some((name, span)) = written(pair[1]).or_else(|| written(pair[0])) else { continue };
-        let message = format!("{} must have a higher order than {}, whose order is {earlier}", pair[1], pair[0]);
+        let message =
+            format!("{} must have a higher order than {}, whose order is {earlier}", pair[1], pair[0]);
         let path = Path::Root;
         let (bootstrap, key) = (path.key("bootstrap"), "order");
         let all = bootstrap.key("phases");
         let path = all.key(&name);
-        report.error(Problem { code: code::RANGE, span, path: &path.key(key), message, help: None });
+        report.add_error(Problem { code: code::RANGE, span, path: &path.key(key), message, help: None });
     }
 }
 
 fn read_phase_orders(document: &Tree) -> BTreeMap<&str, i64> {
     let mut all: BTreeMap<&str, i64> = list_built_in_phases().collect();
-    for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
+    for entry in document.get_path(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
         let known = all.get(&*entry.key).copied();
         all.insert(&entry.key, get::number(&entry.tree, &["order"]).or(known).unwrap_or(i64::MAX - 1));
     }
@@ -136,7 +139,7 @@ fn collect_listed_scripts<'d>(
     scripts: Option<&'d Tree>,
     path: &Path<'_>,
     phases: &BTreeMap<&str, i64>,
-    all: &mut Vec<Waiting<'d>>,
+    all: &mut Vec<DependencyNode<'d>>,
     report: &mut Report,
 ) {
     let above = path.key("scripts");
@@ -151,12 +154,12 @@ fn collect_listed_scripts<'d>(
         let phase = get::text(tree, &["phase"]);
         let phase = phase.as_deref().unwrap_or(PHASE_DEFAULT);
         let order = phases.get(phase).copied().filter(|_| !is_hook);
-        all.push(Waiting { name, tree, path: path.to_string(), order, after: "deps" });
+        all.push(DependencyNode { name, tree, path: path.to_string(), order, after: "deps" });
     }
 }
 
 fn check_script(
-    script: &Waiting<'_>,
+    script: &DependencyNode<'_>,
     phases: &BTreeMap<&str, i64>,
     document: &Tree,
     cx: &CheckContext<'_>,
@@ -175,7 +178,7 @@ fn check_script(
     {
         let message = format!("there is no phase {}", quote_for_message(&name));
         let help = suggest_name(&name, phases.keys().copied());
-        report.error(Problem {
+        report.add_error(Problem {
             code: code::UNKNOWN_NAME,
             span: phase.span,
             path: &path.key("phase"),
@@ -195,12 +198,12 @@ fn check_script(
                 || *format!("{}-{}", cluster.key, member.key) == *name
                 || get::text(&member.tree, &["name"]).as_deref() == Some(&name)
         };
-        let is_there = |cluster: &Entry| members(cluster).iter().any(|member| is_it(cluster, member));
+        let is_there = |cluster: &Entry| list_members(cluster).iter().any(|member| is_it(cluster, member));
         if !clusters.iter().any(is_there) {
             let message = format!("there is no member {} {place}", quote_for_message(&name));
-            let all = clusters.iter().flat_map(members);
+            let all = clusters.iter().flat_map(list_members);
             let help = suggest_name(&name, all.map(|entry| &*entry.key));
-            report.error(Problem {
+            report.add_error(Problem {
                 code: code::UNKNOWN_NAME,
                 span: node.span,
                 path: &path.key("nodes"),
@@ -211,12 +214,12 @@ fn check_script(
     }
 }
 
-fn members(cluster: &Entry) -> &[Entry] {
+fn list_members(cluster: &Entry) -> &[Entry] {
     cluster.tree.get("members").map(Tree::entries).unwrap_or_default()
 }
 
 fn check_reconcilers(document: &Tree, report: &mut Report) {
-    let entries = document.at(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
+    let entries = document.get_path(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
     let above = Path::Root;
     let above = above.key("bootstrap");
     let mut all = Vec::new();
@@ -224,7 +227,7 @@ fn check_reconcilers(document: &Tree, report: &mut Report) {
         let path = above.key("reconcilers");
         let path = path.key(&entry.key);
         check_required_key(Some(&entry.tree), "run", &path, report);
-        all.push(Waiting {
+        all.push(DependencyNode {
             name: &entry.key,
             tree: &entry.tree,
             path: path.to_string(),
@@ -237,23 +240,23 @@ fn check_reconcilers(document: &Tree, report: &mut Report) {
 }
 
 /// Checks that scripts of a member and of its cluster have different names, because finished scripts are recorded by name.
-fn check_unique_names(own: &[Waiting<'_>], all: &[Waiting<'_>], report: &mut Report) {
+fn check_unique_names(own: &[DependencyNode<'_>], all: &[DependencyNode<'_>], report: &mut Report) {
     for one in own.iter().filter(|one| !one.name.is_empty()) {
         let Some(other) = all.iter().find(|other| other.name == one.name) else { continue };
         let message = format!("{} is also the name of {}", quote_for_message(one.name), other.path);
         let (span, path) = (one.tree.span, &Path::Printed(&one.path));
-        report.error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
+        report.add_error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
     }
 }
 
 /// Checks that dependencies exist, run earlier, and have no cycle.
-fn check_dependencies(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Report) {
+fn check_dependencies(all: &[DependencyNode<'_>], others: &[(&str, Option<i64>)], report: &mut Report) {
     let mut by_name: BTreeMap<&str, usize> = BTreeMap::new();
     for (index, one) in all.iter().enumerate().filter(|(_, one)| !one.name.is_empty()) {
         if let Some(first) = by_name.insert(one.name, index) {
             let message = format!("{} is also the name of {}", quote_for_message(one.name), all[first].path);
             let (span, path) = (one.tree.span, &Path::Printed(&one.path));
-            report.error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
+            report.add_error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
         }
     }
     let mut waits: Vec<Vec<usize>> = vec![Vec::new(); all.len()];
@@ -273,7 +276,13 @@ fn check_dependencies(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], repor
                         by_name.keys().copied().chain(others.iter().map(|(name, _)| *name)),
                     );
                     let path = &path.key(one.after);
-                    report.error(Problem { code: code::SCRIPT_UNKNOWN, span: dep.span, path, message, help });
+                    report.add_error(Problem {
+                        code: code::SCRIPT_UNKNOWN,
+                        span: dep.span,
+                        path,
+                        message,
+                        help,
+                    });
                 }
             }
         }
@@ -282,7 +291,7 @@ fn check_dependencies(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], repor
 }
 
 fn check_dependency_phase(
-    one: &Waiting<'_>,
+    one: &DependencyNode<'_>,
     other: &str,
     order: Option<i64>,
     dep: &Tree,
@@ -295,12 +304,12 @@ fn check_dependency_phase(
         let message = format!("waits for {other}, whose phase comes later");
         let help = Some("phases run in order: move one of the two scripts to another phase".to_owned());
         let path = &path.key(one.after);
-        report.error(Problem { code: code::SCRIPT_LATER, span: dep.span, path, message, help });
+        report.add_error(Problem { code: code::SCRIPT_LATER, span: dep.span, path, message, help });
     }
 }
 
 /// Reports a dependency cycle. Scripts without dependencies are removed repeatedly, until only cycles and their dependents remain.
-fn report_cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Report) {
+fn report_cycle(all: &[DependencyNode<'_>], mut waits: Vec<Vec<usize>>, report: &mut Report) {
     let mut left: Vec<usize> = (0..all.len()).collect();
     loop {
         let free: Vec<usize> = left.iter().copied().filter(|one| waits[*one].is_empty()).collect();
@@ -321,5 +330,5 @@ fn report_cycle(all: &[Waiting<'_>], mut waits: Vec<Vec<usize>>, report: &mut Re
     let message = format!("is part of a dependency cycle: {}", names.join(" → "));
     let one = &all[chain[0]];
     let (span, path) = (one.tree.span, &Path::Printed(&one.path));
-    report.error(Problem { code: code::SCRIPT_CYCLE, span, path, message, help: None });
+    report.add_error(Problem { code: code::SCRIPT_CYCLE, span, path, message, help: None });
 }

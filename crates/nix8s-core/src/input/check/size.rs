@@ -7,7 +7,7 @@ use super::super::fleet::distribution_setting;
 use super::super::fleet::distribution_setting::DistributionSetting;
 use super::super::fleet::member::Member;
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::context::CheckContext;
 use crate::distribution::k3s::flags;
 use crate::model::Distribution;
@@ -21,12 +21,12 @@ use crate::syntax::tree::Tree;
 
 /// The last minor release in which the API server kept one bit for each service address (`MultiCIDRServiceAllocator`
 /// and `DisableAllocatorDualWrite` are both on from 1.34).
-const LAST_WITH_BITS: u32 = 33;
+const LAST_MINOR_WITH_BITMAP: u32 = 33;
 /// The maximum number of host bits in a service network up to Kubernetes 1.33, and with kubeadm in every release.
-const SERVICE_BITS: u8 = 20;
+const SERVICE_HOST_BITS_MAX: u8 = 20;
 /// The maximum number of node subnets in a pod network, as a power of two. The controller manager has this limit for IPv6, and
 /// kubeadm has it for both IP versions.
-const PARTS: u8 = 16;
+const NODE_SUBNET_BITS_MAX: u8 = 16;
 
 /// Checks the sizes of a cluster's networks.
 pub fn check_network_sizes(
@@ -58,11 +58,11 @@ pub fn check_network_sizes(
 }
 
 fn check_service_network(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut Report) {
-    let has_bits = cx.distribution == Distribution::Kubeadm || version.minor <= LAST_WITH_BITS;
+    let has_bits = cx.distribution == Distribution::Kubeadm || version.minor <= LAST_MINOR_WITH_BITMAP;
     let (least, example) = match net {
-        IpNet::V4(_) if has_bits => (32 - SERVICE_BITS, "a /16 such as 10.43.0.0/16"),
+        IpNet::V4(_) if has_bits => (32 - SERVICE_HOST_BITS_MAX, "a /16 such as 10.43.0.0/16"),
         IpNet::V4(_) => return,
-        IpNet::V6(_) if has_bits => (128 - SERVICE_BITS, "a /112 such as fd43::/112"),
+        IpNet::V6(_) if has_bits => (128 - SERVICE_HOST_BITS_MAX, "a /112 such as fd43::/112"),
         IpNet::V6(_) => (64, "a /112 such as fd43::/112"),
     };
     if net.prefix_len() < least {
@@ -75,7 +75,7 @@ fn check_service_network(cx: &CheckContext<'_>, version: &Version, net: IpNet, r
             distribution_setting::SERVICES,
             message,
             format!("use {example}"),
-            Report::error,
+            Report::add_error,
             report,
         );
     }
@@ -86,21 +86,21 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
     let example = if net.addr().is_ipv4() { "10.42.0.0/16" } else { "fd42::/56" };
     let bits = length.checked_sub(net.prefix_len());
     let is_divided_so = net.addr().is_ipv6() || cx.distribution == Distribution::Kubeadm;
-    if bits.is_some_and(|bits| bits > PARTS) && is_divided_so {
+    if bits.is_some_and(|bits| bits > NODE_SUBNET_BITS_MAX) && is_divided_so {
         let message = format!(
             "{net} is too large for pods: each machine takes a /{length} of it, and Kubernetes divides it into {} at most",
-            1_u32 << PARTS
+            1_u32 << NODE_SUBNET_BITS_MAX
         );
-        let help = format!("use a /{} or smaller, for example {example}", length - PARTS);
-        return report_network_size(cx, distribution_setting::PODS, message, help, Report::error, report);
+        let help = format!("use a /{} or smaller, for example {example}", length - NODE_SUBNET_BITS_MAX);
+        return report_network_size(cx, distribution_setting::PODS, message, help, Report::add_error, report);
     }
-    let room = bits.map_or(0, |bits| 1_usize << bits.min(PARTS));
+    let room = bits.map_or(0, |bits| 1_usize << bits.min(NODE_SUBNET_BITS_MAX));
     if room >= nodes {
         return;
     }
     // Only the built-in pod network of k3s is known to divide the range this way. Cozystack's network does not.
     let is_certain = room == 0 || cx.network.connects_pods;
-    if !is_certain && cx.tree.get("cozystack").is_some_and(is_asked_for) {
+    if !is_certain && cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
         return;
     }
     let message = match room {
@@ -113,11 +113,11 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
             )
         }
     };
-    let needed = u8::try_from(nodes.next_power_of_two().ilog2()).unwrap_or(PARTS);
+    let needed = u8::try_from(nodes.next_power_of_two().ilog2()).unwrap_or(NODE_SUBNET_BITS_MAX);
     let needed = length.saturating_sub(needed);
     let is_enough = example.parse::<IpNet>().is_ok_and(|example| example.prefix_len() <= needed);
     let example = if is_enough { format!(", for example {example}") } else { String::new() };
-    let severity = if is_certain { Report::error } else { Report::warning };
+    let severity = if is_certain { Report::add_error } else { Report::add_warning };
     report_network_size(
         cx,
         distribution_setting::PODS,
@@ -136,7 +136,7 @@ fn report_network_size(
     severity: fn(&mut Report, Problem<'_>),
     report: &mut Report,
 ) {
-    let place = kept.place(cx.tree, cx.distribution);
+    let place = kept.find_path(cx.tree, cx.distribution);
     let (span, path) = (cx.span(&place), format!("{}.{}", cx.path, place.join(".")));
     let path = &Path::Printed(&path);
     severity(report, Problem { code: code::NETWORK_SIZE, span, path, message, help: Some(help) });
@@ -147,7 +147,7 @@ fn read_controller_manager_arguments(cx: &CheckContext<'_>) -> Vec<(String, Stri
     match cx.distribution {
         Distribution::K3s => {
             let flag = "kube-controller-manager-arg";
-            let config = cx.tree.at(&["k3s", "config", flag]);
+            let config = cx.tree.get_path(&["k3s", "config", flag]);
             let config = config.into_iter().flat_map(|tree| match tree.items() {
                 [] => std::slice::from_ref(tree),
                 items => items,
@@ -167,12 +167,12 @@ fn read_controller_manager_arguments(cx: &CheckContext<'_>) -> Vec<(String, Stri
         }
         Distribution::Kubeadm => {
             let below = ["controllerManager", "extraArgs"];
-            let config = cx.tree.at(&["kubeadm", "config"]);
+            let config = cx.tree.get_path(&["kubeadm", "config"]);
             let kinds = [config.and_then(|config| config.get("ClusterConfiguration")), config];
             kinds
                 .into_iter()
                 .flatten()
-                .filter_map(|kind| kind.at(&below))
+                .filter_map(|kind| kind.get_path(&below))
                 .flat_map(read_kubeadm_arguments)
                 .collect()
         }
@@ -182,7 +182,7 @@ fn read_controller_manager_arguments(cx: &CheckContext<'_>) -> Vec<(String, Stri
 
 /// The arguments of a component in the format of kubeadm: a list of names and values, or a map before v1beta4.
 fn read_kubeadm_arguments(arguments: &Tree) -> Vec<(String, String)> {
-    let text = |tree: &Tree| match tree.truth() {
+    let text = |tree: &Tree| match tree.as_bool() {
         Some(truth) => Some(truth.to_string()),
         None => tree.text().map(std::borrow::Cow::into_owned),
     };

@@ -10,15 +10,15 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 const BUCKET: DistributionSetting =
-    DistributionSetting::of_k3s("etcd-s3-bucket", &["etcd", "snapshot", "s3", "bucket"]);
+    DistributionSetting::for_k3s("etcd-s3-bucket", &["etcd", "snapshot", "s3", "bucket"]);
 const DIRECTORY: DistributionSetting =
-    DistributionSetting::of_k3s("etcd-s3-folder", &["etcd", "snapshot", "s3", "folder"]);
+    DistributionSetting::for_k3s("etcd-s3-folder", &["etcd", "snapshot", "s3", "folder"]);
 const ENDPOINT: DistributionSetting =
-    DistributionSetting::of_k3s("etcd-s3-endpoint", &["etcd", "snapshot", "s3", "endpoint"]);
-const NAME: DistributionSetting = DistributionSetting::of_k3s("etcd-snapshot-name", &[]);
+    DistributionSetting::for_k3s("etcd-s3-endpoint", &["etcd", "snapshot", "s3", "endpoint"]);
+const NAME: DistributionSetting = DistributionSetting::for_k3s("etcd-snapshot-name", &[]);
 
 /// The bucket of a cluster, and the prefix of its snapshots.
-struct Place<'d> {
+struct SnapshotLocation<'d> {
     cluster: &'d Cluster,
     tree: &'d Tree,
     endpoint: String,
@@ -32,9 +32,9 @@ pub fn check_snapshot_locations<'d>(
     clusters: impl Iterator<Item = &'d Cluster>,
     report: &mut Report,
 ) {
-    let mut seen: Vec<Place<'_>> = Vec::new();
+    let mut seen: Vec<SnapshotLocation<'_>> = Vec::new();
     for cluster in clusters {
-        let Some(this) = Place::of(document, cluster) else { continue };
+        let Some(this) = SnapshotLocation::from_cluster(document, cluster) else { continue };
         if let Some(first) = seen.iter().find(|first| first.overlaps(&this)) {
             report_shared_location(first, &this, report);
         }
@@ -42,10 +42,10 @@ pub fn check_snapshot_locations<'d>(
     }
 }
 
-impl<'d> Place<'d> {
-    fn of(document: &'d Tree, cluster: &'d Cluster) -> Option<Self> {
-        let tree = document.at(&["clusters", cluster.name.as_str()])?;
-        let value = |kept: DistributionSetting| kept.value(tree, cluster.distribution);
+impl<'d> SnapshotLocation<'d> {
+    fn from_cluster(document: &'d Tree, cluster: &'d Cluster) -> Option<Self> {
+        let tree = document.get_path(&["clusters", cluster.name.as_str()])?;
+        let value = |kept: DistributionSetting| kept.find_value(tree, cluster.distribution);
         let bucket = value(BUCKET).filter(|_| cluster.distribution == Distribution::K3s)?;
         // The names of Amazon's buckets are unique across its regions.
         let endpoint = value(ENDPOINT).filter(|endpoint| !endpoint.ends_with(".amazonaws.com"));
@@ -62,11 +62,11 @@ impl<'d> Place<'d> {
     }
 }
 
-fn report_shared_location(first: &Place<'_>, this: &Place<'_>, report: &mut Report) {
+fn report_shared_location(first: &SnapshotLocation<'_>, this: &SnapshotLocation<'_>, report: &mut Report) {
     let distribution = this.cluster.distribution;
-    let kept = if DIRECTORY.value(this.tree, distribution).is_some() { DIRECTORY } else { BUCKET };
-    let place = kept.place(this.tree, distribution);
-    let span = this.tree.at(&place).map_or(this.tree.span, |tree| tree.span);
+    let kept = if DIRECTORY.find_value(this.tree, distribution).is_some() { DIRECTORY } else { BUCKET };
+    let place = kept.find_path(this.tree, distribution);
+    let span = this.tree.get_path(&place).map_or(this.tree.span, |tree| tree.span);
     let path = format!("clusters.{}.{}", this.cluster.name, place.join("."));
     let message = format!(
         "the snapshots of {} are in the same folder: each cluster would delete the other cluster's snapshots",
@@ -76,7 +76,7 @@ fn report_shared_location(first: &Place<'_>, this: &Place<'_>, report: &mut Repo
         "set a different etcd.snapshot.s3.folder for each cluster, for example {}",
         this.cluster.name
     ));
-    report.error(Problem {
+    report.add_error(Problem {
         code: code::SNAPSHOTS_TOGETHER,
         span,
         path: &Path::Printed(&path),

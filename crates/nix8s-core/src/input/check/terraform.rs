@@ -11,7 +11,7 @@ use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
-use crate::tool::terraform::RESERVED;
+use crate::tool::terraform::RESERVED_ARGUMENTS;
 
 /// Checks that Terraform can create the configured machines, and would not destroy another cluster's machines.
 pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, report: &mut Report) {
@@ -22,11 +22,17 @@ pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Clu
     let Some(first) = users.first() else { return };
     let above = Path::Root.key("provisioning");
     let path = &above.key("terraform");
-    let Some(configured) = document.at(&["provisioning", "terraform"]) else {
+    let Some(configured) = document.get_path(&["provisioning", "terraform"]) else {
         let Some(clusters) = document.entry("clusters") else { return };
         let message = format!("Terraform has no provider or files to create the machines of {first}");
         let help = Some("set provider or dir under provisioning.terraform".to_owned());
-        return report.warning(Problem { code: code::MISSING, span: clusters.key_span, path, message, help });
+        return report.add_warning(Problem {
+            code: code::MISSING,
+            span: clusters.key_span,
+            path,
+            message,
+            help,
+        });
     };
     if let Some((key, place)) = ["dir", "backend"].iter().find_map(|key| Some((*key, configured.get(key)?)))
         && users.len() > 1
@@ -37,13 +43,19 @@ pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Clu
         );
         let help =
             Some("move one of the clusters to a separate project with its own Terraform state".to_owned());
-        report.error(Problem { code: code::UNFIT, span: place.span, path: &path.key(key), message, help });
+        report.add_error(Problem {
+            code: code::UNFIT,
+            span: place.span,
+            path: &path.key(key),
+            message,
+            help,
+        });
     }
     if let (Some(_), Some(backend)) = (configured.get("dir"), configured.get("backend")) {
         let message =
             "has no effect with dir, so the Terraform state is not stored in this backend".to_owned();
         let help = Some("write a backend block in your Terraform files, and pass its credentials as environment variables".to_owned());
-        report.warning(Problem {
+        report.add_warning(Problem {
             code: code::NO_EFFECT,
             span: backend.span,
             path: &path.key("backend"),
@@ -59,23 +71,23 @@ pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Clu
         .into_iter()
         .map(|tree| (tree, path.key("defaults").to_string()))
         .collect::<Vec<_>>();
-    for (name, template) in entries(document, "nodes") {
+    for (name, template) in list_entries(document, "nodes") {
         all.extend(template.get("terraform").map(|tree| (tree, format!("nodes.{name}.terraform"))));
     }
-    for (cluster, tree) in entries(document, "clusters") {
-        for (name, member) in entries(tree, "members") {
+    for (cluster, tree) in list_entries(document, "clusters") {
+        for (name, member) in list_entries(tree, "members") {
             let path = || format!("clusters.{cluster}.members.{name}.terraform");
             all.extend(member.get("terraform").map(|tree| (tree, path())));
         }
     }
     for (tree, path) in all {
-        for entry in tree.entries().iter().filter(|entry| RESERVED.contains(&&*entry.key)) {
+        for entry in tree.entries().iter().filter(|entry| RESERVED_ARGUMENTS.contains(&&*entry.key)) {
             let message = "is set by nix8s, which could not install the machine otherwise".to_owned();
             let help = Some(
                 "remove it, or write Terraform files of your own and name their directory in dir".to_owned(),
             );
             let path = format!("{path}.{}", entry.key);
-            report.error(Problem {
+            report.add_error(Problem {
                 code: code::UNFIT,
                 span: entry.key_span,
                 path: &Path::Printed(&path),
@@ -86,14 +98,14 @@ pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Clu
     }
 }
 
-fn entries<'t>(tree: &'t Tree, key: &str) -> impl Iterator<Item = (&'t str, &'t Tree)> {
+fn list_entries<'t>(tree: &'t Tree, key: &str) -> impl Iterator<Item = (&'t str, &'t Tree)> {
     let entries = tree.get(key).map(Tree::entries).unwrap_or_default();
     entries.iter().map(|entry| (&*entry.key, &entry.tree))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::input::At;
+    use crate::input::DocumentPart;
     use crate::input::Source;
     use crate::input::load;
 
@@ -106,7 +118,8 @@ clusters:
 provisioning: {provisioning}
 "
         );
-        let loaded = load(&[Source { name: "x".to_owned(), at: At::Document, bytes: text.into_bytes() }]);
+        let loaded =
+            load(&[Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into_bytes() }]);
         loaded
             .diagnostics
             .into_iter()

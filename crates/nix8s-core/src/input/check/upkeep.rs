@@ -35,7 +35,7 @@ pub fn check_encryption(member: &Member<'_>, encryption: &Tree, path: &Path<'_>,
         (None, Some(tang)) => {
             let (message, help) =
                 ("has no effect without `unlock: tang`".to_owned(), Some("set unlock: tang".to_owned()));
-            report.warning(Problem {
+            report.add_warning(Problem {
                 code: code::NO_EFFECT,
                 span: tang.span,
                 path: &path.key("tang"),
@@ -50,14 +50,17 @@ pub fn check_encryption(member: &Member<'_>, encryption: &Tree, path: &Path<'_>,
 /// Checks that every machine can reach its Tang server while the whole cluster is switched off.
 pub fn check_tang_servers(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("members");
-    let uses_tang = |member: &&Member<'_>| matches!(member.machine.unlock(), Some(Unlock::Tang { .. }));
+    let uses_tang =
+        |member: &&Member<'_>| matches!(member.machine.unlock_method(), Some(Unlock::Tang { .. }));
     let addresses =
         members.iter().filter(uses_tang).filter_map(|member| Some(member.machine.ip?.to_string()));
     let inside: BTreeSet<String> = addresses.chain(get::text(cx.tree, &["ha", "vip"])).collect();
     let mut reported = BTreeSet::new();
     for member in members {
-        let Some(Unlock::Tang { url, .. }) = member.machine.unlock() else { continue };
-        let Some(tree) = member.settings.tree.at(&["install", "encryption", "tang", "url"]) else { continue };
+        let Some(Unlock::Tang { url, .. }) = member.machine.unlock_method() else { continue };
+        let Some(tree) = member.settings.tree.get_path(&["install", "encryption", "tang", "url"]) else {
+            continue;
+        };
         let authority = url.split('/').nth(2).unwrap_or_default();
         let host = authority
             .rsplit_once(':')
@@ -79,7 +82,7 @@ pub fn check_tang_servers(cx: &CheckContext<'_>, members: &[Member<'_>], report:
         if reported.insert(url) {
             let path = above.key(&member.entry.key);
             let (message, help) = (format!("{url}: {message}"), Some(help.to_owned()));
-            report.error(Problem {
+            report.add_error(Problem {
                 code: code::UNFIT,
                 span: tree.span,
                 path: &path.key("install"),
@@ -127,7 +130,7 @@ pub fn check_power(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
             _ => continue,
         };
         let span = power.get("address").unwrap_or(power).span;
-        report.error(Problem { code: code::UNFIT, span, path, message, help: Some(help.to_owned()) });
+        report.add_error(Problem { code: code::UNFIT, span, path, message, help: Some(help.to_owned()) });
     }
 }
 
@@ -151,7 +154,7 @@ pub fn check_maintenance(cx: &CheckContext<'_>, report: &mut Report) {
                 "a window has no days".to_owned(),
                 Some("name the days, or remove `days` to open the window every day".to_owned()),
             );
-            report.error(Problem {
+            report.add_error(Problem {
                 code: code::UNFIT,
                 span: days.span,
                 path: &path.key("windows"),

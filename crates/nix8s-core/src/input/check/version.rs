@@ -4,7 +4,7 @@ use crate::model::Distribution;
 use crate::model::Version;
 
 /// The oldest minor release of any supported distribution.
-const FIRST: u32 = 20;
+const OLDEST_MINOR: u32 = 20;
 
 /// Whether nix8s has a package for a version.
 pub fn is_offered(version: &Version, distribution: Distribution) -> bool {
@@ -32,7 +32,7 @@ pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, 
         digits.is_some_and(|digits| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()))
     };
     let good = version.patch.is_none() || first_build.map_or(build.is_none(), counted);
-    if good && version.minor < FIRST {
+    if good && version.minor < OLDEST_MINOR {
         let meant = format!("1.{}0", version.minor);
         let help = if version.minor < 10 && meant.parse().is_ok_and(|meant| is_offered(&meant, distribution))
         {

@@ -36,7 +36,7 @@ pub fn check_vip(
         let help = Some(
             "the vip moves between control planes: it needs an address that nothing else has".to_owned(),
         );
-        return report.error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
+        return report.add_error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
     }
     let control_planes = members.iter().filter(|member| member.machine.role == Role::ControlPlane);
     let networks = control_planes.filter_map(|member| {
@@ -63,7 +63,13 @@ pub fn check_vip(
     } else {
         "set ha.vip to a free address of the control planes' network, or network.prefixLength where that is larger"
     };
-    report.warning(Problem { code: code::VIP_ELSEWHERE, span, path, message, help: Some(help.to_owned()) });
+    report.add_warning(Problem {
+        code: code::VIP_ELSEWHERE,
+        span,
+        path,
+        message,
+        help: Some(help.to_owned()),
+    });
 }
 
 /// Checks that kube-vip puts the vip on the cluster's interface. With k3s, one manifest serves all control planes, so
@@ -87,13 +93,13 @@ pub fn check_interface(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], r
     );
     let above = cx.path.key("ha");
     let (span, path) = (cx.span(&["ha", "mode"]), &above.key("mode"));
-    report.warning(Problem { code: code::VIP_INTERFACE, span, path, message, help: Some(help) });
+    report.add_warning(Problem { code: code::VIP_INTERFACE, span, path, message, help: Some(help) });
 }
 
 /// The name of the link with the machine's address, as `nix/nixos/network.nix` chooses it.
 fn find_cluster_interface(member: &Member<'_>) -> Option<String> {
     let named = get::text(&member.settings.tree, &["network", "interface"]);
-    let bonds = member.settings.tree.at(&["network", "bonds"]).map(Tree::entries).unwrap_or_default();
+    let bonds = member.settings.tree.get_path(&["network", "bonds"]).map(Tree::entries).unwrap_or_default();
     let bond = bonds.iter().find(|bond| {
         named.as_ref().is_none_or(|named| get::texts(&bond.tree, &["interfaces"]).contains(named))
     });
@@ -103,10 +109,11 @@ fn find_cluster_interface(member: &Member<'_>) -> Option<String> {
 /// The second card that has the machine's default route, by the metrics in `nix/nixos/network.nix`.
 fn find_other_default_route<'m>(member: &'m Member<'_>) -> Option<&'m str> {
     let (settings, machine) = (&*member.settings.tree, &member.machine);
-    let has_own_route = !member.settings.has_static_address || settings.at(&["network", "gateway"]).is_some();
+    let has_own_route =
+        !member.settings.has_static_address || settings.get_path(&["network", "gateway"]).is_some();
     let is_reached_aside = machine.ssh.host != machine.ip.map(|ip| ip.to_string());
     let own = find_cluster_interface(member);
-    let cards = settings.at(&["network", "interfaces"]).map(Tree::entries).unwrap_or_default();
+    let cards = settings.get_path(&["network", "interfaces"]).map(Tree::entries).unwrap_or_default();
     let card = cards.iter().filter(|card| own.as_deref() != Some(&*card.key)).find(|card| {
         if get::flag(&card.tree, &["dhcp"]) == Some(true) {
             is_reached_aside || !has_own_route

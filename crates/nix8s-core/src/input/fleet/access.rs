@@ -16,7 +16,7 @@ pub fn read_image_access(cluster: &Tree) -> ImageAccess {
     };
     ImageAccess {
         registries: list_registries(cluster).map(read_registry).collect(),
-        has_proxy: cluster.at(&["proxy", "url"]).is_some(),
+        has_proxy: cluster.get_path(&["proxy", "url"]).is_some(),
         extra_images: get::texts(cluster, &["extraImages"]),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::super::get;
 use super::super::get::Table;
-use crate::model::Anywhere;
+use crate::model::AnywhereSettings;
 use crate::model::BuildOn;
 use crate::model::InstallPhase;
 use crate::model::Provisioner;
@@ -26,21 +26,21 @@ pub fn read_build(cluster: &Tree) -> BuildOn {
 }
 
 /// Reads how nixos-anywhere installs the machines of a cluster.
-pub fn read_settings(document: &Tree, cluster: &Tree) -> Anywhere {
+pub fn read_settings(document: &Tree, cluster: &Tree) -> AnywhereSettings {
     let at = |key: &'static str| ["provisioning", "nixos-anywhere", key];
     let build = get::word(document, &at("build"), BUILDS);
-    let kexec = document.at(&at("kexec"));
-    let is_off = kexec.and_then(Tree::truth) == Some(false);
+    let kexec = document.get_path(&at("kexec"));
+    let is_off = kexec.and_then(Tree::as_bool) == Some(false);
     let named = get::texts(document, &at("phases"));
     let runs = |word: &str, phase: InstallPhase| match named.as_slice() {
         [] => !(is_off && phase == InstallPhase::Kexec),
         some => some.iter().any(|name| name == word),
     };
-    Anywhere {
-        image: kexec.filter(|tree| tree.truth().is_none()).and_then(Tree::text).map(Into::into),
+    AnywhereSettings {
+        image: kexec.filter(|tree| tree.as_bool().is_none()).and_then(Tree::text).map(Into::into),
         phases: PHASES.iter().filter(|(word, phase)| runs(word, *phase)).map(|(_, phase)| *phase).collect(),
         build: build.unwrap_or_else(|| read_build(cluster)),
-        copy_host_keys: Table::of_provisioner(document, Provisioner::NixosAnywhere).flag("copyHostKeys"),
+        copy_host_keys: Table::for_provisioner(document, Provisioner::NixosAnywhere).flag("copyHostKeys"),
         extra_flags: get::texts(document, &at("extraFlags")),
     }
 }

@@ -19,7 +19,7 @@ pub struct ChartRow {
 
 impl ChartRow {
     /// Whether the chart has its own namespace, which has to be created.
-    pub fn is_apart(&self) -> bool {
+    pub fn has_own_namespace(&self) -> bool {
         self.namespace != "kube-system"
     }
 }

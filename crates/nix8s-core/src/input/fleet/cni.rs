@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
 use super::distribution_setting::DistributionSetting;
@@ -40,7 +40,7 @@ pub struct PodNetworkRow {
 }
 
 /// Every pod network that is installed as a chart.
-pub const ALL: &[PodNetworkRow] = &[
+pub const POD_NETWORKS: &[PodNetworkRow] = &[
     PodNetworkRow {
         chart: ChartRow {
             name: "flannel",
@@ -107,7 +107,7 @@ pub struct Facts<'c> {
 
 impl<'c> Facts<'c> {
     /// Collects the facts about a cluster.
-    pub fn of(
+    pub fn collect(
         cluster: &Tree,
         distribution: Distribution,
         network: &'c ClusterNetwork,
@@ -147,8 +147,8 @@ pub fn build_chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>
 pub fn find_pod_network(cluster: &Tree, distribution: Distribution) -> Option<&'static PodNetworkRow> {
     let cni = get::text(cluster, &["network", "cni"])?;
     let is_brought = distribution == Distribution::K3s && cni == "flannel";
-    let has_other = is_brought || cluster.get("cozystack").is_some_and(is_asked_for);
-    ALL.iter().find(|row| row.chart.name == cni && !has_other)
+    let has_other = is_brought || cluster.get("cozystack").is_some_and(is_feature_enabled);
+    POD_NETWORKS.iter().find(|row| row.chart.name == cni && !has_other)
 }
 
 /// Whether the distribution installs kube-proxy.
@@ -156,7 +156,7 @@ pub fn has_kube_proxy(cluster: &Tree, distribution: Distribution) -> bool {
     let disables = |key: &str| get::texts(cluster, &[key, "disable"]).iter().any(|word| word == "kube-proxy");
     let is_set = |path: &[&str]| get::flag(cluster, path) == Some(true);
     let is_off = match distribution {
-        Distribution::K3s => is_switched_on(cluster, "disable-kube-proxy"),
+        Distribution::K3s => is_k3s_flag_on(cluster, "disable-kube-proxy"),
         Distribution::Kubeadm => {
             disables("kubeadm")
                 || is_set(&["kubeadm", "config", "proxy", "disabled"])
@@ -170,7 +170,7 @@ pub fn has_kube_proxy(cluster: &Tree, distribution: Distribution) -> bool {
 }
 
 /// The value of a boolean flag of k3s. The last occurrence counts.
-fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
+fn is_k3s_flag_on(cluster: &Tree, flag: &str) -> bool {
     let arguments = get::texts(cluster, &["k3s", "extraArgs", "control-plane"]);
     let (configured, _) = flags::parse_arguments(arguments.iter().map(String::as_str));
     match configured.into_iter().rfind(|configured| configured.name == flag) {
@@ -181,10 +181,10 @@ fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
 
 /// The local address of the API with k3s, unless its port or load balancer is configured differently.
 fn find_local_api(cluster: &Tree, distribution: Distribution) -> Option<SocketAddr> {
-    let has_usual_port = DistributionSetting::of_k3s("lb-server-port", &[])
+    let has_usual_port = DistributionSetting::for_k3s("lb-server-port", &[])
         .find_in_distribution(cluster, distribution)
         .is_none();
-    let has_balancer = has_usual_port && !is_switched_on(cluster, "disable-apiserver-lb");
+    let has_balancer = has_usual_port && !is_k3s_flag_on(cluster, "disable-apiserver-lb");
     (distribution == Distribution::K3s && has_balancer).then_some(K3S_API)
 }
 
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn every_chart_is_known_as_a_pod_network() {
-        let names: Vec<&str> = ALL.iter().map(|row| row.chart.name).collect();
+        let names: Vec<&str> = POD_NETWORKS.iter().map(|row| row.chart.name).collect();
         assert_eq!(names, crate::model::NETWORK_CHARTS);
     }
 

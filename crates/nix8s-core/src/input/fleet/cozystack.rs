@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::platform::COZYSTACK;
 use super::cni::Facts;
 use crate::model::Machine;
@@ -17,20 +17,20 @@ use crate::syntax::json;
 use crate::syntax::tree::Tree;
 
 /// The name of the object set that contains the Package. This set also installs the pod network.
-pub const SET: &str = "cozystack";
+pub const SET_NAME: &str = "cozystack";
 
 /// The namespace of Cozystack's MetalLB.
-pub const METALLB: &str = "cozy-metallb";
+pub const METALLB_NAMESPACE: &str = "cozy-metallb";
 
 /// Whether nix8s installs Cozystack, which is the default.
 pub fn is_installed(cluster: &Tree) -> bool {
-    let cozystack = cluster.get("cozystack").filter(|cozystack| is_asked_for(cozystack));
+    let cozystack = cluster.get("cozystack").filter(|cozystack| is_feature_enabled(cozystack));
     cozystack.is_some_and(|cozystack| get::flag(cozystack, &["autoBootstrap"]) != Some(false))
 }
 
 /// The network that connects tenants.
 pub fn read_join_cidr(cozystack: &Tree) -> IpNet {
-    Table::new(Some(cozystack), &COZYSTACK).below("network").parsed("joinCidr")
+    Table::new(Some(cozystack), &COZYSTACK).subtable("network").parsed("joinCidr")
 }
 
 /// Adds the label by which Cozystack finds control planes, with the value `true`. kubeadm leaves the value empty.
@@ -73,5 +73,5 @@ pub fn build_package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
             "components": { "platform": { "values": values } },
         },
     });
-    Some(ObjectSet::of_feature(SET, vec![object]))
+    Some(ObjectSet::for_feature(SET_NAME, vec![object]))
 }

@@ -1,7 +1,7 @@
 //! Settings that can be written in the document or in the distribution's own configuration.
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use crate::distribution::k3s::flags;
 use crate::model::Distribution;
 use crate::syntax::tree::Tree;
@@ -28,21 +28,21 @@ pub const SERVICES: DistributionSetting = DistributionSetting {
     own: &["network", "serviceCidr"],
 };
 /// The backend of flannel in k3s.
-pub const FLANNEL: DistributionSetting = DistributionSetting::of_k3s("flannel-backend", &[]);
+pub const FLANNEL: DistributionSetting = DistributionSetting::for_k3s("flannel-backend", &[]);
 /// The cluster domain.
 pub const DOMAIN: DistributionSetting =
     DistributionSetting { flag: "cluster-domain", networking: "dnsDomain", own: &["clusterDomain"] };
 
 impl DistributionSetting {
     /// A setting that only k3s has, and the key for it in the document.
-    pub const fn of_k3s(flag: &'static str, own: &'static [&'static str]) -> Self {
+    pub const fn for_k3s(flag: &'static str, own: &'static [&'static str]) -> Self {
         Self { flag, networking: "", own }
     }
 
     /// The effective value.
-    pub fn value(&self, cluster: &Tree, distribution: Distribution) -> Option<String> {
+    pub fn find_value(&self, cluster: &Tree, distribution: Distribution) -> Option<String> {
         let configured = self.find_in_distribution(cluster, distribution).map(|(text, _)| text);
-        configured.or_else(|| cluster.at(self.own).and_then(join_texts))
+        configured.or_else(|| cluster.get_path(self.own).and_then(join_texts))
     }
 
     /// The value in the distribution's own settings, and its path.
@@ -51,7 +51,7 @@ impl DistributionSetting {
         cluster: &Tree,
         distribution: Distribution,
     ) -> Option<(String, Vec<&'static str>)> {
-        let at = |path: Vec<&'static str>| Some((join_texts(cluster.at(&path)?)?, path));
+        let at = |path: Vec<&'static str>| Some((join_texts(cluster.get_path(&path)?)?, path));
         match distribution {
             Distribution::K3s => {
                 let arguments = ["k3s", "extraArgs", "control-plane"];
@@ -71,7 +71,7 @@ impl DistributionSetting {
     }
 
     /// The path of the effective value, or of the key in the document if it is not set.
-    pub fn place(&self, cluster: &Tree, distribution: Distribution) -> Vec<&'static str> {
+    pub fn find_path(&self, cluster: &Tree, distribution: Distribution) -> Vec<&'static str> {
         self.find_in_distribution(cluster, distribution).map_or_else(|| self.own.to_vec(), |(_, path)| path)
     }
 }
@@ -86,7 +86,7 @@ pub fn join_texts(tree: &Tree) -> Option<String> {
 
 /// The cluster domain.
 pub fn read_domain(tree: &Tree, distribution: Distribution) -> String {
-    let configured = DOMAIN.value(tree, distribution);
-    let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
+    let configured = DOMAIN.find_value(tree, distribution);
+    let has_cozystack = tree.get("cozystack").is_some_and(is_feature_enabled);
     configured.unwrap_or_else(|| if has_cozystack { "cozy.local" } else { "cluster.local" }.to_owned())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::member::Member;
 use crate::model::ObjectSet;
 use crate::model::Role;
@@ -21,7 +21,7 @@ const SOCKETS: &str = "/var/lib/kubelet/device-plugins";
 
 /// Whether the plugin is to run on a machine.
 pub fn has_plugin(member: &Member<'_>) -> bool {
-    let gpu = member.settings.tree.at(&["extensions", "gpu"]).filter(|gpu| is_asked_for(gpu));
+    let gpu = member.settings.tree.get_path(&["extensions", "gpu"]).filter(|gpu| is_feature_enabled(gpu));
     gpu.is_some_and(|gpu| get::flag(gpu, &["devicePlugin"]) == Some(true))
         && member.machine.role != Role::None
 }
@@ -60,5 +60,5 @@ pub fn add_device_plugin(members: &mut [Member<'_>]) -> Option<ObjectSet> {
         "metadata": { "name": "nvidia-device-plugin", "namespace": "kube-system" },
         "spec": { "selector": { "matchLabels": labels }, "template": { "metadata": { "labels": labels }, "spec": pod } },
     });
-    Some(ObjectSet::of_feature("gpu", vec![plugin]))
+    Some(ObjectSet::for_feature("gpu", vec![plugin]))
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::platform::LINSTOR;
 use super::super::schema::platform::STORAGE_POOL;
 use super::chart::ChartRow;
@@ -36,7 +36,7 @@ pub const CHART: ChartRow = ChartRow {
 pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let is_installed = is_on(cluster)
         && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
-        && !cluster.get("cozystack").is_some_and(is_asked_for)
+        && !cluster.get("cozystack").is_some_and(is_feature_enabled)
         && !own.iter().any(installs_piraeus);
     choose_values(cluster, CHART.name)
         .filter(|_| is_installed)
@@ -53,7 +53,7 @@ pub fn choose_values(cluster: &Tree, release: &str) -> Option<Json> {
 
 /// Whether a cluster has LINSTOR.
 pub fn is_on(cluster: &Tree) -> bool {
-    cluster.get("linstor").is_some_and(is_asked_for)
+    cluster.get("linstor").is_some_and(is_feature_enabled)
 }
 
 /// How many copies a replicated volume has.
@@ -71,8 +71,8 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     let brought = others.iter().find(|set| installs_piraeus(set));
     let mut objects = Vec::new();
     // Cozystack has its own LinstorCluster, even if the user installs Cozystack.
-    if !cluster.get("cozystack").is_some_and(is_asked_for) {
-        objects.push(object("LinstorCluster", "linstorcluster", &json!({})));
+    if !cluster.get("cozystack").is_some_and(is_feature_enabled) {
+        objects.push(build_piraeus_object("LinstorCluster", "linstorcluster", &json!({})));
     }
     let text = |key: &str| {
         let written = get::text(cluster, &["linstor", "storage", key]);
@@ -80,22 +80,24 @@ pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet
     };
     let (pool, kind) = (text("poolName"), text("type"));
     // Sort by name, because the order of members in the document is not significant.
-    let sources: BTreeMap<&MachineName, Source> =
-        members.iter().filter_map(|member| Some((&member.machine.name, Source::of(member)?))).collect();
+    let sources: BTreeMap<&MachineName, StorageSource> = members
+        .iter()
+        .filter_map(|member| Some((&member.machine.name, StorageSource::from_member(member)?)))
+        .collect();
     for (name, source) in sources {
         let name = name.as_str();
         let spec = json!({
             "nodeSelector": { "kubernetes.io/hostname": name },
-            "storagePools": [source.pool(&pool, &kind)],
+            "storagePools": [source.into_pool(&pool, &kind)],
         });
-        objects.push(object("LinstorSatelliteConfiguration", name, &spec));
+        objects.push(build_piraeus_object("LinstorSatelliteConfiguration", name, &spec));
     }
     objects.extend(build_storage_classes(&pool, read_copy_count(cluster)));
     Some(ObjectSet {
         // A StorageClass cannot be changed in place. Existing volumes keep the parameters that they were created with.
         replace: true,
         after: brought.map(|set| set.name.clone()),
-        ..ObjectSet::of_feature("linstor", objects)
+        ..ObjectSet::for_feature("linstor", objects)
     })
 }
 
@@ -112,26 +114,26 @@ fn installs_piraeus(set: &ObjectSet) -> bool {
 }
 
 /// The storage that a machine provides to LINSTOR.
-pub enum Source {
+pub enum StorageSource {
     /// Whole disks, and a partition.
     Devices(Vec<String>),
     /// The thin pool of the disk profile `thin`.
     ThinProfile,
 }
 
-impl Source {
+impl StorageSource {
     /// Reads the storage from a machine's settings; `None` if the machine has no storage for LINSTOR, or is not a Kubernetes node.
-    pub fn of(member: &Member<'_>) -> Option<Self> {
+    pub fn from_member(member: &Member<'_>) -> Option<Self> {
         if member.machine.role == Role::None {
             return None;
         }
         let tree = &member.settings.tree;
-        let linstor = tree.at(&["extensions", "linstor"]);
+        let linstor = tree.get_path(&["extensions", "linstor"]);
         let mut devices: Vec<String> =
             linstor.and_then(|tree| get::text(tree, &["disk"])).into_iter().collect();
         devices.extend(linstor.map(|tree| get::texts(tree, &["disks"])).unwrap_or_default());
         let share = linstor.and_then(|tree| tree.get("partitionFromRoot"));
-        if share.is_some_and(|share| is_asked_for(share) && share.truth() != Some(false)) {
+        if share.is_some_and(|share| is_feature_enabled(share) && share.as_bool() != Some(false)) {
             devices.push(PARTITION.to_owned());
         }
         let is_thin = || get::text(tree, &["install", "profile"]).as_deref() == Some("thin");
@@ -145,7 +147,7 @@ impl Source {
     }
 
     /// The storage pool for a LinstorSatelliteConfiguration. Piraeus creates the pool on empty devices if it does not exist yet.
-    fn pool(self, name: &str, kind: &str) -> Json {
+    fn into_pool(self, name: &str, kind: &str) -> Json {
         match self {
             Self::ThinProfile => {
                 json!({ "name": name, "lvmThinPool": { "volumeGroup": "vg0", "thinPool": "thinpool" } })
@@ -163,7 +165,7 @@ impl Source {
     }
 }
 
-fn object(kind: &str, name: &str, spec: &Json) -> Json {
+fn build_piraeus_object(kind: &str, name: &str, spec: &Json) -> Json {
     json!({ "apiVersion": "piraeus.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 

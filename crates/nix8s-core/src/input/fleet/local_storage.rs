@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::platform::LOCAL_STORAGE;
 use super::linstor;
 use crate::model::Distribution;
@@ -27,7 +27,7 @@ const HELPER: &str = "docker.io/library/busybox:1.37.0";
 /// Whether k3s runs the same provisioner itself.
 pub fn is_built_in(cluster: &Tree, distribution: Distribution) -> bool {
     distribution == Distribution::K3s
-        && !cluster.get("cozystack").is_some_and(is_asked_for)
+        && !cluster.get("cozystack").is_some_and(is_feature_enabled)
         && !get::texts(cluster, &["k3s", "disable"]).iter().any(|word| word == "local-storage")
 }
 
@@ -35,7 +35,7 @@ pub fn is_built_in(cluster: &Tree, distribution: Distribution) -> bool {
 pub fn build_objects(cluster: &Tree, distribution: Distribution) -> Option<ObjectSet> {
     let storage = cluster
         .get("localStorage")
-        .filter(|tree| is_asked_for(tree) && !is_built_in(cluster, distribution))?;
+        .filter(|tree| is_feature_enabled(tree) && !is_built_in(cluster, distribution))?;
     let path: String = Table::new(Some(storage), &LOCAL_STORAGE).parsed("path");
     // LINSTOR has a default class of its own.
     let is_default = (!linstor::is_on(cluster)).to_string();
@@ -56,7 +56,7 @@ pub fn build_objects(cluster: &Tree, distribution: Distribution) -> Option<Objec
     objects.extend([build_config_map(&path), build_deployment(), class]);
     Some(ObjectSet {
         namespace: Some(NAMESPACE.to_owned()),
-        ..ObjectSet::of_feature("local-storage", objects)
+        ..ObjectSet::for_feature("local-storage", objects)
     })
 }
 

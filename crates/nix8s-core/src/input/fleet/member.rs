@@ -46,7 +46,7 @@ impl Owner<'_> {
 
 impl<'d> Member<'d> {
     /// The source of the settings under these keys: the member if it sets one of them, otherwise its template.
-    pub fn owner<'p>(&self, path: &'p Path<'p>, keys: &[&str]) -> Owner<'p>
+    pub fn find_owner<'p>(&self, path: &'p Path<'p>, keys: &[&str]) -> Owner<'p>
     where
         'd: 'p,
     {

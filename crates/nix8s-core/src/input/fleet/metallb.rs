@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::platform::METALLB;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
@@ -26,9 +26,9 @@ pub const CHART: ChartRow = ChartRow {
 /// The MetalLB chart; `None` if MetalLB is installed in another way, such as by a chart or manifest in `own`, the user's object
 /// sets.
 pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
-    let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
+    let metallb = cluster.get("metallb").filter(|tree| is_feature_enabled(tree))?;
     let is_installed = Table::new(Some(metallb), &METALLB).flag("install")
-        && !cluster.get("cozystack").is_some_and(is_asked_for)
+        && !cluster.get("cozystack").is_some_and(is_feature_enabled)
         && !own.iter().any(is_installed_by);
     // MetalLB's native BGP supports only IPv4. FRR adds five containers to each node, so it is enabled only for IPv6.
     let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
@@ -45,18 +45,21 @@ fn is_bgp(metallb: &Tree) -> bool {
 
 /// The objects that configure MetalLB. `others` are the charts and manifests of the cluster, one of which may install MetalLB.
 pub fn build_objects(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
-    let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
+    let metallb = cluster.get("metallb").filter(|tree| is_feature_enabled(tree))?;
     let brought = others.iter().find(|set| is_installed_by(set));
     // Cozystack has its own MetalLB.
-    let usual =
-        if cluster.get("cozystack").is_some_and(is_asked_for) { cozystack::METALLB } else { CHART.namespace };
+    let usual = if cluster.get("cozystack").is_some_and(is_feature_enabled) {
+        cozystack::METALLB_NAMESPACE
+    } else {
+        CHART.namespace
+    };
     let namespace = brought
         .and_then(|set| set.namespace.as_deref().or(set.as_chart().map(|_| "default")))
         .unwrap_or(usual);
     Some(ObjectSet {
         namespace: Some(namespace.to_owned()),
         after: brought.map(|set| set.name.clone()),
-        ..ObjectSet::of_feature("metallb", build_address_objects(metallb, namespace))
+        ..ObjectSet::for_feature("metallb", build_address_objects(metallb, namespace))
     })
 }
 

@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
 use crate::model::ObjectSet;
@@ -22,7 +22,7 @@ pub const CHART: ChartRow = ChartRow {
 
 /// Whether a cluster has monitoring.
 pub fn is_on(cluster: &Tree) -> bool {
-    cluster.get("monitoring").is_some_and(is_asked_for)
+    cluster.get("monitoring").is_some_and(is_feature_enabled)
 }
 
 /// The chart, with the values that suit the machines.
@@ -73,7 +73,7 @@ pub fn build_objects(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> 
     Some(ObjectSet {
         namespace: chart.namespace.clone(),
         after: Some(chart.name.clone()),
-        ..ObjectSet::of_feature(
+        ..ObjectSet::for_feature(
             "monitoring",
             vec![monitoring::build_rules_resource(), monitoring::build_dashboard_resource()],
         )

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::cluster::NETWORK;
 use super::cni;
 use super::cozystack;
@@ -22,7 +22,7 @@ use crate::syntax::tree::Tree;
 /// The networks of a cluster.
 pub fn read_cluster_network(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
     let kept = |kept: DistributionSetting, key: &str| -> (Networks, bool) {
-        let written = tree.at(kept.own).and_then(join_texts).and_then(|text| text.parse().ok());
+        let written = tree.get_path(kept.own).and_then(join_texts).and_then(|text| text.parse().ok());
         let written =
             written.unwrap_or_else(|| NETWORK.default_of(key).parse().expect("the defaults are networks"));
         let configured = kept
@@ -47,14 +47,14 @@ pub fn read_cluster_network(tree: &Tree, distribution: Distribution) -> ClusterN
         cni: identify_pod_network(tree, distribution),
         cni_set: match cni::find_pod_network(tree, distribution) {
             Some(row) => Some(format!("helm.{}", row.chart.name)),
-            None => cozystack::is_installed(tree).then(|| cozystack::SET.to_owned()),
+            None => cozystack::is_installed(tree).then(|| cozystack::SET_NAME.to_owned()),
         },
     }
 }
 
 /// The name of the pod network. Networks with the same name are equivalent for a cluster, whatever installed them.
 fn identify_pod_network(tree: &Tree, distribution: Distribution) -> String {
-    if tree.get("cozystack").is_some_and(is_asked_for) {
+    if tree.get("cozystack").is_some_and(is_feature_enabled) {
         return "cozystack".to_owned();
     }
     let configured = || get::text(tree, &["network", "cni"]);
@@ -64,7 +64,7 @@ fn identify_pod_network(tree: &Tree, distribution: Distribution) -> String {
 /// The pod network that comes with the distribution: k3s and k0s have one, unless it is disabled. Cozystack installs
 /// its own instead.
 fn find_built_in_pod_network(tree: &Tree, distribution: Distribution) -> Option<String> {
-    if tree.get("cozystack").is_some_and(is_asked_for) {
+    if tree.get("cozystack").is_some_and(is_feature_enabled) {
         return None;
     }
     match (distribution, get::text(tree, &["network", "cni"]).as_deref()) {

@@ -2,7 +2,7 @@
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::platform::CHART;
 use super::super::schema::platform::MANIFEST;
 use super::chart::ChartRow;
@@ -72,7 +72,7 @@ fn read_chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart
         sha256: text("sha256"),
         repository: repository.or_else(|| Some(usual?.repository?.to_owned())),
         create_namespace: get::flag(tree, &["createNamespace"])
-            .unwrap_or(row.is_some_and(ChartRow::is_apart)),
+            .unwrap_or(row.is_some_and(ChartRow::has_own_namespace)),
         usual: own.map(|own| own.values.clone()).or_else(|| linstor::choose_values(cluster, name)),
         values: tree.get("values").map(json::convert_with_nulls),
         values_file: text("valuesFile"),
@@ -152,7 +152,7 @@ fn read_in_order(
     below: &str,
     read: impl Fn(&str, &Tree) -> Option<ObjectSet>,
 ) -> Vec<ObjectSet> {
-    let Some(tree) = cluster.get(key).filter(|tree| is_asked_for(tree)) else { return Vec::new() };
+    let Some(tree) = cluster.get(key).filter(|tree| is_feature_enabled(tree)) else { return Vec::new() };
     let entries = tree.get(below).map(Tree::entries).unwrap_or_default();
     let order = get::texts(tree, &["order"]);
     let place = |name: &str| order.iter().position(|first| first == name).unwrap_or(order.len());
@@ -179,7 +179,7 @@ mod tests {
             include_str!("../../../../../docs/concepts/kubernetes.md"),
             include_str!("../../../../../docs/guides/add-ons.md")
         );
-        let networks = cni::ALL.iter().map(|row| &row.chart);
+        let networks = cni::POD_NETWORKS.iter().map(|row| &row.chart);
         for row in networks.chain([&metallb::CHART, &linstor::CHART, &monitoring::CHART]) {
             assert!(pages.contains(row.version), "{} {}", row.name, row.version);
         }

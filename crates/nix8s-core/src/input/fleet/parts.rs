@@ -3,7 +3,7 @@
 //! The digests leave out settings that depend on other members, and settings that need no new system, such as labels and taints.
 
 use super::super::get;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::linstor;
 use super::monitoring;
 use super::settings::Settings;
@@ -29,7 +29,7 @@ pub struct ClusterParts {
 
 impl ClusterParts {
     /// Collects the settings of the cluster and the document. Deprecated keys in `cluster` must have been rewritten.
-    pub fn of(document: &Tree, cluster: &Tree, distribution: Distribution, version: &str) -> Self {
+    pub fn collect(document: &Tree, cluster: &Tree, distribution: Distribution, version: &str) -> Self {
         let own = distribution.to_string();
         let mut common = format!("{own} {version} ");
         append_values(&mut common, cluster, &[&["clusterDomain"], &["domain"], &["network", "podCidr"]]);
@@ -58,7 +58,7 @@ impl ClusterParts {
         append_values(&mut control_plane, cluster, &[&["oidc"], &["audit"], &["ha", "publicIp"]]);
         append_values(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
         append_values(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
-        let has_metallb = cluster.get("metallb").is_some_and(is_asked_for);
+        let has_metallb = cluster.get("metallb").is_some_and(is_feature_enabled);
         if has_metallb && distribution == Distribution::K3s {
             control_plane.push_str("without servicelb;");
         }
@@ -91,7 +91,7 @@ pub fn digest_settings(
         let mut text = String::new();
         append_values(&mut text, tree, paths);
         more.iter().for_each(|more| text.push_str(more));
-        digest::of(text.as_bytes())
+        digest::short_sha256(text.as_bytes())
     };
     let kubernetes = match role {
         Role::ControlPlane => &cluster.control_plane,
@@ -99,7 +99,7 @@ pub fn digest_settings(
         Role::None => "",
     };
     let has_linstor = cluster.has_linstor && role != Role::None;
-    let has_drbd = has_linstor || tree.at(&["extensions", "drbd"]).is_some_and(is_asked_for);
+    let has_drbd = has_linstor || tree.get_path(&["extensions", "drbd"]).is_some_and(is_feature_enabled);
     let drbd = if has_drbd { "drbd;" } else { "" };
     let mut rest = String::new();
     append_values(
@@ -173,14 +173,14 @@ pub fn digest_settings(
             &[&["network"], &["nixos", "networking"]],
             &[&cluster.network, address.unwrap_or("")],
         ),
-        rest: digest::of(rest.as_bytes()),
+        rest: digest::short_sha256(rest.as_bytes()),
     }
 }
 
 /// Adds the values at these paths, each with its path, so that different settings never give equal strings.
 fn append_values(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
     for path in paths {
-        if let Some(found) = tree.at(path) {
+        if let Some(found) = tree.get_path(path) {
             out.push_str(&path.join("."));
             out.push('=');
             write_canonical(found, out);

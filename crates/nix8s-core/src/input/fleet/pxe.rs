@@ -16,12 +16,12 @@ use crate::setting::form;
 use crate::syntax::tree::Tree;
 
 /// The shortest heartbeat interval. Polling all discovered machines takes a few seconds.
-const SHORTEST: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Reads the settings of network boot.
 pub fn read_settings(document: &Tree) -> Pxe {
     let none = Tree::empty(document.span);
-    let pxe = document.at(&["provisioning", "pxe"]).unwrap_or(&none);
+    let pxe = document.get_path(&["provisioning", "pxe"]).unwrap_or(&none);
     let table = Table::new(Some(pxe), &PXE);
     let range = get::text(pxe, &["dhcp", "range"]).and_then(|text| form::parse_address_range(&text));
     let modes = [("full", DhcpMode::Full), ("proxy", DhcpMode::Proxy), ("off", DhcpMode::Off)];
@@ -43,19 +43,19 @@ pub fn read_settings(document: &Tree) -> Pxe {
             subnet: get::parsed(pxe, &["dhcp", "subnet"]),
             gateway: get::parsed(pxe, &["dhcp", "gateway"]),
             dns: dns.chain(more.iter().filter_map(|text| text.parse().ok())).collect(),
-            lease: table.below("dhcp").duration("lease"),
+            lease: table.subtable("dhcp").duration("lease"),
         },
-        tftp: table.below("tftp").flag("enable"),
-        http_port: table.below("http").number("port"),
-        tls_port: table.below("http").number("tlsPort"),
+        tftp: table.subtable("tftp").flag("enable"),
+        http_port: table.subtable("http").number("port"),
+        tls_port: table.subtable("http").number("tlsPort"),
         boot_timeout: table.duration("bootTimeout"),
-        discovery: read_discovery(pxe.get("discovery").unwrap_or(&none), table.below("discovery")),
+        discovery: read_discovery(pxe.get("discovery").unwrap_or(&none), table.subtable("discovery")),
     }
 }
 
 fn read_discovery(tree: &Tree, table: Table<'_>) -> Discovery {
     let rules = tree.get("rules").map(Tree::items).unwrap_or_default();
-    let text = |tree: &Tree| match tree.truth() {
+    let text = |tree: &Tree| match tree.as_bool() {
         Some(truth) => Some(truth.to_string()),
         None => tree.text().map(std::borrow::Cow::into_owned),
     };
@@ -71,8 +71,8 @@ fn read_discovery(tree: &Tree, table: Table<'_>) -> Discovery {
         auto_approve: table.flag("autoApprove"),
         ttl: table.duration("ttl"),
         heartbeat: Heartbeat {
-            interval: table.below("heartbeat").duration("interval").max(SHORTEST),
-            timeout: table.below("heartbeat").duration("timeout"),
+            interval: table.subtable("heartbeat").duration("interval").max(HEARTBEAT_INTERVAL_MIN),
+            timeout: table.subtable("heartbeat").duration("timeout"),
         },
         rules: rules.iter().filter_map(rule).collect(),
         role: tree.get("defaults").and_then(read_role),

@@ -27,9 +27,9 @@ pub fn read_requirements(tree: &Tree) -> Requirements {
         },
         // k3s is not given a name such as eth0, unless further cards are configured (`isByMac` in its Nix module).
         name_of_mac: network
-            .found_by_mac()
+            .find_card_matched_by_mac()
             .filter(|name| !is_kernel_name(name) || !network.others.is_empty()),
-        virtual_uplink: network.uplink().map(|name| network.port_or_self(name)).and_then(|name| {
+        virtual_uplink: network.uplink().map(|name| network.resolve_bridge_port(name)).and_then(|name| {
             Some((network.virtual_kind(&name).filter(|kind| *kind != InterfaceKind::Other)?, name))
         }),
         cards,
@@ -58,7 +58,7 @@ fn read_boot_needs(tree: &Tree) -> Needs {
         needs.firmware.extend((needs.architecture == "x86_64").then_some(Firmware::Bios));
     }
     // Only an evaluation can tell which firmware these options support.
-    if tree.at(&["nixos", "boot", "loader"]).is_some() {
+    if tree.get_path(&["nixos", "boot", "loader"]).is_some() {
         needs.firmware.clear();
     }
     needs.is_signed = get::flag(tree, &["nixos", "boot", "lanzaboote", "enable"]) == Some(true);
@@ -77,7 +77,7 @@ struct Network<'t> {
 
 impl<'t> Network<'t> {
     fn read(tree: &'t Tree) -> Self {
-        let entries = |key| tree.at(&["network", key]).map(Tree::entries).unwrap_or_default();
+        let entries = |key| tree.get_path(&["network", key]).map(Tree::entries).unwrap_or_default();
         Self {
             interface: get::text(tree, &["network", "interface"]),
             has_mac: get::text(tree, &["network", "mac"]).is_some(),
@@ -100,33 +100,33 @@ impl<'t> Network<'t> {
     }
 
     /// The first port of a bridge, or else the interface itself.
-    fn port_or_self(&self, name: String) -> String {
+    fn resolve_bridge_port(&self, name: String) -> String {
         let bridge = self.bridges.iter().find(|bridge| *bridge.key == *name);
         bridge.and_then(|bridge| get::texts(&bridge.tree, &["interfaces"]).into_iter().next()).unwrap_or(name)
     }
 
     /// The bond that an interface is a member of, or else the interface itself.
-    fn bond_or_self(&self, name: String) -> String {
+    fn resolve_bond(&self, name: String) -> String {
         let has_it = |bond: &&Entry| get::texts(&bond.tree, &["interfaces"]).contains(&name);
         self.bonds.iter().find(has_it).map(|bond| bond.key.to_string()).unwrap_or(name)
     }
 
     /// The interface with the machine's address.
     fn uplink(&self) -> Option<String> {
-        let named = self.interface.clone().map(|name| self.bond_or_self(name));
+        let named = self.interface.clone().map(|name| self.resolve_bond(name));
         named.or_else(|| self.bonds.first().map(|bond| bond.key.to_string()))
     }
 
     /// The name of the card with the machine's address, if the system finds that card by its MAC address instead.
-    fn found_by_mac(&self) -> Option<String> {
+    fn find_card_matched_by_mac(&self) -> Option<String> {
         self.uplink().filter(|name| self.has_mac && self.virtual_kind(name).is_none())
     }
 
     /// The card or bond that carries the machine's address: the uplink, or its parent if the uplink is a VLAN.
     fn carrier(&self) -> Option<String> {
-        let uplink = self.port_or_self(self.uplink()?);
+        let uplink = self.resolve_bridge_port(self.uplink()?);
         let Some(vlan) = self.vlans.iter().find(|vlan| *vlan.key == *uplink) else { return Some(uplink) };
-        let parent = get::text(&vlan.tree, &["interface"]).map(|name| self.bond_or_self(name));
+        let parent = get::text(&vlan.tree, &["interface"]).map(|name| self.resolve_bond(name));
         parent.or_else(|| self.bonds.first().map(|bond| bond.key.to_string()))
     }
 
@@ -147,13 +147,13 @@ impl<'t> Network<'t> {
         }
         named.extend(self.others.iter().map(|card| (card.key.to_string(), "network.interfaces".to_owned())));
 
-        let found_by_mac = self.found_by_mac();
+        let found_by_mac = self.find_card_matched_by_mac();
         let carrier = self.carrier();
         let mut cards: Vec<NamedCard> = Vec::new();
         for (name, key) in named {
             let is_card = self.virtual_kind(&name).is_none() && found_by_mac.as_ref() != Some(&name);
             if is_card && cards.iter().all(|card| card.name != name) {
-                let is_uplink = carrier == Some(self.bond_or_self(name.clone()));
+                let is_uplink = carrier == Some(self.resolve_bond(name.clone()));
                 cards.push(NamedCard { name, key, is_uplink });
             }
         }

@@ -9,12 +9,10 @@ use super::super::schema::bootstrap::RECONCILER;
 use super::super::schema::script::SCRIPT_TABLE;
 use super::member::Member;
 use crate::digest;
-use crate::model::BUILT_IN;
-use crate::model::Body;
+use crate::model::BUILT_IN_PHASES;
 use crate::model::Bootstrap;
-use crate::model::LAST;
+use crate::model::FINAL_PHASE;
 use crate::model::MachineName;
-use crate::model::Moment;
 use crate::model::OnFailure;
 use crate::model::PHASE_DEFAULT;
 use crate::model::Phase;
@@ -23,6 +21,8 @@ use crate::model::Repeat;
 use crate::model::RunsOn;
 use crate::model::Scope;
 use crate::model::Script;
+use crate::model::ScriptBody;
+use crate::model::ScriptTrigger;
 use crate::model::Transition;
 use crate::model::UserReconciler;
 use crate::provision::external;
@@ -35,20 +35,20 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// The order of a user's phase that sets no `order`. Such a phase runs after all phases that have an order.
-const ORDER_NONE: u32 = u32::MAX - 1;
+const DEFAULT_PHASE_ORDER: u32 = u32::MAX - 1;
 
 /// The events of `when`, without `phase`.
-const MOMENTS: &[(&str, Moment)] = &[
-    ("pre-provision", Moment::Before(Transition::Provision)),
-    ("post-provision", Moment::After(Transition::Provision)),
-    ("pre-join", Moment::Before(Transition::Join)),
-    ("post-join", Moment::After(Transition::Join)),
-    ("pre-drain", Moment::Before(Transition::Drain)),
-    ("post-drain", Moment::After(Transition::Drain)),
-    ("pre-update", Moment::Before(Transition::Update)),
-    ("post-update", Moment::After(Transition::Update)),
-    ("post-delete", Moment::After(Transition::Delete)),
-    ("on-error", Moment::OnError),
+const MOMENTS: &[(&str, ScriptTrigger)] = &[
+    ("pre-provision", ScriptTrigger::Before(Transition::Provision)),
+    ("post-provision", ScriptTrigger::After(Transition::Provision)),
+    ("pre-join", ScriptTrigger::Before(Transition::Join)),
+    ("post-join", ScriptTrigger::After(Transition::Join)),
+    ("pre-drain", ScriptTrigger::Before(Transition::Drain)),
+    ("post-drain", ScriptTrigger::After(Transition::Drain)),
+    ("pre-update", ScriptTrigger::Before(Transition::Update)),
+    ("post-update", ScriptTrigger::After(Transition::Update)),
+    ("post-delete", ScriptTrigger::After(Transition::Delete)),
+    ("on-error", ScriptTrigger::OnError),
 ];
 
 /// The place where a script is defined.
@@ -79,7 +79,7 @@ pub fn read_bootstrap(
 ) -> Bootstrap {
     let phases = read_phases(document);
     let mut reader = Reader { phases, members, first_server, scripts: Vec::new(), report };
-    let at = |keys: &[&str]| document.at(keys).map(Tree::entries).unwrap_or_default();
+    let at = |keys: &[&str]| document.get_path(keys).map(Tree::entries).unwrap_or_default();
     let above = Path::Root;
     let above = above.key("bootstrap");
     let (all_phases, last) = (above.key("phases"), above.key("activationScripts"));
@@ -96,7 +96,7 @@ pub fn read_bootstrap(
         }
     }
     for entry in at(&["bootstrap", "activationScripts"]) {
-        reader.read_script(&entry.tree, Some(&entry.key), Owner::Phase(LAST.0), &last.key(&entry.key));
+        reader.read_script(&entry.tree, Some(&entry.key), Owner::Phase(FINAL_PHASE.0), &last.key(&entry.key));
     }
     reader.read_list(cluster, Owner::Cluster, path);
     let above = path.key("members");
@@ -117,14 +117,14 @@ pub fn read_bootstrap(
 /// The built-in phases with the user's changes, and the user's own phases, sorted by order.
 fn read_phases(document: &Tree) -> Vec<Phase> {
     let mut all = Bootstrap::default().phases;
-    for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
+    for entry in document.get_path(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
         let order = get::number(&entry.tree, &["order"]);
         let condition = entry.tree.get("condition").and_then(read_body);
         match all.iter_mut().find(|phase| phase.name == *entry.key) {
             Some(phase) => (phase.order, phase.condition) = (order.unwrap_or(phase.order), condition),
             None => all.push(Phase {
                 name: entry.key.to_string(),
-                order: order.unwrap_or(ORDER_NONE),
+                order: order.unwrap_or(DEFAULT_PHASE_ORDER),
                 condition,
                 is_built_in: false,
             }),
@@ -137,13 +137,13 @@ fn read_phases(document: &Tree) -> Vec<Phase> {
 impl Reader<'_, '_> {
     /// Adds the calls of an external provisioner as scripts, so that the calls are planned, recorded and retried like any script.
     fn add_provisioner_calls(&mut self, document: &Tree, member: &Member<'_>, path: &Path<'_>) {
-        let tables = [document.at(&["provisioning", "external"]), member.settings.tree.get("external")];
+        let tables = [document.get_path(&["provisioning", "external"]), member.settings.tree.get("external")];
         let find_table = |key| tables.into_iter().flatten().rfind(|table| table.get(key).is_some());
         let program = find_table("run").map(|table| get::texts(table, &["run"])).unwrap_or_default();
         if program.is_empty() {
             let message = "has the provisioner external, but no program".to_owned();
             let help = Some("set provisioning.external.run".to_owned());
-            return self.report.error(Problem {
+            return self.report.add_error(Problem {
                 code: code::MISSING,
                 span: member.entry.key_span,
                 path,
@@ -155,10 +155,12 @@ impl Reader<'_, '_> {
             tables.into_iter().flatten().filter_map(|table| table.get("settings")).flat_map(Tree::entries);
         let settings: serde_json::Value =
             entries.map(|entry| (entry.key.to_string(), json::convert_without_nulls(&entry.tree))).collect();
-        for (verb, when) in [("create", Moment::Absent), ("delete", Moment::After(Transition::Delete))] {
-            let body = Body::Run([&program[..], &[verb.to_owned()]].concat());
+        for (verb, when) in
+            [("create", ScriptTrigger::Absent), ("delete", ScriptTrigger::After(Transition::Delete))]
+        {
+            let body = ScriptBody::Run([&program[..], &[verb.to_owned()]].concat());
             self.scripts.push(Script {
-                digest: digest_of(&body, &[settings.to_string()].into()),
+                digest: digest_script(&body, &[settings.to_string()].into()),
                 settings: Some(settings.clone()),
                 name: format!("external-{verb}"),
                 when,
@@ -208,7 +210,7 @@ impl Reader<'_, '_> {
         let table = Table::new(Some(tree), &SCRIPT_TABLE);
         let place = table.word("where", &[("local", RunsOn::Local), ("node", RunsOn::Node)]);
         let scope = self.read_scope(tree, owner, nodes.is_some() || place == RunsOn::Node, path);
-        if tree.get("repeat").is_some() && !matches!(when, Moment::Phase { .. }) {
+        if tree.get("repeat").is_some() && !matches!(when, ScriptTrigger::Phase { .. }) {
             self.warn_about_ignored_key(tree, path, "repeat", "a hook runs once for each event");
         }
         let deps: BTreeSet<String> = get::texts(tree, &["deps"]).into_iter().collect();
@@ -222,7 +224,7 @@ impl Reader<'_, '_> {
         let repeats = [("each-apply", Repeat::EachApply)];
         self.scripts.push(Script {
             settings: None,
-            digest: digest_of(&body, &deps),
+            digest: digest_script(&body, &deps),
             name,
             when,
             scope,
@@ -239,7 +241,7 @@ impl Reader<'_, '_> {
     }
 
     /// The event of `when`, or else the phase in which the script is defined.
-    fn read_moment(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) -> Option<Moment> {
+    fn read_moment(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) -> Option<ScriptTrigger> {
         let when = get::text(tree, &["when"]);
         if let Some(when) = when.as_deref().filter(|when| *when != "phase") {
             if tree.get("phase").is_some() {
@@ -258,11 +260,11 @@ impl Reader<'_, '_> {
             (None, Owner::Phase(phase)) => phase.to_owned(),
             (None, Owner::Cluster | Owner::Member(_)) => PHASE_DEFAULT.to_owned(),
         };
-        let order = match name == LAST.0 {
-            true => LAST.1,
+        let order = match name == FINAL_PHASE.0 {
+            true => FINAL_PHASE.1,
             false => self.phases.iter().find(|phase| phase.name == name)?.order,
         };
-        Some(Moment::Phase { name, order })
+        Some(ScriptTrigger::Phase { name, order })
     }
 
     /// The machines in the script's `nodes`, in the written order. `None` if the script is not limited to certain machines.
@@ -301,30 +303,33 @@ impl Reader<'_, '_> {
     fn warn_about_ignored_key(&mut self, tree: &Tree, path: &Path<'_>, key: &str, why: &str) {
         let span = tree.get(key).map_or(tree.span, |tree| tree.span);
         let (path, message) = (&path.key(key), format!("has no effect: {why}"));
-        self.report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
+        self.report.add_warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
     }
 }
 
 /// A command: a list of arguments, or a script for bash.
-fn read_body(tree: &Tree) -> Option<Body> {
+fn read_body(tree: &Tree) -> Option<ScriptBody> {
     match tree.text() {
-        Some(text) => Some(Body::Text(text.into_owned())),
+        Some(text) => Some(ScriptBody::Text(text.into_owned())),
         None => {
             let argv: Vec<String> = get::texts(tree, &[]);
-            (!argv.is_empty()).then_some(Body::Run(argv))
+            (!argv.is_empty()).then_some(ScriptBody::Run(argv))
         }
     }
 }
 
-fn digest_of(body: &Body, deps: &BTreeSet<String>) -> String {
-    digest::of(serde_json::to_string(&(body, deps)).expect("strings are JSON").as_bytes())
+fn digest_script(body: &ScriptBody, deps: &BTreeSet<String>) -> String {
+    digest::short_sha256(serde_json::to_string(&(body, deps)).expect("strings are JSON").as_bytes())
 }
 
 /// Sorts scripts by phase and dependencies, and otherwise keeps the order of the document. Cycles have already been reported.
 fn sort_scripts(mut left: Vec<Script>) -> Vec<Script> {
     left.sort_by_key(|script| match script.when {
-        Moment::Phase { order, .. } => order,
-        Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::OnError => 0,
+        ScriptTrigger::Phase { order, .. } => order,
+        ScriptTrigger::Before(_)
+        | ScriptTrigger::After(_)
+        | ScriptTrigger::Absent
+        | ScriptTrigger::OnError => 0,
     });
     let mut sorted: Vec<Script> = Vec::with_capacity(left.len());
     while !left.is_empty() {
@@ -336,7 +341,7 @@ fn sort_scripts(mut left: Vec<Script>) -> Vec<Script> {
 }
 
 fn read_reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
-    let entries = document.at(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
+    let entries = document.get_path(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
     let read = |tree: &Tree| UserReconciler {
         enable: Table::new(Some(tree), &RECONCILER).flag("enable"),
         after: get::texts(tree, &["after"]),
@@ -349,5 +354,5 @@ fn read_reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
 
 /// The built-in phases with their orders, for the checks.
 pub fn list_built_in_phases() -> impl Iterator<Item = (&'static str, i64)> {
-    BUILT_IN.iter().map(|(name, order)| (*name, i64::from(*order)))
+    BUILT_IN_PHASES.iter().map(|(name, order)| (*name, i64::from(*order)))
 }

@@ -28,11 +28,11 @@ pub fn read_secret_files(
 ) -> Vec<SecretFile> {
     let mut files: Vec<SecretFile> = derive_snapshot_keys(cluster, machines).into_iter().collect();
     files.extend(derive_password_files(cluster, distribution, machines));
-    for entry in cluster.at(&["secrets", "files"]).map(Tree::entries).unwrap_or_default() {
+    for entry in cluster.get_path(&["secrets", "files"]).map(Tree::entries).unwrap_or_default() {
         let (tree, path) = (&entry.tree, format!("{path}.secrets.files.{}", entry.key));
         let (table, path) = (Table::new(Some(tree), &SECRET_FILE), &Path::Printed(&path));
         let mut refuse =
-            |code, message| report.error(Problem { code, span: tree.span, path, message, help: None });
+            |code, message| report.add_error(Problem { code, span: tree.span, path, message, help: None });
         if tree.get("content").is_none() {
             refuse(code::MISSING, "has no content".to_owned());
         }

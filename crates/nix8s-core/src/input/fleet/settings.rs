@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::node::FILESYSTEM;
 use super::super::schema::node::INSTALL;
 use super::super::schema::node::SSH;
@@ -71,20 +71,22 @@ impl Settings {
             requirements: Arc::new(read_requirements(tree)),
             install: Table::new(tree.get("install"), &INSTALL).flag("enable"),
             disk_key: get::text(tree, &["install", "encryption", "keyFile"])
-                .filter(|_| tree.at(&["install", "encryption"]).is_some_and(is_asked_for)),
+                .filter(|_| tree.get_path(&["install", "encryption"]).is_some_and(is_feature_enabled)),
             encryption: read_encryption(tree).map(Arc::new),
             power: read_power(tree).map(Arc::new),
             has_static_address: match get::flag(tree, &["network", "dhcp"]) {
                 Some(dhcp) => !dhcp,
                 // With a prefix length and a gateway, the address is meant to be static.
-                None => ["prefixLength", "gateway"].iter().all(|key| tree.at(&["network", key]).is_some()),
+                None => {
+                    ["prefixLength", "gateway"].iter().all(|key| tree.get_path(&["network", key]).is_some())
+                }
             },
             tree: Arc::clone(tree),
         }
     }
 
     /// Shares equal parts with the template, because most members override only one setting.
-    pub fn sharing(mut self, template: Option<&Self>) -> Self {
+    pub fn share_with_template(mut self, template: Option<&Self>) -> Self {
         let Some(template) = template else { return self };
         if self.node == template.node {
             self.node = Arc::clone(&template.node);
@@ -110,7 +112,7 @@ pub fn read_role(tree: &Tree) -> Option<Role> {
 
 fn read_node_meta(tree: &Tree) -> NodeMeta {
     let texts = |key: &str| -> BTreeMap<String, String> {
-        let entries = tree.at(&["kubernetes", key]).map(Tree::entries).unwrap_or_default();
+        let entries = tree.get_path(&["kubernetes", key]).map(Tree::entries).unwrap_or_default();
         entries.iter().filter_map(|e| Some((e.key.to_string(), e.tree.text()?.into_owned()))).collect()
     };
     NodeMeta {
@@ -121,7 +123,7 @@ fn read_node_meta(tree: &Tree) -> NodeMeta {
 }
 
 fn read_disks(tree: &Tree) -> Disks {
-    let custom = tree.at(&["disko"]).map(list_disko_devices).unwrap_or_default();
+    let custom = tree.get_path(&["disko"]).map(list_disko_devices).unwrap_or_default();
     let mut data = get::texts(tree, &["install", "disks", "data"]);
     let mirrors = get::text(tree, &["install", "profile"]).as_deref() == Some("raid") && !data.is_empty();
     let rule = read_disk_rule(tree);
@@ -138,7 +140,8 @@ fn read_disks(tree: &Tree) -> Disks {
 }
 
 fn read_disk_rule(tree: &Tree) -> Option<DiskRule> {
-    let rule = tree.at(&["install", "disks", "main"]).filter(|main| matches!(main.value, Value::Map(_)))?;
+    let rule =
+        tree.get_path(&["install", "disks", "main"]).filter(|main| matches!(main.value, Value::Map(_)))?;
     let kinds =
         [("nvme", DiskKind::Nvme), ("ssd", DiskKind::Ssd), ("hdd", DiskKind::Hdd), ("usb", DiskKind::Usb)];
     Some(DiskRule {
@@ -165,8 +168,8 @@ pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
         &["extensions", "drbd", "devices"],
         &["extensions", "linstor", "disks"],
     ];
-    let mut all: Vec<&Tree> = one.iter().filter_map(|path| tree.at(path)).collect();
-    all.extend(lists.iter().filter_map(|path| tree.at(path)).flat_map(Tree::items));
+    let mut all: Vec<&Tree> = one.iter().filter_map(|path| tree.get_path(path)).collect();
+    all.extend(lists.iter().filter_map(|path| tree.get_path(path)).flat_map(Tree::items));
     all
 }
 
@@ -175,13 +178,13 @@ fn read_layout(tree: &Tree) -> BTreeMap<String, String> {
     if let Some(disko) = tree.get("disko") {
         let mut text = String::new();
         write_canonical(disko, &mut text);
-        return BTreeMap::from([("disko".to_owned(), crate::digest::of(text.as_bytes()))]);
+        return BTreeMap::from([("disko".to_owned(), crate::digest::short_sha256(text.as_bytes()))]);
     }
     if get::flag(tree, &["install", "enable"]) == Some(false) {
         return BTreeMap::new();
     }
     let text = |keys: &[&str]| get::text(tree, &[&["install"], keys].concat());
-    let encrypted = tree.at(&["install", "encryption"]).is_some_and(is_asked_for);
+    let encrypted = tree.get_path(&["install", "encryption"]).is_some_and(is_feature_enabled);
     let data = get::texts(tree, &["install", "disks", "data"]).len();
     let configured = [
         (
@@ -203,14 +206,14 @@ fn read_layout(tree: &Tree) -> BTreeMap<String, String> {
 
 /// The devices of a disko configuration, which may be written with or without the `devices` level.
 pub fn list_disko_devices(disko: &Tree) -> Vec<(String, crate::syntax::tree::Span)> {
-    let disk = disko.at(&["devices", "disk"]).or_else(|| disko.get("disk"));
+    let disk = disko.get_path(&["devices", "disk"]).or_else(|| disko.get("disk"));
     let entries = disk.map(Tree::entries).unwrap_or_default();
     let device = |tree: &Tree| Some((tree.get("device")?.text()?.into_owned(), tree.get("device")?.span));
     entries.iter().filter_map(|entry| device(&entry.tree)).collect()
 }
 
 /// The defaults of the SSH settings.
-static USUAL: LazyLock<Ssh> = LazyLock::new(|| table::read(None, &SSH));
+static SSH_DEFAULTS: LazyLock<Ssh> = LazyLock::new(|| table::read_with_defaults(None, &SSH));
 
 /// The keys of `ssh`, all optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -244,13 +247,13 @@ impl SshSettings {
 
     /// The effective SSH settings of a machine: the machine's own values, or else its provisioner's `defaults`, or else the
     /// defaults of nix8s.
-    pub fn over(&self, defaults: &Self, ip: Option<std::net::IpAddr>) -> Ssh {
+    pub fn resolve_with_defaults(&self, defaults: &Self, ip: Option<std::net::IpAddr>) -> Ssh {
         let text = |own: &Option<String>, other: &Option<String>| own.clone().or_else(|| other.clone());
         Ssh {
             host: self.host.clone().or_else(|| ip.map(|ip| ip.to_string())),
-            port: self.port.or(defaults.port).unwrap_or(USUAL.port),
-            user: text(&self.user, &defaults.user).unwrap_or_else(|| USUAL.user.clone()),
-            sudo: self.sudo.or(defaults.sudo).unwrap_or(USUAL.sudo),
+            port: self.port.or(defaults.port).unwrap_or(SSH_DEFAULTS.port),
+            user: text(&self.user, &defaults.user).unwrap_or_else(|| SSH_DEFAULTS.user.clone()),
+            sudo: self.sudo.or(defaults.sudo).unwrap_or(SSH_DEFAULTS.sudo),
             key_file: text(&self.key_file, &defaults.key_file),
             password_file: text(&self.password_file, &defaults.password_file),
             jump: text(&self.jump, &defaults.jump),

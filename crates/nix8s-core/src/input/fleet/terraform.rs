@@ -11,7 +11,7 @@ use crate::syntax::tree::Tree;
 
 /// Reads how Terraform creates machines.
 pub fn read_settings(document: &Tree) -> Option<Terraform> {
-    let terraform = document.at(&["provisioning", "terraform"])?;
+    let terraform = document.get_path(&["provisioning", "terraform"])?;
     let programs = [("terraform", TerraformProgram::Terraform), ("tofu", TerraformProgram::Tofu)];
     let files = match (get::text(terraform, &["dir"]), get::text(terraform, &["provider"])) {
         (Some(dir), _) => TerraformFiles::Own { dir, digest: None },
@@ -26,8 +26,10 @@ pub fn read_settings(document: &Tree) -> Option<Terraform> {
 /// Reads the settings for the program that creates a machine. The machine's own settings override the shared settings.
 pub fn read_vm_settings(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<VmSettings> {
     let (shared, own) = match provisioner {
-        Provisioner::Terraform => (document.at(&["provisioning", "terraform", "defaults"]), "terraform"),
-        Provisioner::Lima => (document.at(&["provisioning", "lima"]), "lima"),
+        Provisioner::Terraform => {
+            (document.get_path(&["provisioning", "terraform", "defaults"]), "terraform")
+        }
+        Provisioner::Lima => (document.get_path(&["provisioning", "lima"]), "lima"),
         // A machine whose address is learned at run time is recorded like a virtual machine without settings.
         other => return other.row().learns_address.then(VmSettings::new),
     };

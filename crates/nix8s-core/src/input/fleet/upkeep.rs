@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 
 use super::super::get;
 use super::super::get::Table;
-use super::super::get::is_asked_for;
+use super::super::get::is_feature_enabled;
 use super::super::schema::upkeep::DAYS;
 use super::super::schema::upkeep::MAINTENANCE;
 use super::super::schema::upkeep::POWER;
@@ -21,7 +21,7 @@ use crate::syntax::tree::Tree;
 
 /// Reads `install.encryption` of a machine whose disks nix8s encrypts.
 pub fn read_encryption(settings: &Tree) -> Option<Encryption> {
-    let tree = settings.at(&["install", "encryption"]).filter(|tree| is_asked_for(tree))?;
+    let tree = settings.get_path(&["install", "encryption"]).filter(|tree| is_feature_enabled(tree))?;
     if get::flag(settings, &["install", "enable"]) == Some(false) {
         return None;
     }

@@ -23,7 +23,7 @@ pub fn read_watched_settings(cluster: &Tree, distribution: Distribution) -> Watc
     let fixed: BTreeMap<String, String> = match distribution {
         Distribution::K3s => {
             let flag =
-                DistributionSetting::of_k3s("cluster-dns", &[]).find_in_distribution(cluster, distribution);
+                DistributionSetting::for_k3s("cluster-dns", &[]).find_in_distribution(cluster, distribution);
             let address = flag.map_or_else(
                 || network::read_cluster_network(cluster, distribution).cluster_dns.to_string(),
                 |(text, _)| text,
@@ -33,8 +33,8 @@ pub fn read_watched_settings(cluster: &Tree, distribution: Distribution) -> Watc
         Distribution::Kubeadm => {
             let read_key = |key: &&str| {
                 let below = key.strip_prefix("kubeadm.config.")?;
-                let value = print_value(cluster, key).or_else(|| {
-                    print_value(cluster, &format!("kubeadm.config.ClusterConfiguration.{below}"))
+                let value = format_canonical_value(cluster, key).or_else(|| {
+                    format_canonical_value(cluster, &format!("kubeadm.config.ClusterConfiguration.{below}"))
                 });
                 Some(((*key).to_owned(), value?))
             };
@@ -43,7 +43,10 @@ pub fn read_watched_settings(cluster: &Tree, distribution: Distribution) -> Watc
         Distribution::K0s => BTreeMap::new(),
     };
     let fetched = describe_fetched_settings(cluster, distribution);
-    WatchedSettings { fixed: Some(fixed), from_control_planes: Some(digest::of(fetched.as_bytes())) }
+    WatchedSettings {
+        fixed: Some(fixed),
+        from_control_planes: Some(digest::short_sha256(fetched.as_bytes())),
+    }
 }
 
 /// The settings that a worker fetches from a control plane when it starts, as one string.
@@ -55,8 +58,10 @@ pub fn describe_fetched_settings(cluster: &Tree, distribution: Distribution) -> 
         Distribution::K0s => K0S_WORKER_KEYS.iter().map(|key| format!("k0s.config.spec.{key}")).collect(),
         Distribution::Kubeadm => return String::new(),
     };
-    let mut settings: Vec<String> =
-        keys.iter().filter_map(|key| Some(format!("{key}={}", print_value(cluster, key)?))).collect();
+    let mut settings: Vec<String> = keys
+        .iter()
+        .filter_map(|key| Some(format!("{key}={}", format_canonical_value(cluster, key)?)))
+        .collect();
     if distribution == Distribution::K3s {
         let arguments = get::texts(cluster, &["k3s", "extraArgs", "control-plane"]);
         let (passed, _) = flags::parse_arguments(arguments.iter().map(String::as_str));
@@ -68,8 +73,8 @@ pub fn describe_fetched_settings(cluster: &Tree, distribution: Distribution) -> 
     settings.join(";")
 }
 
-fn print_value(cluster: &Tree, key: &str) -> Option<String> {
-    let mut value = json::convert_without_nulls(cluster.at(&key.split('.').collect::<Vec<_>>())?);
+fn format_canonical_value(cluster: &Tree, key: &str) -> Option<String> {
+    let mut value = json::convert_without_nulls(cluster.get_path(&key.split('.').collect::<Vec<_>>())?);
     value.sort_all_objects();
     Some(value.to_string())
 }

@@ -3,7 +3,7 @@
 use crate::setting::Kind;
 use crate::setting::form;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 /// The keys of an entry of `registries`.
 pub const REGISTRY: Kind = Kind::Table(&[&[
@@ -25,16 +25,16 @@ pub const PROXY: Kind = Kind::Table(&[&[
 pub const OIDC: Kind = Kind::Table(&[&[
     key("issuer", Kind::Text(&form::ISSUER), "The issuer URL of the provider, exactly as the `iss` claim of its tokens has it."),
     key("clientId", Kind::Text(&form::WORD), "The client ID for which the provider issues tokens."),
-    key_or("usernameClaim", Kind::Text(&form::WORD), "email", "The claim with the user's name."),
-    key_or("groupsClaim", Kind::Text(&form::WORD), "groups", "The claim with the user's groups."),
-    key_or("prefix", Kind::Text(&form::WORD), "oidc:", "The prefix of these users and groups in role bindings. The prefix keeps the provider from issuing groups such as `system:masters`."),
+    key_with_default("usernameClaim", Kind::Text(&form::WORD), "email", "The claim with the user's name."),
+    key_with_default("groupsClaim", Kind::Text(&form::WORD), "groups", "The claim with the user's groups."),
+    key_with_default("prefix", Kind::Text(&form::WORD), "oidc:", "The prefix of these users and groups in role bindings. The prefix keeps the provider from issuing groups such as `system:masters`."),
     key("ca", Kind::Text(&form::CERTIFICATE), "The PEM certificate of the private certificate authority that has signed the provider's certificate."),
 ]]);
 
 /// The keys of `audit`.
 pub const AUDIT: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Write the audit log to /var/log/kubernetes/audit/audit.log on each control plane. Any other key of `audit` also switches the log on."),
-    key_or("level", Kind::Words(&["Metadata", "Request", "RequestResponse"], &[]), "Metadata", "How much of each request is recorded. The content of Secrets, ConfigMaps and tokens is never recorded."),
-    key_or("keepDays", Kind::Int(1, 3650), "30", "How long rotated files are kept. The log never takes more than 1.1 GB."),
+    key_with_default("level", Kind::Words(&["Metadata", "Request", "RequestResponse"], &[]), "Metadata", "How much of each request is recorded. The content of Secrets, ConfigMaps and tokens is never recorded."),
+    key_with_default("keepDays", Kind::Int(1, 3650), "30", "How long rotated files are kept. The log never takes more than 1.1 GB."),
     key("rules", Kind::List(&Kind::AnyMap), "Rules of a Kubernetes audit policy, which take precedence over `level`."),
 ]]);

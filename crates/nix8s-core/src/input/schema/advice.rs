@@ -6,8 +6,8 @@ use std::sync::PoisonError;
 
 use super::DOCUMENT;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::syntax::report::Path;
 use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
@@ -34,8 +34,8 @@ pub fn find_place_below(key: &str, tables: &[&'static [Key]]) -> Option<String> 
 pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
     let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
-        let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.below(name))?;
-        let is_it = |known: &&Key| known.name == key && !matches!(known.note, Note::Older(_));
+        let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.find_value_kind(name))?;
+        let is_it = |known: &&Key| known.name == key && !matches!(known.note, KeyStatus::Older(_));
         let keys = kind.keys();
         let found = match keys.iter().any(is_it) {
             true => key.to_owned(),
@@ -49,9 +49,9 @@ pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
 /// Finds the shortest paths of the key `wanted` below `keys`. Returns `None` if there are too many paths.
 fn find_paths_below(keys: &[&'static Key], wanted: &str) -> Option<String> {
     /// A cache, indexed by the address and length of the table. Tables never change, and thousands of keys may be wrong.
-    static KNOWN: Mutex<BTreeMap<(usize, usize), Places>> = Mutex::new(BTreeMap::new());
+    static CACHE: Mutex<BTreeMap<(usize, usize), Places>> = Mutex::new(BTreeMap::new());
     let table = (std::ptr::from_ref::<Key>(keys.first()?).addr(), keys.len());
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     let places = known.entry(table).or_insert_with(|| index_key_paths(keys)).get(wanted)?;
     (places.len() <= PLACES_MAX).then(|| places.join(" or "))
 }
@@ -72,11 +72,11 @@ pub fn list_path_keys<'a>(path: &Path<'a>) -> Vec<&'a str> {
 fn index_key_paths(keys: &[&'static Key]) -> Places {
     let inside = |(path, key): &(String, &'static Key)| {
         let own = key.kind.keys().into_iter().map(|below| (format!("{path}.{}", below.name), below));
-        let named = key.kind.insides().into_iter().filter(|(mark, _)| *mark == ".*");
+        let named = key.kind.list_element_kinds().into_iter().filter(|(mark, _)| *mark == ".*");
         let named = named.flat_map(|(_, kind)| kind.keys());
         own.chain(named.map(|below| (format!("{path}.{NAME}.{}", below.name), below))).collect::<Vec<_>>()
     };
-    let today = |(_, key): &(String, &'static Key)| !matches!(key.note, Note::Older(_));
+    let today = |(_, key): &(String, &'static Key)| !matches!(key.note, KeyStatus::Older(_));
     let mut all = Places::new();
     let mut level: Vec<(String, &'static Key)> =
         keys.iter().map(|key| (key.name.to_owned(), *key)).filter(today).collect();
@@ -92,7 +92,7 @@ fn index_key_paths(keys: &[&'static Key]) -> Places {
 }
 
 /// Keys of other tools, in lower case without separators, and the matching keys of nix8s.
-const KEYS: &[(&str, &str)] = &[
+const FOREIGN_KEYS: &[(&str, &str)] = &[
     ("address", "ip"),
     ("certsans", "apiServerAddresses"),
     ("clustercidr", "podCidr"),
@@ -128,7 +128,7 @@ const KEYS: &[(&str, &str)] = &[
 
 /// Translates another tool's key to the matching key of nix8s.
 pub fn translate_key(letters: &str) -> Option<&'static str> {
-    KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, managed)| *managed)
+    FOREIGN_KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, managed)| *managed)
 }
 
 /// Translates another tool's term, such as `master`, to the term of nix8s, if the result is in `words`.

@@ -3,7 +3,7 @@
 use crate::setting::form;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use super::script::COMMAND;
 use super::script::SCRIPT_TABLE;
 
@@ -24,7 +24,7 @@ const PHASE: Kind = Kind::Table(&[&[
 
 /// The keys of one of the user's reconcilers, at `bootstrap.reconcilers.*`.
 pub const RECONCILER: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Run this program."),
+    key_with_default("enable", Kind::Flag, "true", "Run this program."),
     key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Reconcilers, yours or built-in, that must have finished once."),
     key("run", crate::setting::TEXTS, "The command and its arguments."),
     key("interval", Kind::Text(&form::DURATION), "How often the program is started. Without `interval` and `watchPaths`, it runs as long as `nix8s run` does."),

@@ -6,7 +6,7 @@ use crate::setting::ROLE;
 use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use super::access;
 use super::node;
 use crate::setting::deprecated_key;
@@ -20,8 +20,8 @@ use crate::provision;
 /// The keys of a cluster.
 pub const CLUSTER: Kind = Kind::Table(&[
     &[
-        key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution. Support for k0s is experimental."),
-        key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version, for example v1.34.1+k3s1. Change the version to upgrade the cluster."),
+        key_with_default("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution. Support for k0s is experimental."),
+        key_with_default("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version, for example v1.34.1+k3s1. Change the version to upgrade the cluster."),
         key("domain", Kind::Text(&form::DOMAIN), "The domain of the machines and of the API, for example `cp1.k8s.example.com`."),
         key("clusterDomain", Kind::Text(&form::DOMAIN), "The DNS domain of Services. With Cozystack, the default is cozy.local."),
         key("network", NETWORK, "Networks inside the cluster. They cannot be changed once the cluster exists."),
@@ -70,7 +70,7 @@ pub const MEMBER: Kind = Kind::Table(&[
         key("ip", Kind::Either(&[Kind::Text(&form::IP_OR_AUTO), Kind::List(&Kind::Text(&form::IP))]), "The address of the machine, or one IPv4 and one IPv6 address (`\"10.0.0.11,2001:db8::11\"`). With `auto`, the provisioner discovers the address."),
         key("provisioner", Kind::Words(provision::NAMES, &[]), "How this machine is installed. The default is the cluster's `provisioner`."),
         key("name", Kind::Text(&form::LABEL), "The machine's name: host name, Node and flake attribute. By default `<cluster>-<member>`."),
-        key_or("skip", Kind::Flag, "false", "Leave the machine alone: it is neither checked nor changed."),
+        key_with_default("skip", Kind::Flag, "false", "Leave the machine alone: it is neither checked nor changed."),
         key("scripts", SCRIPTS, "Scripts for this machine."),
     ],
     node::SETTINGS,
@@ -81,11 +81,11 @@ const CIDRS: Kind = Kind::Either(&[Kind::Text(&form::CIDRS), Kind::List(&Kind::T
 
 /// The keys of a cluster's `network`.
 pub const NETWORK: Kind = Kind::Table(&[&[
-    key_or("podCidr", CIDRS, "10.42.0.0/16", "The network for the addresses of pods."),
-    key_or("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
+    key_with_default("podCidr", CIDRS, "10.42.0.0/16", "The network for the addresses of pods."),
+    key_with_default("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
     key("cni", Kind::Words(&["flannel", "cilium", "calico", "kube-ovn", "none"], &[]), "The pod network (CNI plugin), which nix8s installs after the first machine has joined. Choose `none` to install a plugin yourself. By default, the distribution's built-in pod network is used."),
     key("clusterDns", Kind::Text(&form::IP), "The address of the cluster's DNS server. By default the tenth address of `serviceCidr`."),
-    key_or("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encrypts pod traffic between the machines. Works with the built-in pod network of k3s, and with flannel or Cilium on kubeadm."),
+    key_with_default("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encrypts pod traffic between the machines. Works with the built-in pod network of k3s, and with flannel or Cilium on kubeadm."),
 ]]);
 
 const KUBERNETES: Kind = Kind::Table(&[&[
@@ -115,12 +115,12 @@ const HAPROXY: Kind = Kind::Table(&[&[
 
 const SECRETS: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "The encrypted file with the secrets. By default secrets/CLUSTER.yaml."),
-    key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads the secrets from environment variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is an alias of `sops`, and `agenix` is an alias of `age`."),
+    key_with_default("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads the secrets from environment variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is an alias of `sops`, and `agenix` is an alias of `age`."),
     key("recipients", TEXTS, "The public keys that the secrets are encrypted for. The default is the keys in .sops.yaml, or else your own key."),
     secret_key("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
     secret_key("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
-    key_or("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd, with k3s or kubeadm."),
+    key_with_default("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd, with k3s or kubeadm."),
     key("files", Kind::Named(&form::LABEL, &SECRET_FILE), "Files with your own secrets, which nix8s delivers to machines outside of the Nix store."),
 ]]);
 
@@ -128,29 +128,29 @@ const SECRETS: Kind = Kind::Table(&[&[
 pub const SECRET_FILE: Kind = Kind::Table(&[&[
     key("content", Kind::Text(&form::WITH_SECRET), "The content of the file, with at least one `${secret:NAME}`."),
     key("path", Kind::Text(&form::SECRET_PATH), "The path on the machines. By default /var/lib/nix8s-secrets/NAME."),
-    key_or("owner", Kind::Text(&form::USER), "root", "The user who owns the file."),
-    key_or("group", Kind::Text(&form::USER), "root", "The group of the file."),
-    key_or("mode", Kind::Text(&form::MODE), "0400", "The permissions of the file."),
+    key_with_default("owner", Kind::Text(&form::USER), "root", "The user who owns the file."),
+    key_with_default("group", Kind::Text(&form::USER), "root", "The group of the file."),
+    key_with_default("mode", Kind::Text(&form::MODE), "0400", "The permissions of the file."),
     key("restartUnits", WORDS, "systemd units that are restarted after the file has changed, as in a rolling update."),
     key("nodes", TEXTS, "The members or roles that get the file. By default all machines."),
 ]]);
 
 const PKI: Kind = Kind::Table(&[&[
-    key_or("external", Kind::Flag, "false", "Require `caCert` and `caKey`. nix8s uses these two keys whenever they are set."),
+    key_with_default("external", Kind::Flag, "false", "Require `caCert` and `caKey`. nix8s uses these two keys whenever they are set."),
     key("caCert", Kind::Text(&form::FILE), "The PEM file with the CA certificate."),
     key("caKey", Kind::Text(&form::TEXT), "The PEM file with the CA's private key, or `${secret:NAME}`."),
 ]]);
 
 /// The keys of `upgrade`: how changes are rolled out.
 pub const UPGRADE: Kind = Kind::Table(&[&[
-    key_or("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "`rolling` updates at most `maxUnavailable` workers at once. `parallel` updates all workers at once, and ignores `maxUnavailable`."),
-    key_or("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
-    key_or("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). A Kubernetes upgrade always starts with the control planes."),
-    key_or("drainTimeout", Kind::Text(&form::MINUTES), "5m", "The time limit for a drain. nix8s cancels a drain that times out, and retries the drain later."),
-    key_or("pause", Kind::Text(&form::PAUSE), "10s", "How long to wait between two machines of a rollout."),
-    key_or("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
-    key_or("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
-    key_or("failureBudget", Kind::Int(0, 100_000), "0", "How many machines may fail their health checks before the rollout stops (rule 7)."),
+    key_with_default("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "`rolling` updates at most `maxUnavailable` workers at once. `parallel` updates all workers at once, and ignores `maxUnavailable`."),
+    key_with_default("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
+    key_with_default("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). A Kubernetes upgrade always starts with the control planes."),
+    key_with_default("drainTimeout", Kind::Text(&form::MINUTES), "5m", "The time limit for a drain. nix8s cancels a drain that times out, and retries the drain later."),
+    key_with_default("pause", Kind::Text(&form::PAUSE), "10s", "How long to wait between two machines of a rollout."),
+    key_with_default("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
+    key_with_default("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
+    key_with_default("failureBudget", Kind::Int(0, 100_000), "0", "How many machines may fail their health checks before the rollout stops (rule 7)."),
     deprecated_key("maxParallel", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "upgrade.maxUnavailable"),
     deprecated_key("serversFirst", Kind::Flag, "upgrade.controlPlanesFirst"),
     deprecated_key("rollbackOnFailure", Kind::Flag, "upgrade.rollback"),
@@ -160,24 +160,24 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
 
 /// The keys of `gates`: the health checks after a change.
 pub const GATES: Kind = Kind::Table(&[&[
-    key_or("ready", Kind::Flag, "true", "The Node must be Ready."),
+    key_with_default("ready", Kind::Flag, "true", "The Node must be Ready."),
     key("units", WORDS, "systemd units that must be active."),
     key("http", Kind::List(&HTTP_CHECK), "URLs that must answer."),
     key("script", Kind::List(&SCRIPT_CHECK), "Commands that must succeed, for each machine. The commands get the same environment variables as scripts, such as NODE and KUBECONFIG."),
     key("promql", Kind::List(&PROMQL_CHECK), "Prometheus queries whose result must be within limits."),
-    key_or("soak", Kind::Text(&form::PAUSE), "30s", "How long all health checks must keep passing."),
-    key_or("retries", Kind::Int(1, 100), "3", "The number of attempts before a health check counts as failed."),
-    key_or("timeout", Kind::Text(&form::MINUTES), "3m", "The time limit for each attempt of the health checks."),
+    key_with_default("soak", Kind::Text(&form::PAUSE), "30s", "How long all health checks must keep passing."),
+    key_with_default("retries", Kind::Int(1, 100), "3", "The number of attempts before a health check counts as failed."),
+    key_with_default("timeout", Kind::Text(&form::MINUTES), "3m", "The time limit for each attempt of the health checks."),
 ]]);
 
 const HTTP_CHECK: Kind = Kind::Table(&[&[
     key("url", Kind::Text(&form::URL), "The URL, which is requested from the machine itself."),
-    key_or("expect", Kind::Int(100, 599), "200", "The HTTP status that the answer must have."),
+    key_with_default("expect", Kind::Int(100, 599), "200", "The HTTP status that the answer must have."),
 ]]);
 
 const SCRIPT_CHECK: Kind = Kind::Table(&[&[
     key("run", COMMAND, "The command and its arguments."),
-    key_or("where", Kind::Words(&["local", "node"], &[]), "local", "Run the command on this computer (`local`) or on the machine (`node`)."),
+    key_with_default("where", Kind::Words(&["local", "node"], &[]), "local", "Run the command on this computer (`local`) or on the machine (`node`)."),
 ]]);
 
 const PROMQL_CHECK: Kind = Kind::Table(&[&[
@@ -191,10 +191,10 @@ const PROMQL_CHECK: Kind = Kind::Table(&[&[
 pub const BACKUP: Kind = Kind::Table(&[&[
     key("schedule", Kind::Text(&form::SCHEDULE), "The interval between backups: nix8s makes a backup when the newest backup is older than this."),
     key("check", Kind::Text(&form::HOURS), "The interval between automatic checks of the newest backup, as in `nix8s backup check`. The interval counts from the last successful check."),
-    key_or("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each destination."),
+    key_with_default("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each destination."),
     key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "One or more backup destinations: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
     key("endpoint", Kind::Text(&form::URL), "The address of the S3 service, if it is not Amazon's."),
-    key_or("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
+    key_with_default("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
     key("accessKey", Kind::Text(&form::TEXT), "The access key of the S3 service, which may be `${secret:NAME}`. By default the keys come from the `AWS_` variables or ~/.aws/credentials."),
     key("secretKey", Kind::Text(&form::WITH_SECRET), "The secret key of the S3 service, as `${secret:NAME}`."),
 ]]);
@@ -205,7 +205,7 @@ const ETCD: Kind = Kind::Table(&[&[
 
 const SNAPSHOT: Kind = Kind::Table(&[&[
     key("interval", Kind::Text(&form::HOURS), "How often a snapshot is made."),
-    key_or("retention", Kind::Int(1, 1000), "5", "How many snapshots are kept."),
+    key_with_default("retention", Kind::Int(1, 1000), "5", "How many snapshots are kept."),
     key("dir", Kind::Text(&form::ABSOLUTE), "The directory for snapshots on the control planes."),
     key("s3", S3, "An S3 bucket that snapshots are copied to."),
 ]]);

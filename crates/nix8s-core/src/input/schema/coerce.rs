@@ -29,13 +29,13 @@ pub fn coerce_values(tree: &mut Tree, kind: &Kind) {
         (Value::Float(_, text), Kind::Text(_)) => tree.value = Value::Text(Arc::clone(text)),
         (Value::Map(entries), _) => {
             for entry in entries {
-                if let Some(kind) = kind.below(&entry.key) {
+                if let Some(kind) = kind.find_value_kind(&entry.key) {
                     coerce_values(&mut entry.tree, kind);
                 }
             }
         }
         (Value::List(items), _) => {
-            if let Some(kind) = kind.item() {
+            if let Some(kind) = kind.find_item_kind() {
                 items.iter_mut().for_each(|item| coerce_values(item, kind));
             }
         }

@@ -5,7 +5,7 @@ use crate::setting::Kind;
 use super::bootstrap;
 use super::cluster;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use super::node;
 use crate::provision;
 
@@ -27,25 +27,25 @@ const LANE: Kind = Kind::Int(1, 1000);
 
 /// The keys of `reconciler`: how the loop runs.
 pub const RECONCILER: Kind = Kind::Table(&[&[
-    key_or("interval", Kind::Text(&form::DURATION), "30s", "How often `nix8s run` checks the machines. While a machine boots, it checks more often."),
-    key_or("timeout", Kind::Text(&form::MINUTES), "1h", "How long `nix8s apply` tries before it gives up."),
+    key_with_default("interval", Kind::Text(&form::DURATION), "30s", "How often `nix8s run` checks the machines. While a machine boots, it checks more often."),
+    key_with_default("timeout", Kind::Text(&form::MINUTES), "1h", "How long `nix8s apply` tries before it gives up."),
     key("concurrency", CONCURRENCY, "How many steps of one kind run at once."),
 ]]);
 
 const CONCURRENCY: Kind = Kind::Table(&[&[
-    key_or("observe", LANE, "64", "How many machines are checked at once."),
-    key_or("build", LANE, "2", "How many systems are built at once."),
-    key_or("copy", LANE, "4", "How many systems are copied at once."),
-    key_or("install", LANE, "5", "How many machines are installed at once."),
-    key_or("join", LANE, "8", "How many machines join at once; control planes always join one by one."),
+    key_with_default("observe", LANE, "64", "How many machines are checked at once."),
+    key_with_default("build", LANE, "2", "How many systems are built at once."),
+    key_with_default("copy", LANE, "4", "How many systems are copied at once."),
+    key_with_default("install", LANE, "5", "How many machines are installed at once."),
+    key_with_default("join", LANE, "8", "How many machines join at once; control planes always join one by one."),
 ]]);
 
 /// The keys of `policy`: what nix8s may do without asking.
 pub const POLICY: Kind = Kind::Table(&[&[
-    key_or("interrupt", Kind::Flag, "true", "Restart services, drain and reboot machines without asking."),
-    key_or("remove", Kind::Flag, "false", "Remove machines, charts and workloads from the cluster without asking."),
-    key_or("erase", Kind::Flag, "false", "Has no effect: disks are erased only with `--erase NODE` or `nix8s node reinstall NODE`."),
-    key_or("powerCycle", Kind::Flag, "false", "Power-cycle a machine with a BMC that has not answered for `power.bootTimeout`, and whose node is not Ready."),
+    key_with_default("interrupt", Kind::Flag, "true", "Restart services, drain and reboot machines without asking."),
+    key_with_default("remove", Kind::Flag, "false", "Remove machines, charts and workloads from the cluster without asking."),
+    key_with_default("erase", Kind::Flag, "false", "Has no effect: disks are erased only with `--erase NODE` or `nix8s node reinstall NODE`."),
+    key_with_default("powerCycle", Kind::Flag, "false", "Power-cycle a machine with a BMC that has not answered for `power.bootTimeout`, and whose node is not Ready."),
     key("maxAffected", Kind::Int(1, 1_000_000), "How many machines one run may interrupt or remove (rule 17). By default half of the workers, or 5 if that is more."),
 ]]);
 

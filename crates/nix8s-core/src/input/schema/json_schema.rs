@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::DOCUMENT;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 
 /// Builds the JSON Schema (draft 2020-12) of a configuration.
 pub fn build_json_schema() -> Value {
@@ -16,7 +16,7 @@ pub fn build_json_schema() -> Value {
         "title": "A configuration of nix8s",
     });
     if let (Value::Object(all), Value::Object(document)) =
-        (&mut all, build_kind_schema(&DOCUMENT, Sentences::Given))
+        (&mut all, build_kind_schema(&DOCUMENT, Descriptions::Given))
     {
         all.extend(document);
     }
@@ -25,13 +25,13 @@ pub fn build_json_schema() -> Value {
 
 /// Whether keys get descriptions. Keys below a deprecated key get none, because they are described below the current key.
 #[derive(Clone, Copy)]
-enum Sentences {
+enum Descriptions {
     Given,
     LeftOut,
 }
 
 /// Builds the schema of a kind of value. `null` is valid for every key, because it removes a setting of the template.
-fn build_kind_schema(kind: &Kind, sentences: Sentences) -> Value {
+fn build_kind_schema(kind: &Kind, sentences: Descriptions) -> Value {
     match kind {
         Kind::Any => json!({}),
         Kind::AnyMap => json!({ "type": ["object", "null"] }),
@@ -95,7 +95,7 @@ fn without_null(mut schema: Value) -> Value {
     schema
 }
 
-fn build_table_schema(tables: &[&[Key]], sentences: Sentences) -> Value {
+fn build_table_schema(tables: &[&[Key]], sentences: Descriptions) -> Value {
     let keys = tables.iter().flat_map(|table| table.iter());
     let one = |key: &Key| (key.name.to_owned(), build_key_schema(key, sentences));
     let properties: Map<String, Value> = keys.map(one).collect();
@@ -108,12 +108,12 @@ fn build_table_schema(tables: &[&[Key]], sentences: Sentences) -> Value {
 }
 
 /// The schema of a key: description, format, default and status.
-fn build_key_schema(key: &Key, sentences: Sentences) -> Value {
-    let configured = if matches!(key.note, Note::Older(_)) { Sentences::LeftOut } else { sentences };
+fn build_key_schema(key: &Key, sentences: Descriptions) -> Value {
+    let configured = if matches!(key.note, KeyStatus::Older(_)) { Descriptions::LeftOut } else { sentences };
     let mut schema = build_kind_schema(&key.kind, configured);
     let mut sentences: Vec<String> = match configured {
-        Sentences::Given => vec![key.about.to_owned()],
-        Sentences::LeftOut => Vec::new(),
+        Descriptions::Given => vec![key.about.to_owned()],
+        Descriptions::LeftOut => Vec::new(),
     };
     if let Some(form) = schema["description"].as_str() {
         sentences.push(format!("Written as {form}."));
@@ -122,12 +122,12 @@ fn build_key_schema(key: &Key, sentences: Sentences) -> Value {
         schema["default"] = default;
     }
     match key.note {
-        Note::Now => {}
-        Note::Older(now) => {
+        KeyStatus::Now => {}
+        KeyStatus::Older(now) => {
             schema["deprecated"] = true.into();
             sentences.push(format!("An older spelling, replaced by {now}."));
         }
-        Note::Secret => {
+        KeyStatus::Secret => {
             schema["writeOnly"] = true.into();
             sentences.push("A secret: better kept in the encrypted file than here.".to_owned());
         }

@@ -4,14 +4,14 @@ use super::DOCUMENT;
 use super::node::SETTINGS;
 use super::node::SSH;
 use super::script::SCRIPT;
-use super::validate::Below;
+use super::validate::NestedKeys;
 use super::validate::visit_keys;
 use crate::distribution::FLAGS;
 use crate::distribution::k3s::DEPRECATED;
 use crate::provision;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 
 /// Tables of keys that occur at several paths but are documented once. Each entry has the path prefix in the documentation, the
 /// real paths (`*` is any name), and the keys.
@@ -31,7 +31,7 @@ const SHARED: &[(&str, &[&str], Kind)] = &[
     ("machine", &["clusters.*.members.*.node", "clusters.*.members.*", "nodes.*"], Kind::Table(&[SETTINGS])),
     ("distribution", &["clusters.*.*"], Kind::Table(&[FLAGS])),
     ("distribution", &["clusters.*.k3s"], Kind::Table(&[DEPRECATED])),
-    ("provisioner", &["provisioning.*"], Kind::Table(&[provision::ALL])),
+    ("provisioner", &["provisioning.*"], Kind::Table(&[provision::COMMON_SETTINGS])),
 ];
 
 /// A key and its path.
@@ -54,26 +54,26 @@ pub fn list_keys() -> Vec<KeyAtPath> {
             path.strip_prefix(above.as_str()).is_some_and(|rest| rest.starts_with(['.', '[']))
         };
         if !older.as_ref().is_some_and(is_below) {
-            older = matches!(key.note, Note::Older(_)).then(|| path.to_owned());
+            older = matches!(key.note, KeyStatus::Older(_)).then(|| path.to_owned());
         }
         let about = older.is_none().then_some(key.about);
         all.push(KeyAtPath { path: path.to_owned(), key, about });
-        Below::Visit
+        NestedKeys::Visit
     });
     all
 }
 
 /// Lists the names of a table's keys, without deprecated keys. The table may be inside a list or a map with user-defined names.
 pub fn list_keys_below(kind: &'static Kind) -> Vec<&'static str> {
-    let insides = kind.insides().into_iter().flat_map(|(_, below)| list_keys_below(below));
-    let today = kind.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_)));
+    let insides = kind.list_element_kinds().into_iter().flat_map(|(_, below)| list_keys_below(below));
+    let today = kind.keys().into_iter().filter(|key| !matches!(key.note, KeyStatus::Older(_)));
     today.map(|key| key.name).chain(insides).collect()
 }
 
 /// The path under which a key is documented: the key's own path, or its path in a shared table.
 pub fn resolve_documented_path(path: &str) -> String {
     let shared = SHARED.iter().find_map(|(name, places, kind)| {
-        let below = places.iter().find_map(|place| strip(path, place))?;
+        let below = places.iter().find_map(|place| strip_path_prefix(path, place))?;
         let first = below.split(['.', '[']).next()?;
         kind.keys().iter().any(|key| key.name == first).then(|| format!("{name}.{below}"))
     });
@@ -81,7 +81,7 @@ pub fn resolve_documented_path(path: &str) -> String {
 }
 
 /// The rest of a path after a prefix, in which `*` matches any one part.
-fn strip<'p>(path: &'p str, place: &str) -> Option<&'p str> {
+fn strip_path_prefix<'p>(path: &'p str, place: &str) -> Option<&'p str> {
     let mut rest = path;
     for part in place.split('.') {
         let (first, below) = rest.split_once('.')?;

@@ -8,8 +8,8 @@ use super::matching::find_nearest;
 use super::matching::is_extension;
 use super::matching::is_meant_for;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::setting::form;
 use crate::syntax::report::Path;
 use crate::syntax::tree::Entry;
@@ -17,7 +17,7 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Names that other tools have for the machines of a cluster.
-const MACHINES: &[&str] = &[
+const MEMBERS_SYNONYMS: &[&str] = &[
     "agents",
     "controlplane",
     "controlplanes",
@@ -123,7 +123,7 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
     match above.or_else(|| advice::find_place_above(key, path)) {
         Some(place) => suggest_place(key, &place),
         None => {
-            let today = keys().filter(|key| !matches!(key.note, Note::Older(_))).map(|key| key.name);
+            let today = keys().filter(|key| !matches!(key.note, KeyStatus::Older(_))).map(|key| key.name);
             format!("valid keys here: {}", today.collect::<Vec<_>>().join(", "))
         }
     }
@@ -163,8 +163,8 @@ fn suggest_place(key: &str, place: &str) -> String {
 fn find_key_above(key: &str, path: &Path<'_>) -> Option<String> {
     let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
-        let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.below(name))?;
-        let is_it = |known: &&Key| known.name == key && !matches!(known.note, Note::Older(_));
+        let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.find_value_kind(name))?;
+        let is_it = |known: &&Key| known.name == key && !matches!(known.note, KeyStatus::Older(_));
         kind.keys().iter().any(is_it).then(|| {
             let above = names[..length].iter().copied();
             above.chain([key]).collect::<Vec<_>>().join(".")
@@ -180,7 +180,7 @@ fn advise_on_machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
         ["clusters", name] => format!("clusters.{name}"),
         _ => return None,
     };
-    if !MACHINES.contains(&word.as_str()) {
+    if !MEMBERS_SYNONYMS.contains(&word.as_str()) {
         return None;
     }
     let first = match &entry.tree.value {

@@ -8,7 +8,7 @@ use crate::setting::ROLE;
 use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::deprecated_key;
 use crate::provision;
 use crate::provision::lima;
@@ -35,7 +35,7 @@ pub const INLINE: Kind = Kind::Table(&[
 
 /// The keys that templates and members share.
 pub const SETTINGS: &[Key] = &[
-    key_or("system", Kind::Words(&["x86_64-linux", "aarch64-linux"], &[]), "x86_64-linux", "The platform that the system is built for."),
+    key_with_default("system", Kind::Words(&["x86_64-linux", "aarch64-linux"], &[]), "x86_64-linux", "The platform that the system is built for."),
     key("network", NETWORK, "Network settings."),
     key("install", INSTALL, "The disks of the machine, and how they are partitioned when it is installed."),
     key("disko", Kind::AnyMap, "A disk layout in the format of disko, instead of `install`."),
@@ -87,7 +87,7 @@ const HARDWARE: Kind = Kind::Table(&[&[
 
 const CPU: Kind = Kind::Table(&[&[
     key("vendor", Kind::Words(&["intel", "amd"], &[]), "The vendor of the CPU."),
-    key_or("updateMicrocode", Kind::Flag, "true", "Update the microcode of the CPU."),
+    key_with_default("updateMicrocode", Kind::Flag, "true", "Update the microcode of the CPU."),
 ]]);
 
 const MTU: Kind = Kind::Int(576, 65_535);
@@ -164,11 +164,11 @@ const SYSTEM_DISK: Kind = Kind::Either(&[Kind::Text(&form::DEVICE), Kind::Table(
 
 /// The keys of `install`: how a machine's disks are laid out.
 pub const INSTALL: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Let nix8s partition the disks. Set `false` for machines that you install by hand."),
+    key_with_default("enable", Kind::Flag, "true", "Let nix8s partition the disks. Set `false` for machines that you install by hand."),
     key("disk", SYSTEM_DISK, "The system disk, the same as `disks.main`: a path, or a rule that matches exactly one disk. An installation erases the disk."),
     key("disks", DISKS, "Disks by purpose."),
-    key_or("profile", Kind::Words(&["simple", "lvm", "zfs", "raid", "etcd-optimized", "thin", "custom"], &[]), "simple", "The disk layout."),
-    key_or("bootSize", Kind::Text(&form::BOOT_SIZE), "1G", "The size of the boot partition, which contains several kernels."),
+    key_with_default("profile", Kind::Words(&["simple", "lvm", "zfs", "raid", "etcd-optimized", "thin", "custom"], &[]), "simple", "The disk layout."),
+    key_with_default("bootSize", Kind::Text(&form::BOOT_SIZE), "1G", "The size of the boot partition, which contains several kernels."),
     key("swapSize", Kind::Text(&form::SIZE_OR_NONE), "The size of swap, or `none`."),
     key("rootSize", Kind::Text(&form::SIZE_OR_REST), "The size of the root file system, or `rest` for all remaining space."),
     key("filesystem", FILESYSTEM, "The root file system."),
@@ -183,16 +183,16 @@ const DISKS: Kind = Kind::Table(&[&[
 
 /// The keys of `install.filesystem`: the type and options of file systems.
 pub const FILESYSTEM: Kind = Kind::Table(&[&[
-    key_or("type", Kind::Words(&["ext4", "xfs", "btrfs"], &[]), "ext4", "The type of the root file system."),
+    key_with_default("type", Kind::Words(&["ext4", "xfs", "btrfs"], &[]), "ext4", "The type of the root file system."),
     key("options", WORDS, "Mount options of the root file system."),
 ]]);
 
 const GPU: &[Key] = &[
     key("enable", Kind::Flag, "Install the drivers."),
-    key_or("vendor", Kind::Words(&["nvidia", "amd"], &[]), "nvidia", "The vendor of the GPU."),
-    key_or("package", Kind::Words(&["stable", "beta", "production", "legacy_580"], &[]), "stable", "The version of NVIDIA's driver. Cards before Turing, such as the GTX 10 series, need `legacy_580`."),
-    key_or("containerRuntime", Kind::Flag, "true", "Let containers use the GPU."),
-    key_or("devicePlugin", Kind::Flag, "false", "Run NVIDIA's device plugin, so that pods can request `nvidia.com/gpu`."),
+    key_with_default("vendor", Kind::Words(&["nvidia", "amd"], &[]), "nvidia", "The vendor of the GPU."),
+    key_with_default("package", Kind::Words(&["stable", "beta", "production", "legacy_580"], &[]), "stable", "The version of NVIDIA's driver. Cards before Turing, such as the GTX 10 series, need `legacy_580`."),
+    key_with_default("containerRuntime", Kind::Flag, "true", "Let containers use the GPU."),
+    key_with_default("devicePlugin", Kind::Flag, "false", "Run NVIDIA's device plugin, so that pods can request `nvidia.com/gpu`."),
 ];
 
 const LINSTOR: Kind = Kind::Table(&[&[
@@ -224,7 +224,7 @@ const ZFS: Kind = Kind::Table(&[&[
 
 const MONITORING: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Install the exporters."),
-    key_or("nodeExporter", Kind::Flag, "true", "Run the node exporter, on port 9100."),
+    key_with_default("nodeExporter", Kind::Flag, "true", "Run the node exporter, on port 9100."),
 ]]);
 
 const STORAGE: Kind = Kind::Table(&[&[

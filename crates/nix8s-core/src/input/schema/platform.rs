@@ -3,18 +3,18 @@
 use crate::setting::form;
 use crate::setting::Kind;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::deprecated_key;
 
 /// The keys of a cluster's `cozystack`.
 pub const COZYSTACK: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Install Cozystack."),
-    key_or("version", Kind::Text(&form::RELEASE_VERSION), "latest", "The release of Cozystack. `latest` is the newest release that this version of nix8s supports."),
+    key_with_default("version", Kind::Text(&form::RELEASE_VERSION), "latest", "The release of Cozystack. `latest` is the newest release that this version of nix8s supports."),
     key("host", Kind::Text(&form::DOMAIN), "The domain of Cozystack's dashboard and tenants."),
-    key_or("variant", Kind::Text(&form::PLAIN), "isp-full-generic", "The variant of Cozystack."),
+    key_with_default("variant", Kind::Text(&form::PLAIN), "isp-full-generic", "The variant of Cozystack."),
     key("network", NETWORKS, "Networks for Cozystack, if they differ from the cluster's networks."),
-    key_or("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
-    key_or("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
+    key_with_default("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
+    key_with_default("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
     key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. These values override the values that nix8s generates."),
     deprecated_key("linstor", LINSTOR, "linstor"),
     deprecated_key("metallb", METALLB, "metallb"),
@@ -24,7 +24,7 @@ pub const COZYSTACK: Kind = Kind::Table(&[&[
 const NETWORKS: Kind = Kind::Table(&[&[
     key("podCidr", Kind::Text(&form::CIDR), "The network of the pods."),
     key("serviceCidr", Kind::Text(&form::CIDR), "The network of the Services."),
-    key_or("joinCidr", Kind::Text(&form::CIDR), "100.64.0.0/16", "The network that connects tenants."),
+    key_with_default("joinCidr", Kind::Text(&form::CIDR), "100.64.0.0/16", "The network that connects tenants."),
     deprecated_key("podCIDR", Kind::Text(&form::CIDR), "cozystack.network.podCidr"),
     deprecated_key("podGateway", Kind::Text(&form::IP), "nothing: it is the first address of podCidr"),
 ]]);
@@ -32,25 +32,25 @@ const NETWORKS: Kind = Kind::Table(&[&[
 /// The keys of a cluster's `linstor`.
 pub const LINSTOR: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Configure LINSTOR, which Piraeus runs in the cluster."),
-    key_or("install", Kind::Flag, "true", "Install the Piraeus operator. Set `false` if Piraeus already runs in the cluster."),
+    key_with_default("install", Kind::Flag, "true", "Install the Piraeus operator. Set `false` if Piraeus already runs in the cluster."),
     key("storage", STORAGE_POOL, "The storage pool on each machine."),
 ]]);
 
 /// The keys of LINSTOR's storage pool, at `linstor.storage`.
 pub const STORAGE_POOL: Kind = Kind::Table(&[&[
-    key_or("poolName", Kind::Text(&form::LABEL), "data", "The pool's name."),
-    key_or("type", Kind::Words(&["lvm", "lvmthin", "zfs", "zfsthin"], &[]), "lvm", "The kind of storage pool. Every kind except `lvm` supports snapshots."),
-    key_or("copies", Kind::Int(1, 16), "3", "How many machines have a copy of each volume of the StorageClass `replicated`."),
+    key_with_default("poolName", Kind::Text(&form::LABEL), "data", "The pool's name."),
+    key_with_default("type", Kind::Words(&["lvm", "lvmthin", "zfs", "zfsthin"], &[]), "lvm", "The kind of storage pool. Every kind except `lvm` supports snapshots."),
+    key_with_default("copies", Kind::Int(1, 16), "3", "How many machines have a copy of each volume of the StorageClass `replicated`."),
 ]]);
 
 /// The keys of a cluster's `metallb`.
 pub const METALLB: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the load balancer of k3s."),
-    key_or("install", Kind::Flag, "true", "Install MetalLB. Set `false` if MetalLB already runs in the cluster."),
+    key_with_default("install", Kind::Flag, "true", "Install MetalLB. Set `false` if MetalLB already runs in the cluster."),
     key("addresses", Kind::List(&Kind::Text(&form::IP_POOL)), "Networks or ranges of addresses for Services."),
-    key_or("mode", Kind::Words(&["l2", "bgp"], &[]), "l2", "How addresses are announced: `l2` (ARP and NDP) or `bgp`."),
+    key_with_default("mode", Kind::Words(&["l2", "bgp"], &[]), "l2", "How addresses are announced: `l2` (ARP and NDP) or `bgp`."),
     key("peers", Kind::List(&PEER), "BGP routers that addresses are announced to."),
-    key_or("poolName", Kind::Text(&form::LABEL), "default", "The name of the address pool."),
+    key_with_default("poolName", Kind::Text(&form::LABEL), "default", "The name of the address pool."),
 ]]);
 
 const PEER: Kind = Kind::Table(&[&[
@@ -62,7 +62,7 @@ const PEER: Kind = Kind::Table(&[&[
 /// The keys of a cluster's `localStorage`.
 pub const LOCAL_STORAGE: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Create the StorageClass `local-path`, whose volumes are directories on the machines."),
-    key_or("path", Kind::Text(&form::ABSOLUTE), "/var/lib/local-path", "The directory for these volumes on each machine."),
+    key_with_default("path", Kind::Text(&form::ABSOLUTE), "/var/lib/local-path", "The directory for these volumes on each machine."),
 ]]);
 
 /// The keys of a cluster's `monitoring`.
@@ -89,13 +89,13 @@ pub const CHART: Kind = Kind::Table(&[&[
     key("values", Kind::AnyMap, "Values for the chart."),
     key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart. It may be encrypted with sops or age."),
     key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "Optional APIs that this chart uses. The chart waits until the cluster serves these APIs."),
-    key_or("crds", Kind::Words(&["upgrade", "create", "skip"], &[]), "upgrade", "What happens to the chart's `crds/` directory: `upgrade` creates and upgrades the CRDs, `create` only creates missing CRDs as Helm does, and `skip` ignores the directory."),
-    key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
-    key_or("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
-    key_or("wait", Kind::Flag, "true", "Wait until the objects are ready."),
-    key_or("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
-    key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
-    key_or("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
+    key_with_default("crds", Kind::Words(&["upgrade", "create", "skip"], &[]), "upgrade", "What happens to the chart's `crds/` directory: `upgrade` creates and upgrades the CRDs, `create` only creates missing CRDs as Helm does, and `skip` ignores the directory."),
+    key_with_default("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key_with_default("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
+    key_with_default("wait", Kind::Flag, "true", "Wait until the objects are ready."),
+    key_with_default("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
+    key_with_default("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
+    key_with_default("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
     key("ignoreFields", Kind::List(&IGNORED_FIELDS), "Fields that another controller manages. nix8s sets these fields only when it creates the object."),
 ]]);
 
@@ -122,12 +122,12 @@ pub const MANIFEST: Kind = Kind::Table(&[&[
     key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
     key("namespace", Kind::Text(&form::LABEL), "The default namespace for objects without a namespace."),
     key("serverSide", Kind::Flag, "Use server-side apply."),
-    key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
-    key_or("prune", Kind::Flag, "true", "Delete objects that are no longer in the manifest."),
-    key_or("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
-    key_or("wait", Kind::Flag, "false", "Wait until the objects are ready."),
-    key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long to wait until the objects are ready."),
-    key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
-    key_or("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
+    key_with_default("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key_with_default("prune", Kind::Flag, "true", "Delete objects that are no longer in the manifest."),
+    key_with_default("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
+    key_with_default("wait", Kind::Flag, "false", "Wait until the objects are ready."),
+    key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long to wait until the objects are ready."),
+    key_with_default("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
+    key_with_default("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
     key("ignoreFields", Kind::List(&IGNORED_FIELDS), "Fields that another controller manages. nix8s sets these fields only when it creates the object."),
 ]]);

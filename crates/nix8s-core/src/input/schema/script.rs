@@ -5,14 +5,14 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 use crate::setting::deprecated_key;
 
 /// A command: a list of arguments, or a script for bash.
 pub const COMMAND: Kind = Kind::Either(&[TEXTS, Kind::Text(&form::PROSE)]);
 
 /// The events at which a hook may run.
-pub const MOMENTS: &[&str] = &[
+pub const HOOK_EVENTS: &[&str] = &[
     "pre-provision",
     "post-provision",
     "pre-join",
@@ -29,17 +29,17 @@ pub const MOMENTS: &[&str] = &[
 /// The keys of a script.
 pub const SCRIPT: &[Key] = &[
     key("name", Kind::Text(&form::PLAIN), "The name of the script, which other scripts can list in `deps`."),
-    key("when", Kind::Words(MOMENTS, &[]), "When the script runs."),
+    key("when", Kind::Words(HOOK_EVENTS, &[]), "When the script runs."),
     key("phase", Kind::Text(&form::PLAIN), "The phase of the script, for `when: phase`."),
     key("scope", Kind::Words(&["cluster", "node"], &[]), "Run the script once for the cluster, or once for each machine."),
     key("nodes", Kind::List(&Kind::Text(&form::TEXT)), "The machines to run the script for. By default all."),
-    key_or("where", Kind::Words(&["local", "node"], &[]), "local", "Run the script on this computer (`local`) or on the machine (`node`)."),
+    key_with_default("where", Kind::Words(&["local", "node"], &[]), "local", "Run the script on this computer (`local`) or on the machine (`node`)."),
     key("run", TEXTS, "The command and its arguments."),
     key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`."),
     key("deps", Kind::List(&Kind::Text(&form::PLAIN)), "Scripts that must be completed first."),
     key("condition", COMMAND, "A command that must succeed for the script to run."),
-    key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
-    key_or("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
+    key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
+    key_with_default("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
     key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
     deprecated_key("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
 ];

@@ -3,7 +3,7 @@
 use crate::setting::Kind;
 use crate::setting::form;
 use crate::setting::key;
-use crate::setting::key_or;
+use crate::setting::key_with_default;
 
 /// The keys of `install.encryption`.
 pub const ENCRYPTION: Kind = Kind::Table(&[&[
@@ -55,8 +55,8 @@ pub const POWER: Kind = Kind::Table(&[&[
         Kind::Text(&form::FILE),
         "Redfish: a PEM file with the BMC's own certificate, or with the CA that has signed it.",
     ),
-    key_or("insecure", Kind::Flag, "false", "Redfish: accept any TLS certificate."),
-    key_or(
+    key_with_default("insecure", Kind::Flag, "false", "Redfish: accept any TLS certificate."),
+    key_with_default(
         "bootTimeout",
         Kind::Text(&form::MINUTES),
         "15m",
@@ -75,7 +75,7 @@ pub const MAINTENANCE: Kind = Kind::Table(&[&[
         Kind::List(&WINDOW),
         "When `nix8s run` and the operator may interrupt machines. Without windows, they may do so at any time.",
     ),
-    key_or(
+    key_with_default(
         "timePerMachine",
         Kind::Text(&form::MINUTES),
         "15m",

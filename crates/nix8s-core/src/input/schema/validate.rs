@@ -8,8 +8,8 @@ use super::matching::is_extension;
 use super::matching::shape_of;
 use super::misplaced;
 use crate::setting::Key;
+use crate::setting::KeyStatus;
 use crate::setting::Kind;
-use crate::setting::Note;
 use crate::setting::form::Form;
 use crate::syntax::code;
 use crate::syntax::report::Path;
@@ -59,7 +59,13 @@ pub fn check_value(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Repor
                     if let Err(help) = (name.check)(&entry.key) {
                         let message =
                             format!("the name {} is not {}", quote_for_message(&entry.key), name.what);
-                        report.error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
+                        report.add_error(Problem {
+                            code: code::NAME,
+                            span: entry.key_span,
+                            path,
+                            message,
+                            help,
+                        });
                     }
                     check_value(&entry.tree, kind_below, path, report);
                 }
@@ -82,8 +88,8 @@ fn report_setting_among_names(entry: &Entry, help: String, path: &Path<'_>, repo
     let table = &path.key(&entry.key);
     let problem =
         Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path: table, message, help: Some(help) };
-    report.unknown_key(path, problem);
-    report.unknown_below(table);
+    report.add_unknown_key(path, problem);
+    report.mark_misplaced_keys(table);
 }
 
 fn check_table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
@@ -97,7 +103,7 @@ fn check_table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, re
                     "is not a key of nix8s, so it has no effect unless a module of your flake reads it"
                         .to_owned();
                 let help = Some(format!("rename the key to x-{} to silence this warning", entry.key));
-                report.warning(Problem {
+                report.add_warning(Problem {
                     code: code::NO_EFFECT,
                     span: entry.key_span,
                     path: &path.key(&entry.key),
@@ -121,11 +127,14 @@ fn report_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>,
     let help = Some(misplaced::advise_on_unknown_key(entry, tables, path));
     let message = format!("unknown key {}", quote_for_message(&entry.key));
     let (table, path) = (path, &path.key(&entry.key));
-    report.unknown_key(table, Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
+    report.add_unknown_key(
+        table,
+        Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help },
+    );
 }
 
 fn check_flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
-    if tree.truth().is_some() {
+    if tree.as_bool().is_some() {
         return;
     }
     let help = match tree.text().as_deref() {
@@ -146,7 +155,7 @@ fn check_integer(tree: &Tree, least: i64, most: i64, path: &Path<'_>, report: &m
     };
     if !(least..=most).contains(&number) {
         let message = format!("{number} is not between {least} and {most}");
-        report.error(Problem { code: code::RANGE, span: tree.span, path, message, help: None });
+        report.add_error(Problem { code: code::RANGE, span: tree.span, path, message, help: None });
     }
 }
 
@@ -165,7 +174,7 @@ fn check_number(tree: &Tree, least: f64, most: f64, path: &Path<'_>, report: &mu
 fn check_text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
     let Some(text) = tree.text() else {
         // Label values are strings, but YAML reads `true` as a boolean.
-        let quoted = tree.truth().map(|truth| truth.to_string()).filter(|word| (form.check)(word).is_ok());
+        let quoted = tree.as_bool().map(|truth| truth.to_string()).filter(|word| (form.check)(word).is_ok());
         let help = quoted.map(|word| format!("write it in quotes: \"{word}\""));
         return report_mismatch(tree, form.what, help, path, report);
     };
@@ -174,7 +183,7 @@ fn check_text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
         let is_bare = bare.len() < text.len() && (form.check)(bare).is_ok();
         let help = help.or_else(|| is_bare.then(|| "remove the spaces and line breaks around it".to_owned()));
         let message = format!("{} is not {}", quote_for_message(&text), form.what);
-        report.error(Problem { code: code::FORM, span: tree.span, path, message, help });
+        report.add_error(Problem { code: code::FORM, span: tree.span, path, message, help });
     }
 }
 
@@ -193,7 +202,7 @@ fn check_word(tree: &Tree, words: &[&'static str], older: &[&str], path: &Path<'
     let near = || find_nearest(&word, words.iter().copied());
     let help = advice::translate_word(&word, words).or_else(near).map(|near| format!("did you mean {near}?"));
     let message = format!("{} is not {}", quote_for_message(&word), format_alternatives(words));
-    report.error(Problem { code: code::WORD, span: tree.span, path, message, help });
+    report.add_error(Problem { code: code::WORD, span: tree.span, path, message, help });
 }
 
 /// Words as a phrase: `a, b or c`.
@@ -257,13 +266,13 @@ fn require_kind(good: bool, tree: &Tree, kind: &Kind, path: &Path<'_>, report: &
 
 fn report_wrong_kind(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
     let help = match kind {
-        Kind::List(item) if shape_of(tree) == Shape::Scalar => Some(as_list(tree, item, path)),
+        Kind::List(item) if shape_of(tree) == Shape::Scalar => Some(suggest_list_form(tree, item, path)),
         _ => advice::suggest_map_form(tree, kind, path),
     };
     report_mismatch(tree, &name_kind(kind), help, path, report);
 }
 
-fn as_list(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
+fn suggest_list_form(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
     if let (Kind::Text(form), Some(text)) = (item, tree.text())
         && let Err(Some(help)) = (form.check)(&text)
     {
@@ -280,28 +289,32 @@ fn as_list(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
 
 fn report_mismatch(tree: &Tree, wanted: &str, help: Option<String>, path: &Path<'_>, report: &mut Report) {
     let message = match path {
-        Path::Key(_, key) => format!("{} must be {wanted}, not {}", Path::Root.key(key), tree.kind()),
-        Path::Root | Path::Printed(_) | Path::Item(..) => format!("must be {wanted}, not {}", tree.kind()),
+        Path::Key(_, key) => {
+            format!("{} must be {wanted}, not {}", Path::Root.key(key), tree.describe_type())
+        }
+        Path::Root | Path::Printed(_) | Path::Item(..) => {
+            format!("must be {wanted}, not {}", tree.describe_type())
+        }
     };
-    report.error(Problem { code: code::KIND, span: tree.span, path, message, help });
+    report.add_error(Problem { code: code::KIND, span: tree.span, path, message, help });
 }
 
 /// The paths of all keys, such as `clusters.*.ha.vip`, without deprecated ones.
 pub fn list_known_paths(kind: &'static Kind) -> Vec<String> {
     let mut all = Vec::new();
     visit_keys(kind, "", &mut |path, key| {
-        if matches!(key.note, Note::Older(_)) {
-            return Below::Leave;
+        if matches!(key.note, KeyStatus::Older(_)) {
+            return NestedKeys::Leave;
         }
         all.push(path.to_owned());
-        Below::Visit
+        NestedKeys::Visit
     });
     all
 }
 
 /// Whether to visit the keys below a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Below {
+pub enum NestedKeys {
     /// Visit the nested keys.
     Visit,
     /// Skip the nested keys.
@@ -309,51 +322,51 @@ pub enum Below {
 }
 
 /// Visits every key of the schema with its path, parents first.
-pub fn visit_keys(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> Below) {
+pub fn visit_keys(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> NestedKeys) {
     for key in kind.keys() {
-        let path = join(prefix, key.name);
-        if see(&path, key) == Below::Visit {
+        let path = join_path(prefix, key.name);
+        if see(&path, key) == NestedKeys::Visit {
             visit_keys(&key.kind, &path, see);
         }
     }
-    for (mark, below) in kind.insides() {
+    for (mark, below) in kind.list_element_kinds() {
         visit_keys(below, &format!("{prefix}{mark}"), see);
     }
 }
 
-fn join(prefix: &str, name: &str) -> String {
+fn join_path(prefix: &str, name: &str) -> String {
     if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") }
 }
 
 /// The paths of all keys that a document uses, in the notation of [`list_known_paths`].
 pub fn list_used_paths(tree: &Tree, kind: &Kind) -> std::collections::BTreeSet<String> {
     let mut all = std::collections::BTreeSet::new();
-    collect_used(tree, kind, "", &mut all);
+    collect_used_paths(tree, kind, "", &mut all);
     all
 }
 
-fn collect_used(tree: &Tree, kind: &Kind, prefix: &str, all: &mut std::collections::BTreeSet<String>) {
+fn collect_used_paths(tree: &Tree, kind: &Kind, prefix: &str, all: &mut std::collections::BTreeSet<String>) {
     match kind {
         Kind::Table(tables) => {
             for key in tables.iter().flat_map(|table| table.iter()) {
                 if let Some(below) = tree.get(key.name) {
-                    let path = join(prefix, key.name);
-                    collect_used(below, &key.kind, &path, all);
+                    let path = join_path(prefix, key.name);
+                    collect_used_paths(below, &key.kind, &path, all);
                     all.insert(path);
                 }
             }
         }
         Kind::Named(_, below) => {
             let path = format!("{prefix}.*");
-            tree.entries().iter().for_each(|entry| collect_used(&entry.tree, below, &path, all));
+            tree.entries().iter().for_each(|entry| collect_used_paths(&entry.tree, below, &path, all));
         }
         Kind::List(below) => {
             let path = format!("{prefix}[]");
-            tree.items().iter().for_each(|item| collect_used(item, below, &path, all));
+            tree.items().iter().for_each(|item| collect_used_paths(item, below, &path, all));
         }
         Kind::Either(kinds) => {
             if let Some(kind) = find_intended_kind(kinds, tree) {
-                collect_used(tree, kind, prefix, all);
+                collect_used_paths(tree, kind, prefix, all);
             }
         }
         Kind::Any

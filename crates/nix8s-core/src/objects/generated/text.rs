@@ -21,7 +21,7 @@ static WORD: LazyLock<Regex> = LazyLock::new(|| {
 const RANDOM_MIN: usize = 5;
 
 /// A string in two renderings and in the running release.
-pub struct Texts {
+pub struct TextVersions {
     pub first: String,
     pub second: String,
     pub former: Option<String>,
@@ -39,7 +39,7 @@ fn decode_word(word: &str) -> Option<String> {
     String::from_utf8(STANDARD_NO_PAD.decode(word.trim_end_matches('=')).ok()?).ok()
 }
 
-impl Texts {
+impl TextVersions {
     /// Whether the renderings differ in single words only. All other values are kept as a whole.
     pub fn is_partly_random(&self) -> bool {
         let mut pairs = list_words(&self.first).into_iter().zip(list_words(&self.second));
@@ -85,10 +85,10 @@ pub struct Replacements<'t>(BTreeMap<&'t str, &'t str>);
 
 impl<'t> Replacements<'t> {
     /// Matches the random values of a whole release, so that all copies of a password agree.
-    pub fn learn(all: &[&'t Texts], is_hash_of: fn(&str, &str) -> bool) -> Self {
-        let (partial, whole): (Vec<&Texts>, Vec<&Texts>) =
+    pub fn from_texts(all: &[&'t TextVersions], is_hash_of: fn(&str, &str) -> bool) -> Self {
+        let (partial, whole): (Vec<&TextVersions>, Vec<&TextVersions>) =
             all.iter().partition(|texts| texts.is_partly_random());
-        let words = partial.into_iter().flat_map(Texts::match_random_words);
+        let words = partial.into_iter().flat_map(TextVersions::match_random_words);
         let (mut hashes, mut known): (BTreeMap<_, _>, BTreeMap<_, _>) =
             words.partition(|(word, _)| is_hash(word));
         known.extend(

@@ -11,22 +11,22 @@ use super::super::condition::Finding;
 use super::super::condition::Truth;
 use super::super::condition::truncate_to_seconds;
 use super::super::condition::update_conditions;
-use super::super::convert::SYSTEM_DISK;
+use super::super::convert::SYSTEM_DISK_FACT;
 use super::super::machine::MachineStatus;
 use crate::model::DiskRule;
-use crate::observed::MachineSeen;
+use crate::observed::ObservedMachine;
 use crate::observed::Os;
 use crate::observed::Probe;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 
 /// How long a machine may fail to answer before it counts as unreachable. It is probed once a minute, and may miss one probe.
-const GRACE: SignedDuration = SignedDuration::from_secs(110);
+const UNREACHABLE_AFTER: SignedDuration = SignedDuration::from_secs(110);
 
 /// The operator's current knowledge about a machine.
 #[derive(Debug, Clone)]
 pub struct MachineObservation<'a> {
     /// The latest observation of the machine.
-    pub seen: &'a MachineSeen,
+    pub seen: &'a ObservedMachine,
     /// When the machine last answered, if it ever did.
     pub answered: Option<Timestamp>,
     /// The cluster that has claimed the machine.
@@ -57,11 +57,11 @@ pub fn build_machine_status(
     }
     let finding = |truth: Truth, reason, message: &str| Finding::new(REACHABLE, truth, reason, message);
     let found = match &observation.seen.reach {
-        Reach::Answered => {
+        SshReachability::Answered => {
             status.discoverable = true;
             finding(Truth::True, "Answers", "")
         }
-        Reach::WrongKey { fingerprint } => {
+        SshReachability::WrongKey { fingerprint } => {
             status.host_key = Some(fingerprint.clone());
             finding(
                 Truth::False,
@@ -69,16 +69,19 @@ pub fn build_machine_status(
                 &format!("The machine presents a different SSH host key: {fingerprint}"),
             )
         }
-        Reach::UnknownKey { fingerprint } => {
+        SshReachability::UnknownKey { fingerprint } => {
             status.host_key = Some(fingerprint.clone());
             let message = format!(
                 "The SSH host key is not known: verify {fingerprint} on the machine's console, and set spec.hostKey"
             );
             finding(Truth::False, "UnknownHostKey", &message)
         }
-        Reach::Denied { message } => finding(Truth::False, "LoginDenied", message),
-        Reach::Refused | Reach::Locked | Reach::TimedOut | Reach::Unknown => {
-            let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < GRACE);
+        SshReachability::Denied { message } => finding(Truth::False, "LoginDenied", message),
+        SshReachability::Refused
+        | SshReachability::Locked
+        | SshReachability::TimedOut
+        | SshReachability::Unknown => {
+            let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < UNREACHABLE_AFTER);
             if is_recent && before.discoverable {
                 // The conditions stay unchanged until the grace period has ended.
                 return MachineStatus { conditions: before.conditions.clone(), ..status };
@@ -124,7 +127,7 @@ pub fn record_applied_configuration(
 }
 
 /// The minimum size of a disk that is automatically chosen as the system disk.
-const SYSTEM_MIN: u64 = 30_000_000_000;
+const SYSTEM_DISK_BYTES_MIN: u64 = 30_000_000_000;
 
 /// Builds `status.hardwareFacts` from a probe, with the keys that NIO used. The system disk is chosen once, and never changes.
 fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<String, Value> {
@@ -147,10 +150,10 @@ fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<Str
         "disks": disks,
     });
     let built_in = hardware.disks.iter().filter(|disk| DiskRule::default().matches(disk));
-    let fits = built_in.filter(|disk| disk.size >= SYSTEM_MIN).min_by_key(|disk| disk.size);
-    let chosen = before.get(SYSTEM_DISK).cloned().or_else(|| Some(by_id(&fits?.paths).into()));
+    let fits = built_in.filter(|disk| disk.size >= SYSTEM_DISK_BYTES_MIN).min_by_key(|disk| disk.size);
+    let chosen = before.get(SYSTEM_DISK_FACT).cloned().or_else(|| Some(by_id(&fits?.paths).into()));
     if let Some(disk) = chosen {
-        facts[SYSTEM_DISK] = disk;
+        facts[SYSTEM_DISK_FACT] = disk;
     }
     match facts {
         Value::Object(facts) => facts,
@@ -166,16 +169,16 @@ mod tests {
     use crate::hardware::DiskDetails;
     use crate::hardware::DiskKind;
     use crate::hardware::Hardware;
-    use crate::observed::Mark;
+    use crate::observed::IdentityMark;
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn seen(reach: Reach) -> MachineSeen {
+    fn seen(reach: SshReachability) -> ObservedMachine {
         let hardware = Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks: Vec::new() };
-        let probe = (reach == Reach::Answered).then(|| Probe::bare(Os::Installer, hardware));
-        MachineSeen { reach, probe }
+        let probe = (reach == SshReachability::Answered).then(|| Probe::new(Os::Installer, hardware));
+        ObservedMachine { reach, probe }
     }
 
     #[test]
@@ -188,11 +191,11 @@ mod tests {
             details: DiskDetails { kind, ..DiskDetails::default() },
         };
         let disks = vec![disk("/dev/sda", 32, Some(DiskKind::Usb)), disk("/dev/sdb", 500, None)];
-        let probe = Probe::bare(Os::Installer, Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks });
-        assert_eq!(collect_hardware_facts(&Map::new(), &probe)[SYSTEM_DISK], "/dev/sdb");
+        let probe = Probe::new(Os::Installer, Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks });
+        assert_eq!(collect_hardware_facts(&Map::new(), &probe)[SYSTEM_DISK_FACT], "/dev/sdb");
     }
 
-    fn after(machine: &Machine, reach: Reach, answered: i64, now: i64) -> Machine {
+    fn after(machine: &Machine, reach: SshReachability, answered: i64, now: i64) -> Machine {
         let seen = seen(reach);
         let observation = MachineObservation {
             seen: &seen,
@@ -206,24 +209,24 @@ mod tests {
 
     #[test]
     fn lost_contact_is_unknown_after_a_while_and_changes_nothing_else() {
-        let answers = after(&Machine::default(), Reach::Answered, 0, 0);
+        let answers = after(&Machine::default(), SshReachability::Answered, 0, 0);
         assert!(answers.status.discoverable);
         let had = Machine {
             status: MachineStatus { has_configuration: true, ..answers.status },
             ..Machine::default()
         };
-        let short = after(&had, Reach::TimedOut, 0, 60);
+        let short = after(&had, SshReachability::TimedOut, 0, 60);
         assert_eq!(short.status, had.status);
-        let long = after(&had, Reach::TimedOut, 0, 120);
+        let long = after(&had, SshReachability::TimedOut, 0, 120);
         assert_eq!((long.status.discoverable, long.status.has_configuration), (false, true));
         assert_eq!(long.status.conditions[0].status, Truth::Unknown);
     }
 
     #[test]
     fn a_released_machine_is_free_until_it_is_installed_again() {
-        let mut seen = seen(Reach::Answered);
+        let mut seen = seen(SshReachability::Answered);
         let mut status = |before: &MachineStatus, installation: &str, is_released| {
-            let mark = Mark {
+            let mark = IdentityMark {
                 cluster: "prod".to_owned(),
                 machine: "m".to_owned(),
                 installation: installation.to_owned(),

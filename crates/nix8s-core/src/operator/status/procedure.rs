@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::ClusterSeen;
+use super::ClusterObservation;
 use crate::effect::Cause;
 use crate::operator::Kind;
 use crate::operator::KubernetesCluster;
@@ -21,7 +21,7 @@ pub const PROCEDURE_UNFINISHED: &str = "ProcedureUnfinished";
 /// Computes `status.procedure`. The plan of an earlier request is never shown for a changed request.
 pub fn describe_request(
     cluster: &KubernetesCluster,
-    seen: &ClusterSeen,
+    seen: &ClusterObservation,
     now: Timestamp,
 ) -> Option<ProcedureStatus> {
     let (request, before) = (cluster.spec.procedure.as_ref(), cluster.status.procedure.as_ref());
@@ -45,27 +45,27 @@ pub fn describe_request(
 }
 
 /// The request that the operator is carrying out.
-pub fn find_running(seen: &ClusterSeen) -> Option<&Ticket> {
+pub fn find_running_ticket(seen: &ClusterObservation) -> Option<&Ticket> {
     seen.ticket.as_ref().filter(|ticket| ticket.status.phase == RequestPhase::Running)
 }
 
 /// The wait with which the last plan reports an unfinished procedure, unless the operator is finishing the procedure.
-pub fn find_unfinished(seen: &ClusterSeen) -> Option<&Wait> {
+pub fn find_unfinished_wait(seen: &ClusterObservation) -> Option<&Wait> {
     seen.plan
         .as_ref()?
         .waits
         .iter()
-        .find(|wait| wait.cause == Cause::Unfinished && find_running(seen).is_none())
+        .find(|wait| wait.cause == Cause::Unfinished && find_running_ticket(seen).is_none())
 }
 
 /// Computes the condition [`PROCEDURE_UNFINISHED`].
-pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
-    if let Some(ticket) = find_running(seen) {
+pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterObservation) -> Finding {
+    if let Some(ticket) = find_running_ticket(seen) {
         let message =
             format!("The requested {} has begun: see status.procedure.", ticket.request.action.noun());
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureRunning", message);
     }
-    if let Some(wait) = find_unfinished(seen) {
+    if let Some(wait) = find_unfinished_wait(seen) {
         let message = advice::rewrite_for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureInterrupted", message);
     }
@@ -90,9 +90,9 @@ mod tests {
 
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-    fn observe_waits(waits: Vec<Wait>) -> ClusterSeen {
+    fn observe_waits(waits: Vec<Wait>) -> ClusterObservation {
         let plan = Plan { cluster: "prod".parse().unwrap(), at: NOW, steps: Vec::new(), waits };
-        ClusterSeen { plan: Some(plan), ..ClusterSeen::default() }
+        ClusterObservation { plan: Some(plan), ..ClusterObservation::default() }
     }
 
     #[test]
@@ -104,7 +104,7 @@ mod tests {
         let ready = prod.status.conditions.iter().find(|condition| condition.kind == "Ready").unwrap();
         assert_eq!((prod.status.phase, ready.reason.as_str()), (Some(Phase::Failed), "ProcedureInterrupted"));
         assert!(ready.message.contains("-- recover prod --lost cp2`"), "{}", ready.message);
-        assert_eq!(assess_procedure(&prod, &ClusterSeen::default()).status, Truth::True);
+        assert_eq!(assess_procedure(&prod, &ClusterObservation::default()).status, Truth::True);
         assert_eq!(assess_procedure(&prod, &observe_waits(Vec::new())).status, Truth::False);
     }
 }

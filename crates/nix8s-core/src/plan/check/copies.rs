@@ -10,13 +10,13 @@ use crate::observed::Cordon;
 use crate::plan::rule::Rule;
 
 impl Check<'_> {
-    pub(super) fn copies(&mut self) {
+    pub(super) fn check_volume_copies(&mut self) {
         let is_drained =
             |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Managed);
         let stops = |name: &&MachineName| {
             let kinds = [EffectKind::Cordon, EffectKind::Drain, EffectKind::Clean, EffectKind::Reboot];
-            kinds.iter().any(|kind| self.has(name, *kind))
-                || (self.has(name, EffectKind::Switch) && is_drained(name))
+            kinds.iter().any(|kind| self.has_effect(name, *kind))
+                || (self.has_effect(name, EffectKind::Switch) && is_drained(name))
         };
         let stopped: BTreeSet<&MachineName> = self.by_machine.keys().copied().filter(stops).collect();
         let mut lost = Vec::new();
@@ -25,7 +25,7 @@ impl Check<'_> {
                 let is_stopped = |node: &String| stopped.iter().any(|name| name.as_str() == node);
                 let stays =
                     |(node, state): (&String, &CopyState)| *state == CopyState::UpToDate && !is_stopped(node);
-                let is_single = volume.others.is_empty() && !self.has(name, EffectKind::Clean);
+                let is_single = volume.others.is_empty() && !self.has_effect(name, EffectKind::Clean);
                 if !is_single && !volume.others.iter().any(stays) {
                     lost.push((*name, &volume.name));
                 }
@@ -33,7 +33,7 @@ impl Check<'_> {
         }
         for (name, volume) in lost {
             let text = format!("{name} has the last up-to-date copy of the volume {volume}");
-            self.broken(Rule::VolumeCopies, name.as_str(), text);
+            self.report_violation(Rule::VolumeCopies, name.as_str(), text);
         }
     }
 }

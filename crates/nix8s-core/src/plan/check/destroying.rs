@@ -9,11 +9,11 @@ use crate::plan::rule::Rule;
 
 impl Check<'_> {
     /// Checks that only machines with the cluster's identity mark are cleaned (rule 1), and that workers come first (rule 8).
-    pub(super) fn destroying(&mut self, steps: &[Step]) {
+    pub(super) fn check_cluster_destruction(&mut self, steps: &[Step]) {
         for step in steps {
             let Effect::Clean { machine, orphan: false } = &step.effect else {
                 let text = "taking a cluster down does nothing but clean its machines".to_owned();
-                self.broken(Rule::UnknownIsNotAbsent, &step.id, text);
+                self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
                 continue;
             };
             let probe = self.probe(machine);
@@ -26,7 +26,7 @@ impl Check<'_> {
             });
             if !is_its {
                 let text = format!("{machine} does not carry the mark of {}", self.cluster.name);
-                self.broken(Rule::UnknownIsNotAbsent, &step.id, text);
+                self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
             }
             let follows = |other: &&Step| {
                 let of_worker = other.effect.machine().and_then(|name| self.probe(name));
@@ -36,7 +36,7 @@ impl Check<'_> {
                 && let Some(worker) = steps.iter().find(|other| other.id != step.id && follows(other))
             {
                 let text = format!("{machine} holds the cluster's data and does not wait for {}", worker.id);
-                self.broken(Rule::Order, &step.id, text);
+                self.report_violation(Rule::Order, &step.id, text);
             }
         }
     }

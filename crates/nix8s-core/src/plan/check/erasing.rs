@@ -8,37 +8,41 @@ use crate::hardware::Disk;
 use crate::hardware::DiskContent;
 use crate::model::EraseScope;
 use crate::model::MachineName;
-use crate::observed::Mark;
+use crate::observed::IdentityMark;
 use crate::observed::Os;
 use crate::plan::Step;
 use crate::plan::rule::Rule;
 
 impl Check<'_> {
     /// A virtual machine is destroyed only if the user has named it with `--erase` (rule 2), and if it is not a member (rule 9).
-    pub(super) fn destroying_vm(&mut self, step: &Step) {
+    pub(super) fn check_vm_destruction(&mut self, step: &Step) {
         let gone: Vec<Option<&MachineName>> = match &step.effect {
             Effect::DeleteMachine { machine } => vec![Some(machine)],
             Effect::ApplyMachines { changes, .. } => changes
                 .iter()
-                .filter(|change| change.does.destroys() && !self.is_retry(change))
+                .filter(|change| change.does.destroys() && !self.is_creation_retry(change))
                 .map(|change| change.machine.as_ref())
                 .collect(),
             _ => return,
         };
         for name in gone {
             let Some(name) = name else {
-                self.broken(Rule::NeverErasedTwice, &step.id, "a destroyed resource belongs to no machine".to_owned());
+                self.report_violation(
+                    Rule::NeverErasedTwice,
+                    &step.id,
+                    "a destroyed resource belongs to no machine".to_owned(),
+                );
                 continue;
             };
             if !self.approval.erase.contains_key(name) {
-                self.broken(
+                self.report_violation(
                     Rule::NeverErasedTwice,
                     &step.id,
                     format!("{name} is destroyed and is not named"),
                 );
             }
             if self.node(name).is_some() {
-                self.broken(
+                self.report_violation(
                     Rule::LeaveBeforeDelete,
                     &step.id,
                     format!("{name} is destroyed while it is a member"),
@@ -48,7 +52,7 @@ impl Check<'_> {
     }
 
     /// Whether a change replaces a machine whose creation has failed: nix8s has requested the machine, but never installed it.
-    fn is_retry(&self, change: &ResourceChange) -> bool {
+    fn is_creation_retry(&self, change: &ResourceChange) -> bool {
         let is_blank = |name: &MachineName| {
             let history = self.seen.history.machines.get(name);
             let was_installed =
@@ -59,14 +63,14 @@ impl Check<'_> {
     }
 
     /// An installed machine is erased only with an approval, and if its hardware is the same (rule 2).
-    pub(super) fn erasing(&mut self, step: &Step) {
+    pub(super) fn check_erasure(&mut self, step: &Step) {
         let Effect::Install { machine, scope, hardware, .. } = &step.effect else { return };
         let history = self.seen.history.machines.get(machine);
         let provisioned = history.and_then(|p| p.provisioned.as_ref());
         // An installation that was started and never booted does not count yet.
         let begun = history.and_then(|p| p.installing.as_deref());
         let marked = self.probe(machine).is_some_and(|probe| {
-            let half = |mark: &Mark| {
+            let half = |mark: &IdentityMark| {
                 probe.os == Os::Installer && !mark.booted && begun == Some(mark.installation.as_str())
             };
             probe.mark.as_ref().is_some_and(|mark| !half(mark))
@@ -77,14 +81,14 @@ impl Check<'_> {
             hardware.disks.iter().any(|d| at(&d))
         };
         let configured = self.cluster.machines.get(machine);
-        let laid_out =
-            begun.is_none() && configured.is_some_and(|m| m.disks.erased(EraseScope::System).any(is_managed));
+        let laid_out = begun.is_none()
+            && configured.is_some_and(|m| m.disks.list_erased(EraseScope::System).any(is_managed));
         let marked = marked || laid_out;
         let known = provisioned.is_some() || history.is_some_and(|p| p.joined.is_some()) || marked;
         let used = self.seen.history.installed.contains(machine);
         let named = self.approval.erase.get(machine).filter(|_| !used);
         if known && named.is_none() {
-            self.broken(
+            self.report_violation(
                 Rule::NeverErasedTwice,
                 &step.id,
                 format!("{machine} was provisioned and is not named"),
@@ -93,7 +97,7 @@ impl Check<'_> {
         if let Some(uuid) = provisioned.and_then(|p| p.uuid.as_ref())
             && *uuid != hardware.uuid
         {
-            self.broken(
+            self.report_violation(
                 Rule::NeverErasedTwice,
                 &step.id,
                 format!("the hardware of {machine} differs from the hardware that was provisioned"),
@@ -106,7 +110,7 @@ impl Check<'_> {
         if *scope > allowed.max(EraseScope::Foreign)
             || (*scope > EraseScope::System && named.is_none() && !fresh)
         {
-            self.broken(
+            self.report_violation(
                 Rule::NeverErasedTwice,
                 &step.id,
                 format!("more of {machine} is erased than is allowed"),

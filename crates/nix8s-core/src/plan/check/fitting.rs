@@ -17,13 +17,13 @@ const KEXEC_MEMORY_MIN: u64 = 1 << 30;
 
 impl Check<'_> {
     /// Reports an installation whose system clearly does not fit the hardware. The planner also detects subtler cases.
-    pub(super) fn fitting(&mut self, step: &Step) {
+    pub(super) fn check_hardware_fit(&mut self, step: &Step) {
         let Effect::Install { machine: name, hardware, kexec, .. } = &step.effect else { return };
         let (Some(machine), Some(probe)) = (self.cluster.machines.get(name), self.probe(name)) else {
             return;
         };
         let Some(has) = probe.equipment.as_deref() else { return };
-        let evaluated = self.seen.wanted.known().and_then(|wanted| wanted.get(name)?.needs.as_deref());
+        let evaluated = self.seen.wanted.as_option().and_then(|wanted| wanted.get(name)?.needs.as_deref());
         let needs = evaluated.unwrap_or(&machine.requirements.needs);
         let is_nixos = !matches!(probe.os, Os::Foreign(_));
         let default_kexec = *kexec && self.cluster.anywhere.image.is_none();
@@ -51,7 +51,11 @@ impl Check<'_> {
         ];
         for (check, has_failed) in failed {
             if has_failed && !machine.requirements.skipped.contains(&check) {
-                self.broken(Rule::SystemFits, &step.id, format!("{name} fails the hardware check {check:?}"));
+                self.report_violation(
+                    Rule::SystemFits,
+                    &step.id,
+                    format!("{name} fails the hardware check {check:?}"),
+                );
             }
         }
     }

@@ -6,12 +6,12 @@ use super::Check;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Cordon;
-use crate::observed::NodeSeen;
+use crate::observed::ObservedNode;
 use crate::plan::rule::Rule;
 
 impl Check<'_> {
     /// At most `maxUnavailable` workers are down at once (rule 5).
-    pub(super) fn availability(&mut self) {
+    pub(super) fn check_max_unavailable(&mut self) {
         let Some(api) = self.api() else { return };
         let skipped = |name: &MachineName| self.cluster.machines.get(name).is_some_and(|m| m.skip);
         let managed = |name: &MachineName| {
@@ -23,7 +23,7 @@ impl Check<'_> {
                     .get(name)
                     .is_some_and(|p| p.joined.is_some() || p.provisioned.is_some())
         };
-        let already = |node: &NodeSeen| !node.ready || node.cordon != Cordon::None;
+        let already = |node: &ObservedNode| !node.ready || node.cordon != Cordon::None;
         let workers =
             || api.nodes.iter().filter(|(name, n)| !n.control_plane && !skipped(name) && managed(name));
         let before = workers().filter(|(_, n)| already(n)).count();
@@ -31,17 +31,17 @@ impl Check<'_> {
             .filter(|(name, n)| self.down.contains(name) && !already(n))
             .map(|(name, _)| name)
             .collect();
-        let max = self.cluster.upgrade.workers_max() as usize;
+        let max = self.cluster.upgrade.max_unavailable_workers() as usize;
         if let Some(first) = added.first()
             && before + added.len() > max
         {
             let text = format!("{before} workers are down, {} more would be, and {max} may be", added.len());
-            self.broken(Rule::MaxUnavailable, first.as_str(), text);
+            self.report_violation(Rule::MaxUnavailable, first.as_str(), text);
         }
     }
 
     /// No more machines are affected than was approved (rule 17).
-    pub(super) fn radius(&mut self) {
+    pub(super) fn check_blast_radius(&mut self) {
         let affected: BTreeSet<&MachineName> =
             self.down.iter().copied().chain(&self.seen.history.affected).collect();
         let max = self.approval.affected_max(self.cluster);
@@ -53,13 +53,13 @@ impl Check<'_> {
             && affected.len() as u32 > max
         {
             let text = format!("{} machines are affected, and {max} may be", affected.len());
-            self.broken(Rule::BlastRadius, first.as_str(), text);
+            self.report_violation(Rule::BlastRadius, first.as_str(), text);
         }
         let roles: Vec<&MachineName> =
             self.down.iter().copied().filter(|name| self.changes_role(name)).collect();
         for name in roles {
-            if !self.approval.allows_another_role(name) {
-                self.broken(
+            if !self.approval.allows_role_change(name) {
+                self.report_violation(
                     Rule::BlastRadius,
                     name.as_str(),
                     format!("{name} changes its role and is not named"),

@@ -10,13 +10,13 @@ use crate::plan::rule::Rule;
 
 impl Check<'_> {
     /// Only `nix8s shutdown` switches machines off (rule 4): machines with the cluster's mark (rule 1), and workers first (rule 8).
-    pub(super) fn switching_off(&mut self, steps: &[Step]) {
+    pub(super) fn check_power_steps(&mut self, steps: &[Step]) {
         for step in steps {
             if let Effect::PowerCycle { machine, system, .. } = &step.effect {
                 let is_alive =
                     self.probe(machine).is_some() || self.node(machine).is_some_and(|node| node.ready);
                 if is_alive || (system.is_none() && !self.cluster.policy.power_cycle) {
-                    self.broken(
+                    self.report_violation(
                         Rule::UnknownIsNotAbsent,
                         &step.id,
                         format!("{machine} is not known to hang"),
@@ -25,11 +25,15 @@ impl Check<'_> {
             }
             let Effect::PowerOff { machine } = &step.effect else { continue };
             if self.approval.task != Some(Task::Shutdown) {
-                self.broken(Rule::EtcdQuorum, &step.id, "the user has not asked for a shutdown".to_owned());
+                self.report_violation(
+                    Rule::EtcdQuorum,
+                    &step.id,
+                    "the user has not asked for a shutdown".to_owned(),
+                );
             }
             if !self.has_mark(machine) {
                 let text = format!("{machine} does not carry the mark of {}", self.cluster.name);
-                self.broken(Rule::UnknownIsNotAbsent, &step.id, text);
+                self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
             }
             let has_datastore = |name| self.probe(name).is_some_and(|probe| probe.datastore);
             let is_worker = |name| {
@@ -39,7 +43,7 @@ impl Check<'_> {
             if has_datastore(machine)
                 && let Some(worker) = self.by_machine.keys().copied().find(|name| is_worker(name))
             {
-                self.broken(Rule::Order, &step.id, format!("{machine} does not wait for {worker}"));
+                self.report_violation(Rule::Order, &step.id, format!("{machine} does not wait for {worker}"));
             }
         }
     }

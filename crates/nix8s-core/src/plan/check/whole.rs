@@ -39,7 +39,8 @@ pub(super) fn list_changed_by_terraform<'a>(
         _ => &[],
     });
     let updates = changes.filter(|change| change.does == ResourceAction::Update);
-    let is_member = |name: &&MachineName| seen.api.known().is_some_and(|api| api.nodes.contains_key(*name));
+    let is_member =
+        |name: &&MachineName| seen.api.as_option().is_some_and(|api| api.nodes.contains_key(*name));
     updates.filter_map(|change| change.machine.as_ref()).filter(is_member)
 }
 
@@ -51,7 +52,7 @@ pub(super) fn find_etcd_members(seen: &Observed) -> Option<&[EtcdMember]> {
 
 /// The number of machines on which the currently wanted systems failed.
 pub(super) fn count_failed_machines(cluster: &Cluster, seen: &Observed) -> u32 {
-    let Some(wanted) = seen.wanted.known() else { return 0 };
+    let Some(wanted) = seen.wanted.as_option() else { return 0 };
     let failed = seen.history.machines.iter().filter(|(name, history)| {
         cluster.machines.contains_key(*name)
             && !history.delete

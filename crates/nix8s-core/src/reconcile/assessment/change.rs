@@ -10,7 +10,7 @@ use crate::observed::System;
 
 /// How disruptive the change from one system to another is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Class {
+pub enum ChangeClass {
     /// Both systems are the same.
     Same,
     /// Units restart; pods keep running.
@@ -20,9 +20,9 @@ pub enum Class {
 }
 
 /// Classifies the change from one system to another.
-pub fn classify_change(running: &System, wanted: &System) -> Class {
+pub fn classify_change(running: &System, wanted: &System) -> ChangeClass {
     if running.path == wanted.path {
-        return Class::Same;
+        return ChangeClass::Same;
     }
     let Parts { kernel, initrd, kubernetes, disks, network, rest: _ } = &*running.parts;
     let w = &wanted.parts;
@@ -32,7 +32,7 @@ pub fn classify_change(running: &System, wanted: &System) -> Class {
         && *disks == w.disks
         && *network == w.network
         && running.version == wanted.version;
-    if same { Class::InPlace } else { Class::Drain }
+    if same { ChangeClass::InPlace } else { ChangeClass::Drain }
 }
 
 /// Whether activating the wanted system reboots the machine.
@@ -44,7 +44,7 @@ pub fn needs_reboot(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &Syst
         && match cluster.upgrade.reboot {
             Reboot::Always => true,
             Reboot::Never => false,
-            Reboot::Auto => machine.running().is_some_and(differs),
+            Reboot::Auto => machine.running_system().is_some_and(differs),
         }
 }
 
@@ -65,5 +65,5 @@ pub fn list_differences(running: &System, wanted: &System) -> List {
         ("network", r.network != w.network),
         (rest, r.rest != w.rest || differs_elsewhere),
     ];
-    List::of(all.into_iter().filter_map(|(name, differs)| differs.then_some(name)))
+    List::new(all.into_iter().filter_map(|(name, differs)| differs.then_some(name)))
 }

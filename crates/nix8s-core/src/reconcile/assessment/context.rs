@@ -29,7 +29,7 @@ impl<'a> Deref for PlanContext<'a> {
 impl<'a> PlanContext<'a> {
     /// Derives everything else from the facts.
     pub fn new(facts: Facts<'a>) -> Self {
-        let machines = Machines::of_cluster(facts);
+        let machines = Machines::from_facts(facts);
         let disruptions = super::disruption::decide_disruptions(&machines);
         let barrier = phase::find_barrier(&machines);
         Self { machines, disruptions, barrier }

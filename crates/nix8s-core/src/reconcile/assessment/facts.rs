@@ -7,14 +7,14 @@ use crate::approval::Approval;
 use crate::model::Cluster;
 use crate::model::EraseScope;
 use crate::model::MachineName;
-use crate::observed::ApiSeen;
-use crate::observed::NodeSeen;
 use crate::observed::Observed;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedNode;
 use crate::plan::Reason;
 
 /// Whether a plan is for now, or a forecast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum When {
+pub enum PlanMode {
     /// For now: machines are interrupted one after another.
     Now,
     /// A forecast: the order is kept, but machines are not planned one by one, and earlier failures do not
@@ -35,12 +35,12 @@ pub struct Facts<'a> {
     /// Whether this is a forecast.
     pub foresee: bool,
     /// What the API server reports, if it answered.
-    pub api: Option<&'a ApiSeen>,
+    pub api: Option<&'a ObservedApi>,
     /// Set if the configuration changes a setting that is fixed for the life of the cluster. No system of such a configuration may
     /// be activated on any machine.
     pub other_cluster: Option<Reason>,
     /// The Nodes of the control planes. They are listed once here, because the assessment of every worker needs them.
-    pub control_plane_nodes: Vec<(&'a MachineName, &'a NodeSeen)>,
+    pub control_plane_nodes: Vec<(&'a MachineName, &'a ObservedNode)>,
 }
 
 impl<'a> Facts<'a> {
@@ -50,16 +50,16 @@ impl<'a> Facts<'a> {
         seen: &'a Observed,
         now: Timestamp,
         approval: &'a Approval,
-        when: When,
+        when: PlanMode,
     ) -> Self {
-        let api = seen.api.known();
+        let api = seen.api.as_option();
         let nodes = api.into_iter().flat_map(|api| &api.nodes);
         Self {
             cluster,
             seen,
             now,
             approval,
-            foresee: when == When::Foreseen,
+            foresee: when == PlanMode::Foreseen,
             api,
             other_cluster: super::foundation::check_same_cluster(cluster, seen),
             control_plane_nodes: nodes.filter(|(_, node)| node.control_plane).collect(),
@@ -72,13 +72,13 @@ impl<'a> Facts<'a> {
     }
 
     /// Whether this run may change the machine: `--node` names the machine, or was not given.
-    pub fn is_named(&self, name: &MachineName) -> bool {
+    pub fn is_selected(&self, name: &MachineName) -> bool {
         self.approval.nodes.as_ref().is_none_or(|nodes| nodes.contains(name))
     }
 
     /// The scope that the user has approved for erasing a machine. `None` if no approval names the machine, or if the approval is
     /// used up.
-    pub fn erase_scope(&self, name: &MachineName) -> Option<EraseScope> {
+    pub fn approved_erase_scope(&self, name: &MachineName) -> Option<EraseScope> {
         let used = self.seen.history.installed.contains(name);
         self.approval.erase.get(name).copied().filter(|_| !used)
     }
@@ -91,7 +91,7 @@ impl<'a> Facts<'a> {
     }
 
     /// The time of the next regular observation.
-    pub fn next_observation(&self) -> Timestamp {
+    pub fn next_observation_time(&self) -> Timestamp {
         self.now + self.cluster.reconciler.interval
     }
 }

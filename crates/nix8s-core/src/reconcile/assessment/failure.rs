@@ -88,7 +88,7 @@ pub fn find_blocker(cx: &Machines<'_>, machine: Option<&MachineName>, kind: Effe
 fn await_secret_files(cx: &Machines<'_>, name: &MachineName, kind: EffectKind) -> Option<Refusal> {
     match digest_machine(cx.cluster, name, &cx.seen.secret_files) {
         Err(file) => Some(Reason::SecretOfFileIsMissing { path: file.path.clone() }.into()),
-        Ok(digest) if kind == EffectKind::Switch || digest == cx.of(name)?.probe?.secret_files => None,
+        Ok(digest) if kind == EffectKind::Switch || digest == cx.find_view(name)?.probe?.secret_files => None,
         Ok(_) => find_blocker(cx, Some(name), EffectKind::WriteSecretFiles),
     }
 }
@@ -96,13 +96,13 @@ fn await_secret_files(cx: &Machines<'_>, name: &MachineName, kind: EffectKind) -
 /// How far a clock may be off, in seconds. Join tokens of kubeadm are valid for ten minutes, and some
 /// certificates only from the moment in which they are created; observing many machines takes some minutes
 /// itself.
-const SKEW_MAX: i64 = 900;
+const CLOCK_SKEW_MAX_S: i64 = 900;
 
 /// Why a machine cannot join: its clock is outside the time in which certificates and tokens are valid.
 fn check_clock_skew(cx: &Machines<'_>, name: &MachineName) -> Option<Reason> {
-    let ahead = cx.of(name)?.probe?.clock? - cx.seen.at.as_second();
+    let ahead = cx.find_view(name)?.probe?.clock? - cx.seen.at.as_second();
     let (name, minutes) = (name.clone(), ahead.abs() / 60);
-    if ahead.abs() <= SKEW_MAX {
+    if ahead.abs() <= CLOCK_SKEW_MAX_S {
         return None;
     }
     Some(match ahead > 0 {

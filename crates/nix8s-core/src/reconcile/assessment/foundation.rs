@@ -9,10 +9,10 @@ use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::NETWORK_CHARTS;
 use crate::objects::ApplyMethod;
-use crate::observed::ApiSeen;
 use crate::observed::Foundation;
-use crate::observed::NodeSeen;
 use crate::observed::Observed;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedNode;
 use crate::plan::Reason;
 
 /// Returns a reason if the configuration changes a setting that is fixed for the life of the running cluster. The systems of the
@@ -31,7 +31,7 @@ pub fn check_same_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> 
 
 /// Compares the systems of the control planes with their wanted systems. A machine that changes its role has no such pair.
 fn find_changed_fixed_setting(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
-    let (systems, nodes) = (seen.wanted.known()?, &seen.api.known()?.nodes);
+    let (systems, nodes) = (seen.wanted.as_option()?, &seen.api.as_option()?.nodes);
     let mut members = cluster
         .control_planes()
         .filter(|machine| nodes.get(&machine.name).is_some_and(|node| node.control_plane));
@@ -49,7 +49,7 @@ fn find_changed_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason>
     if cluster.distribution != Distribution::K3s {
         return None;
     }
-    let api = seen.api.known()?;
+    let api = seen.api.as_option()?;
     let servers =
         cluster.machines.keys().filter(|name| api.nodes.get(*name).is_some_and(|n| n.control_plane));
     let probes = servers.filter_map(|name| seen.machines.get(name)?.probe.as_ref());
@@ -65,7 +65,7 @@ fn find_changed_encryption(cluster: &Cluster, seen: &Observed) -> Option<Reason>
 /// The API's address is in certificates and in the kubeconfig of every kubelet. kubeadm cannot change it:
 /// after a rollout, no machine would have the old address, and every kubelet would have lost the API server.
 fn find_changed_endpoint(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
-    let api = seen.api.known()?;
+    let api = seen.api.as_option()?;
     let is = api.endpoint.as_deref()?;
     // A name can resolve to any address.
     let address = parse_endpoint(is)?;
@@ -86,7 +86,7 @@ fn find_changed_endpoint(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
 }
 
 /// Whether the machines of a kubeadm cluster reach the API at the address of this node.
-pub fn is_endpoint(api: &ApiSeen, node: &NodeSeen) -> bool {
+pub fn is_endpoint(api: &ObservedApi, node: &ObservedNode) -> bool {
     let endpoint = api.endpoint.as_deref().and_then(parse_endpoint);
     endpoint.is_some() && endpoint == node.ip.map(|ip| SocketAddr::new(ip, API_PORT))
 }
@@ -98,8 +98,8 @@ fn parse_endpoint(endpoint: &str) -> Option<SocketAddr> {
 }
 
 fn find_changed_foundation(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
-    let wanted = Foundation::of(cluster);
-    let differs = |(name, made)| wanted.differs(made).filter(|_| is_member(cluster, seen, name));
+    let wanted = Foundation::from_cluster(cluster);
+    let differs = |(name, made)| wanted.find_difference(made).filter(|_| is_member(cluster, seen, name));
     let (key, wanted, is) = list_foundations(seen).find_map(differs)?;
     Some(Reason::FoundationDiffers { cluster: cluster.name.to_string(), key, wanted, is })
 }
@@ -113,7 +113,7 @@ fn find_changed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<Reason
         return Some(Reason::FoundationDiffers { cluster, key, wanted, is });
     }
     let may_come = cluster.network.cni_set.as_ref().is_none_or(|set| {
-        let api = seen.api.known();
+        let api = seen.api.as_option();
         api.is_some_and(|api| {
             let is_there =
                 api.objects.get(set).is_some_and(|seen| seen.settled) || api.platforms.contains_key(wanted);
@@ -133,7 +133,7 @@ fn find_changed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<Reason
 
 /// Finds a working pod network that nix8s has installed, but that is no longer configured.
 fn find_removed_pod_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
-    let api = seen.api.known().filter(|api| api.nodes.values().any(|node| node.ready))?;
+    let api = seen.api.as_option().filter(|api| api.nodes.values().any(|node| node.ready))?;
     let is_configured = |set: &String| cluster.objects.iter().any(|other| other.name == *set);
     let networks = api
         .objects
@@ -157,6 +157,6 @@ fn list_foundations(seen: &Observed) -> impl Iterator<Item = (&MachineName, &Fou
 /// difference.
 fn is_member(cluster: &Cluster, seen: &Observed, name: &MachineName) -> bool {
     let joined = || seen.history.machines.get(name).is_some_and(|history| history.joined.is_some());
-    let is_node = || seen.api.known().is_some_and(|api| api.nodes.contains_key(name));
+    let is_node = || seen.api.as_option().is_some_and(|api| api.nodes.contains_key(name));
     cluster.machines.contains_key(name) && (joined() || is_node())
 }

@@ -9,7 +9,8 @@ use crate::plan::Reason;
 
 /// Finds a reason why the machine would not boot or be reachable after an installation (rule 19).
 pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
-    let machine = view.machine.filter(|machine| machine.install && machine.provisioner.is_by_anywhere())?;
+    let machine =
+        view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
     let name = view.name.clone();
     let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
     // nixos-anywhere builds the flake's `nixosConfigurations`, which have the configured version.

@@ -1,7 +1,7 @@
 //! Which machines can join the cluster now, and why others cannot: their system, their version, and the
 //! members of etcd.
 
-use super::change::Class;
+use super::change::ChangeClass;
 use super::failure::find_blocker;
 use super::machines::Machines;
 use super::situation::Situation;
@@ -22,10 +22,10 @@ pub fn is_ready_to_join(view: &MachineView<'_>) -> bool {
     if view.has_unconfirmed_switch() {
         return false;
     }
-    if view.starts_later() && !may_register(view) {
+    if view.is_staged_for_next_boot() && !may_register(view) {
         return false;
     }
-    view.class == Class::Same || view.wanted_is_bad() || may_register(view)
+    view.class == ChangeClass::Same || view.has_wanted_system_failed() || may_register(view)
 }
 
 /// Whether the machine is about to get secret files. Kubernetes may need these files to start: a registry's password, or
@@ -33,7 +33,7 @@ pub fn is_ready_to_join(view: &MachineView<'_>) -> bool {
 pub fn awaits_secret_files(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let wanted = digest_machine(cx.cluster, view.name, &cx.seen.secret_files);
     view.probe.is_some_and(|probe| wanted.is_ok_and(|digest| digest != probe.secret_files))
-        && cx.is_named(view.name)
+        && cx.is_selected(view.name)
         && !view.history.failures.contains_key(&EffectKind::WriteSecretFiles)
 }
 
@@ -44,9 +44,9 @@ pub fn may_register(view: &MachineView<'_>) -> bool {
 
 /// Why a machine may not join yet: its version is newer than that of a control plane, which will be upgraded.
 pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
-    let lowest = cx.lowest_control_plane()?;
+    let lowest = cx.lowest_control_plane_version()?;
     // The running version counts too, because the desired version may be unknown at the moment.
-    let versions = [view.wanted, view.running()].into_iter().flatten();
+    let versions = [view.wanted, view.running_system()].into_iter().flatten();
     let wanted = versions.filter_map(|system| system.version.as_ref()).max()?;
     // API servers of one minor release are compatible, and a control plane that is being removed does not get
     // another patch release.
@@ -80,7 +80,7 @@ fn find_leaving_old_control_plane<'a>(cx: &Machines<'a>, version: &Version) -> O
 /// than an API server.
 pub fn check_version_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let newest = cx.api?.nodes.values().map(|n| &n.version).max()?;
-    let version = view.running().or(view.wanted)?.version.as_ref()?;
+    let version = view.running_system().or(view.wanted)?.version.as_ref()?;
     Rule::Order.forbids(version.minor < newest.minor).then(|| Reason::JoinsAfterItsUpgrade {
         name: view.name.clone(),
         version: version.clone(),
@@ -91,9 +91,11 @@ pub fn check_version_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
 /// Whether a machine without a Node runs a newer version than a control plane, although its desired system has a version that may
 /// join. That happens if the machine got its system in the middle of an upgrade, while no API server answered.
 pub fn is_newer_than_cluster(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    let Some(lowest) = cx.lowest_control_plane().filter(|_| view.node_absent()) else { return false };
+    let Some(lowest) = cx.lowest_control_plane_version().filter(|_| view.is_node_absent()) else {
+        return false;
+    };
     let version = |system: Option<&System>| system.and_then(|system| system.version.clone());
-    version(view.running()).is_some_and(|runs| runs > *lowest)
+    version(view.running_system()).is_some_and(|runs| runs > *lowest)
         && version(view.wanted).is_some_and(|wanted| wanted <= *lowest)
 }
 
@@ -105,13 +107,13 @@ pub fn find_next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'
             && v.machine.is_some_and(|m| m.role == Role::ControlPlane)
             && is_ready_to_join(v)
             && !awaits_secret_files(cx, v)
-            && cx.is_named(v.name)
-            && !v.wanted_is_bad()
+            && cx.is_selected(v.name)
+            && !v.has_wanted_system_failed()
             && check_version_too_new(cx, v).is_none()
             && check_version_too_old(cx, v).is_none()
             && find_blocker(cx, Some(v.name), EffectKind::Join).is_none()
     })?;
-    let via = cx.joins_via(joining.name)?;
+    let via = cx.find_join_target(joining.name)?;
     let ready = cx.etcd.is_some_and(|members| list_blocking_members(members, joining.name).next().is_none());
     Rule::EtcdQuorum.allows(ready).then_some((joining, via))
 }

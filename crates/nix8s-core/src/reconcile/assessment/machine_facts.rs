@@ -11,11 +11,11 @@ use crate::model::Role;
 use crate::model::Version;
 use crate::observed::Cordon;
 use crate::observed::Known;
-use crate::observed::NodeSeen;
+use crate::observed::LayoutChange;
+use crate::observed::ObservedNode;
 use crate::observed::Os;
-use crate::observed::OtherLayout;
 use crate::observed::Probe;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::observed::System;
 
 /// What is known of one machine: its configuration, its observed state and its history.
@@ -25,11 +25,11 @@ pub struct MachineFacts<'a> {
     /// The machine's configuration; `None` if the machine is no longer configured.
     pub machine: Option<&'a Machine>,
     /// The result of connecting to the machine over SSH.
-    pub reach: &'a Reach,
+    pub reach: &'a SshReachability,
     /// The state that the machine reported, if it answered.
     pub probe: Option<&'a Probe>,
     /// The machine's Node object.
-    pub node: Known<Option<&'a NodeSeen>>,
+    pub node: Known<Option<&'a ObservedNode>>,
     /// The machine's history, read from events.
     pub history: &'a MachineHistory,
     /// The system that the machine should run.
@@ -40,12 +40,12 @@ pub struct MachineFacts<'a> {
 
 impl<'a> MachineFacts<'a> {
     /// The machine's Node object, if the API server returned one.
-    pub fn node_seen(&self) -> Option<&'a NodeSeen> {
-        self.node.known().copied().flatten()
+    pub fn node_seen(&self) -> Option<&'a ObservedNode> {
+        self.node.as_option().copied().flatten()
     }
 
     /// Whether the API server reports that the machine has no Node.
-    pub fn node_absent(&self) -> bool {
+    pub fn is_node_absent(&self) -> bool {
         matches!(self.node, Known::Known(None))
     }
 
@@ -83,18 +83,18 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// The running system.
-    pub fn running(&self) -> Option<&'a System> {
+    pub fn running_system(&self) -> Option<&'a System> {
         self.probe?.running.as_ref()
     }
 
     /// A change of the disk layout, which only an installation could apply. The machine keeps its current system.
-    pub fn other_layout(&self) -> Option<OtherLayout<'a>> {
-        self.probe?.other_layout(self.wanted?, &self.machine?.disks)
+    pub fn find_layout_change(&self) -> Option<LayoutChange<'a>> {
+        self.probe?.find_layout_change(self.wanted?, &self.machine?.disks)
     }
 
     /// The version of the machine's kubelet. The Node may not report an upgrade yet.
-    pub fn kubelet(&self) -> Option<&'a Version> {
-        let runs = self.running().and_then(|system| system.version.as_ref());
+    pub fn kubelet_version(&self) -> Option<&'a Version> {
+        let runs = self.running_system().and_then(|system| system.version.as_ref());
         self.node_seen().map(|node| &node.version).into_iter().chain(runs).max()
     }
 
@@ -116,12 +116,12 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// Whether the wanted system has failed the health checks on this machine.
-    pub fn wanted_is_bad(&self) -> bool {
-        self.why_bad().is_some()
+    pub fn has_wanted_system_failed(&self) -> bool {
+        self.health_check_error().is_some()
     }
 
     /// The error message, if the wanted system has failed the health checks on this machine.
-    pub fn why_bad(&self) -> Option<&'a str> {
+    pub fn health_check_error(&self) -> Option<&'a str> {
         self.history.bad.get(&self.wanted?.path).map(String::as_str)
     }
 
@@ -141,7 +141,7 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// The machine's current role in the cluster, which may differ from the configured role.
-    pub fn role_now(&self) -> Option<Role> {
+    pub fn current_role(&self) -> Option<Role> {
         let by_node =
             self.node_seen().map(|n| if n.control_plane { Role::ControlPlane } else { Role::Worker });
         by_node.or_else(|| self.history.joined.as_ref().map(|j| j.role))
@@ -160,7 +160,7 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// The Node's current address and the configured address, if they differ.
-    pub fn moves(&self) -> Option<(IpAddr, IpAddr)> {
+    pub fn find_address_change(&self) -> Option<(IpAddr, IpAddr)> {
         let node = self.node_seen().filter(|node| node.ready)?;
         let (is, wanted) = (node.ip?, self.machine?.ip?);
         (is != wanted).then_some((is, wanted))
@@ -173,7 +173,7 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether the user paused the machine.
     pub fn is_paused(&self) -> bool {
-        self.node_seen().is_some_and(NodeSeen::is_paused)
+        self.node_seen().is_some_and(ObservedNode::is_paused)
     }
 
     /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned.
@@ -182,7 +182,7 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// The machine's operating system, for display.
-    pub fn os(&self) -> String {
+    pub fn describe_os(&self) -> String {
         match self.probe.map(|p| &p.os) {
             Some(Os::Foreign(name)) => name.clone(),
             Some(Os::Installer) => "an installer".to_owned(),

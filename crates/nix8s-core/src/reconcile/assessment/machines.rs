@@ -32,7 +32,7 @@ impl<'a> Deref for Machines<'a> {
 
 impl<'a> Machines<'a> {
     /// Assesses each machine once.
-    pub fn of_cluster(facts: Facts<'a>) -> Self {
+    pub fn from_facts(facts: Facts<'a>) -> Self {
         let (cluster, seen) = (facts.cluster, facts.seen);
         let configured = cluster.machines.values().map(|m| (&m.name, Some(&**m)));
         let remembered = seen.history.machines.iter().filter(|(name, history)| {
@@ -41,7 +41,7 @@ impl<'a> Machines<'a> {
         });
         let all = configured.chain(remembered.map(|(name, _)| (name, None)));
         let views: BTreeMap<&MachineName, MachineView<'a>> =
-            all.map(|(name, machine)| (name, facts.view(name, machine))).collect();
+            all.map(|(name, machine)| (name, facts.assess_machine(name, machine))).collect();
         let etcd = views
             .values()
             .filter_map(|v| v.probe?.etcd.as_deref())
@@ -50,7 +50,7 @@ impl<'a> Machines<'a> {
     }
 
     /// Whether every machine has `skip` set, including the removed machines. In that case there is no cluster to create.
-    pub fn is_left_alone(&self) -> bool {
+    pub fn are_all_skipped(&self) -> bool {
         let is_skipped = |view: &MachineView<'_>| view.machine.is_some_and(|machine| machine.skip);
         let alone = |view: &MachineView<'_>| {
             view.situation == Situation::Skip || (view.situation == Situation::Away && is_skipped(view))
@@ -59,13 +59,13 @@ impl<'a> Machines<'a> {
     }
 
     /// The view of a machine. Every machine that a step acts on has a view.
-    pub fn of(&self, name: &MachineName) -> Option<&MachineView<'a>> {
+    pub fn find_view(&self, name: &MachineName) -> Option<&MachineView<'a>> {
         self.views.get(name)
     }
 
     /// Finds a healthy control plane other than `not`: the machine answers, its kubelet is active, and its Node is Ready or only
     /// lacks a pod network.
-    pub fn via(&self, not: Option<&MachineName>) -> Option<&MachineView<'a>> {
+    pub fn find_healthy_control_plane(&self, not: Option<&MachineName>) -> Option<&MachineView<'a>> {
         let good = |v: &&MachineView<'a>| {
             Some(v.name) != not && is_usable_control_plane(v) && v.situation != Situation::Leave
         };
@@ -75,13 +75,13 @@ impl<'a> Machines<'a> {
 
     /// Finds a healthy control plane through which a machine can join. Control planes that stay in the cluster are preferred to
     /// those that are removed after the join.
-    pub fn joins_via(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
-        self.via(Some(joining))
+    pub fn find_join_target(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
+        self.find_healthy_control_plane(Some(joining))
             .or_else(|| self.control_planes().find(|v| v.name != joining && is_usable_control_plane(v)))
     }
 
     /// A control plane that has the cluster's data and a running kubelet.
-    pub fn holder(&self) -> Option<&MachineView<'a>> {
+    pub fn find_data_holder(&self) -> Option<&MachineView<'a>> {
         let holds = |v: &&MachineView<'a>| {
             v.machine.is_some_and(|m| m.role == Role::ControlPlane)
                 && v.probe.is_some_and(|p| p.datastore && p.kubelet)
@@ -97,18 +97,18 @@ impl<'a> Machines<'a> {
 
     /// The lowest Kubernetes version among the control planes. Both the Nodes and the running systems count, because a Node that
     /// is not Ready still reports its last version.
-    pub fn lowest_control_plane(&self) -> Option<&'a Version> {
+    pub fn lowest_control_plane_version(&self) -> Option<&'a Version> {
         let node_versions = self.control_plane_nodes.iter().map(|(_, node)| &node.version);
-        let run = self.control_planes().filter_map(|view| view.running()?.version.as_ref());
+        let run = self.control_planes().filter_map(|view| view.running_system()?.version.as_ref());
         node_versions.chain(run).min()
     }
 
     /// Finds a control plane that may soon roll back, so that no machine may get a newer version than its older system. Either its
     /// system has not passed the health checks and a rollback target exists, or the machine is rolling back automatically.
-    pub fn control_plane_in_doubt(&self) -> Option<&'a MachineName> {
+    pub fn find_possible_rollback(&self) -> Option<&'a MachineName> {
         let in_doubt = |v: &&MachineView<'a>| {
             let back = v.history.good.as_ref().is_some_and(|good| {
-                v.running().is_some_and(|r| r.path != *good)
+                v.running_system().is_some_and(|r| r.path != *good)
                     && v.probe.is_some_and(|p| p.copied.contains(good))
             });
             // If a system has failed on a machine, or the end of a switch was not observed, the machine's version is unknown while
@@ -145,15 +145,15 @@ impl<'a> Machines<'a> {
     }
 
     /// The etcd member on a machine.
-    pub fn member(&self, name: &MachineName) -> Option<&'a EtcdMember> {
+    pub fn find_etcd_member(&self, name: &MachineName) -> Option<&'a EtcdMember> {
         self.etcd?.iter().find(|m| m.name == name.as_str())
     }
 
     /// Counts the healthy etcd voters other than this machine. A voter counts if `members` lists it as healthy and the probe of
     /// its own machine does not contradict that.
-    pub fn others_voting(&self, members: &[EtcdMember], name: &MachineName) -> usize {
+    pub fn count_other_healthy_voters(&self, members: &[EtcdMember], name: &MachineName) -> usize {
         let denies = |other: &MachineName| {
-            let probe = self.of(other).and_then(|view| view.probe);
+            let probe = self.find_view(other).and_then(|view| view.probe);
             probe.is_some_and(|probe| !probe.etcd.as_ref().is_some_and(|own| is_healthy_voter(own, other)))
         };
         let works = |m: &&EtcdMember| m.healthy && !m.name.parse().is_ok_and(|other| denies(&other));

@@ -2,7 +2,7 @@
 
 use super::bootstrap::can_run;
 use super::bootstrap::find_skipped_host;
-use super::bootstrap::is_done;
+use super::bootstrap::has_script_run;
 use super::failure::find_blocker;
 use super::machines::Machines;
 use super::situation::Situation;
@@ -11,12 +11,12 @@ use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
 use crate::model::Cluster;
 use crate::model::MachineName;
-use crate::model::Moment;
 use crate::model::Phase;
 use crate::model::Repeat;
 use crate::model::Role;
 use crate::model::Scope;
 use crate::model::Script;
+use crate::model::ScriptTrigger;
 use crate::model::phase_name;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
@@ -43,7 +43,7 @@ impl Barrier<'_> {
 
 /// The phase that steps belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Belongs {
+pub enum StepPhase {
     /// A built-in phase, by name.
     To(&'static str),
     /// No phase: finishing, repairing and removing are allowed at any time.
@@ -51,7 +51,7 @@ pub enum Belongs {
 }
 
 /// The phase that a chain of steps belongs to.
-pub fn classify_steps(links: &[PlannedEffect]) -> Belongs {
+pub fn classify_steps(links: &[PlannedEffect]) -> StepPhase {
     let kinds = || links.iter().map(|(effect, _)| effect.kind());
     let leaves = |kind| {
         matches!(
@@ -60,12 +60,12 @@ pub fn classify_steps(links: &[PlannedEffect]) -> Belongs {
         )
     };
     if kinds().any(leaves) {
-        return Belongs::ToNone;
+        return StepPhase::ToNone;
     }
-    kinds().find_map(phase_of).map_or(Belongs::ToNone, Belongs::To)
+    kinds().find_map(find_effect_phase).map_or(StepPhase::ToNone, StepPhase::To)
 }
 
-fn phase_of(kind: EffectKind) -> Option<&'static str> {
+fn find_effect_phase(kind: EffectKind) -> Option<&'static str> {
     match kind {
         EffectKind::GenerateSecrets => Some(phase_name::PRE),
         EffectKind::PlanMachines
@@ -145,7 +145,7 @@ pub fn find_barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
         return None;
     }
     // Scripts are sorted by the order of their phases.
-    let task = list_tasks(cx).into_iter().find(|task| !is_over(cx, task))?;
+    let task = list_tasks(cx).into_iter().find(|task| !has_task_run(cx, task))?;
     Some(Barrier { order: task.order, phase: task.phase, script: &task.script.name })
 }
 
@@ -153,7 +153,7 @@ pub fn find_barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
 pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
     let mut tasks = Vec::new();
     for script in &cx.cluster.bootstrap.scripts {
-        let Moment::Phase { name: phase, order } = &script.when else { continue };
+        let ScriptTrigger::Phase { name: phase, order } = &script.when else { continue };
         let key = match script.repeat {
             Repeat::Never => script.digest.clone(),
             Repeat::EachApply => format!("{} in run {}", script.digest, cx.seen.history.runs),
@@ -164,7 +164,7 @@ pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
             Scope::Cluster => {}
             Scope::Node => {
                 let wanted = |view: &&MachineView<'_>| {
-                    let mine = view.machine.is_some_and(|m| !m.skip) && script.concerns(view.name);
+                    let mine = view.machine.is_some_and(|m| !m.skip) && script.applies_to(view.name);
                     mine && (is_ready_for(cx, script, *order, view) || will_become_ready(cx, *order, view))
                 };
                 tasks.extend(cx.views.values().filter(wanted).map(|view| task(Some(view.name))));
@@ -175,8 +175,8 @@ pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
 }
 
 /// Whether the script has already run with the task's key.
-pub fn is_over(cx: &Machines<'_>, task: &Task<'_>) -> bool {
-    is_done(cx.seen.history.script(&task.script.name, task.machine), &task.key)
+pub fn has_task_run(cx: &Machines<'_>, task: &Task<'_>) -> bool {
+    has_script_run(cx.seen.history.script(&task.script.name, task.machine), &task.key)
 }
 
 /// Whether a machine is ready for scripts of this order.
@@ -197,9 +197,9 @@ pub fn is_ready_for(cx: &Machines<'_>, script: &Script, at: u32, view: &MachineV
 pub fn will_become_ready(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
     let goes = |kind| {
         find_blocker(cx, Some(view.name), kind)
-            .is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
+            .is_none_or(|refusal| refusal.cause().resolved_by() == ResolvedBy::Time)
     };
-    let Some(machine) = view.machine.filter(|m| !m.skip && cx.is_named(&m.name)) else { return false };
+    let Some(machine) = view.machine.filter(|m| !m.skip && cx.is_selected(&m.name)) else { return false };
     let installs = match view.situation {
         Situation::Provision(_) => machine.install && goes(EffectKind::Install),
         Situation::Adopt => goes(EffectKind::Adopt),

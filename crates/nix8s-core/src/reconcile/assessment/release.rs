@@ -8,9 +8,9 @@ use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Version;
-use crate::observed::ApiSeen;
 use crate::observed::Known;
-use crate::observed::NodeSeen;
+use crate::observed::ObservedApi;
+use crate::observed::ObservedNode;
 use crate::observed::System;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
@@ -26,11 +26,12 @@ const KUBELET_SKEW: u32 = 3;
 ///
 /// Members with `skip` limit the version of the other machines: API servers may differ by one minor release, and kubelets may be
 /// three releases older than the API servers (Kubernetes' version skew policy).
-pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
+pub fn choose_next_version(cluster: &Cluster, api: &Known<ObservedApi>) -> Version {
     let wanted = &cluster.version;
     let managed = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && !m.skip);
-    let nodes =
-        || api.known().into_iter().flat_map(|a| &a.nodes).filter(|(_, node)| node.version != Version::NONE);
+    let nodes = || {
+        api.as_option().into_iter().flat_map(|a| &a.nodes).filter(|(_, node)| node.version != Version::NONE)
+    };
     let running = nodes().filter(|(name, _)| managed(*name));
     let lowest = running.map(|(_, node)| node.version.minor_only()).min();
     let all = || nodes().map(|(_, node)| node.version.minor_only()).min();
@@ -38,14 +39,15 @@ pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
         return wanted.clone();
     };
     // A new control plane joins with the version of the control planes that it replaces, because they are not upgraded any more.
-    let joins = |api: &ApiSeen| cluster.control_planes().any(|m| !m.skip && !api.nodes.contains_key(&m.name));
+    let joins =
+        |api: &ObservedApi| cluster.control_planes().any(|m| !m.skip && !api.nodes.contains_key(&m.name));
     let is_replaced =
-        |name: &MachineName, node: &NodeSeen| node.control_plane && !cluster.machines.contains_key(name);
+        |name: &MachineName, node: &ObservedNode| node.control_plane && !cluster.machines.contains_key(name);
     let replaced = nodes()
         .filter(|(name, node)| is_replaced(name, node))
         .map(|(_, node)| node.version.minor_only())
         .min();
-    if let Some(is) = replaced.filter(|is| is.minor < wanted.minor && api.known().is_some_and(joins)) {
+    if let Some(is) = replaced.filter(|is| is.minor < wanted.minor && api.as_option().is_some_and(joins)) {
         return is;
     }
     let step = if Rule::Order.forbids(wanted.minor > lowest.minor + 1) {
@@ -53,7 +55,7 @@ pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
     } else {
         wanted.clone()
     };
-    let most = |node: &NodeSeen| node.version.minor + if node.control_plane { 1 } else { KUBELET_SKEW };
+    let most = |node: &ObservedNode| node.version.minor + if node.control_plane { 1 } else { KUBELET_SKEW };
     let skipped = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && m.skip);
     let most = nodes().filter(|(name, _)| skipped(*name)).map(|(_, node)| most(node)).min();
     if most.is_some_and(|most| step.minor > most.max(lowest.minor)) { lowest } else { step }
@@ -64,7 +66,7 @@ const ETCD_3_6: u32 = 34;
 
 /// From this patch release of etcd 3.5 on, removed members stay removed in 3.6 (https://etcd.io/blog/2025/zombie_members_upgrade).
 /// The messages about old etcd versions also name this release.
-const SAFE: u32 = 26;
+const ETCD_3_5_SAFE_PATCH: u32 = 26;
 
 /// Whether the wanted system upgrades a machine to etcd 3.6.
 pub fn brings_etcd_3_6(view: &MachineView<'_>) -> bool {
@@ -82,10 +84,11 @@ pub fn check_etcd_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<R
     let old = |view: &&MachineView<'_>| {
         let version = view.probe.and_then(|probe| probe.etcd_version.as_deref());
         let patch = version.and_then(|version| version.strip_prefix("3.5.")?.parse::<u32>().ok());
-        patch.is_some_and(|patch| patch < SAFE)
+        patch.is_some_and(|patch| patch < ETCD_3_5_SAFE_PATCH)
     };
     let is_unknown = |other: &&MachineView<'_>| {
-        cx.member(other.name).is_some() && other.probe.is_none_or(|probe| probe.etcd_version.is_none())
+        cx.find_etcd_member(other.name).is_some()
+            && other.probe.is_none_or(|probe| probe.etcd_version.is_none())
     };
     let Some(first) = cx.views.values().find(old) else {
         let other = cx.views.values().find(is_unknown).filter(|_| !cx.foresee)?.name.clone();
@@ -114,7 +117,7 @@ pub fn plan_component_upgrade(
     // A new API server does not mean that the upgrade has finished: the other components, kube-proxy and CoreDNS follow (kubeadm,
     // cmd/upgrade/apply.go and node.go). Only the later switch shows that the upgrade has succeeded.
     let has_same = view.probe.is_some_and(|p| p.components.as_ref() == Some(version));
-    let is_switched = view.running().is_some_and(|runs| runs.version.as_ref() == Some(version));
+    let is_switched = view.running_system().is_some_and(|runs| runs.version.as_ref() == Some(version));
     let is_unfinished = has_older || (has_same && !is_switched) || !node.control_plane;
     let behind = node.version != *version && is_unfinished;
     // The first machine that is upgraded to a version also upgrades the cluster's configuration, from which the

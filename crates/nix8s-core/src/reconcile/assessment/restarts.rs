@@ -17,21 +17,21 @@ use crate::plan::rule::Rule;
 
 /// How long a node may be not Ready before it is restarted: a reboot or a restart of the API server is over
 /// by then.
-pub const GRACE: SignedDuration = SignedDuration::from_mins(2);
+pub const NOT_READY_GRACE: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long a restart may take to have an effect.
-pub const SETTLE: SignedDuration = SignedDuration::from_mins(3);
+pub const RESTART_SETTLE_TIME: SignedDuration = SignedDuration::from_mins(3);
 
 /// Restarts before healing is given up: if three did not help, ten will not either.
 const RESTARTS_MAX: u32 = 3;
 
 /// Until when a machine that is not Ready may recover without a restart.
 pub fn compute_recovery_deadline(view: &MachineView<'_>, now: Timestamp) -> Timestamp {
-    view.history.not_ready_since.unwrap_or(now).checked_add(GRACE).unwrap_or(now)
+    view.history.not_ready_since.unwrap_or(now).checked_add(NOT_READY_GRACE).unwrap_or(now)
 }
 
 /// Whether the machine has reached the limit on restarts.
-pub fn is_exhausted(view: &MachineView<'_>) -> bool {
+pub fn has_reached_restart_limit(view: &MachineView<'_>) -> bool {
     view.history.restarts.as_ref().is_some_and(|r| r.count >= RESTARTS_MAX)
 }
 
@@ -45,7 +45,7 @@ pub fn check_etcd_quorum(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     if Rule::EtcdQuorum.forbids(own.is_none() && cx.etcd.is_none() && may_vote) {
         return Some(Reason::VoteIsUnknown { name: view.name.clone() });
     }
-    own.into_iter().chain(cx.etcd).find_map(|members| needed_by(cx, view, members))
+    own.into_iter().chain(cx.etcd).find_map(|members| check_vote_is_spare(cx, view, members))
 }
 
 /// The member list that the etcd on this machine reports.
@@ -53,9 +53,9 @@ pub fn find_reported_members<'v>(view: &MachineView<'v>) -> Option<&'v [EtcdMemb
     view.probe.and_then(|p| p.etcd.as_deref())
 }
 
-fn needed_by(cx: &Machines<'_>, view: &MachineView<'_>, members: &[EtcdMember]) -> Option<Reason> {
+fn check_vote_is_spare(cx: &Machines<'_>, view: &MachineView<'_>, members: &[EtcdMember]) -> Option<Reason> {
     let name = view.name;
-    let others = cx.others_voting(members, name);
+    let others = cx.count_other_healthy_voters(members, name);
     let is_needed = match predict_outage(members, name, others) {
         Outage::None => false,
         Outage::Short => !cx.approval.allows_on(name, Risk::Interrupts) && cx.api.is_some(),
@@ -77,13 +77,16 @@ pub fn find_interrupted_member<'c>(
 ) -> Option<&'c MachineName> {
     let away = |other: &MachineView<'c>| {
         let is_member = members.iter().any(|m| m.name == other.name.as_str());
-        other.name != name && is_member && !is_healthy_voter(members, other.name) && is_by_us(other)
+        other.name != name
+            && is_member
+            && !is_healthy_voter(members, other.name)
+            && was_interrupted_by_us(other)
     };
     cx.views.values().find(|other| away(other)).map(|other| other.name)
 }
 
 /// Whether a machine was restarted since it was last Ready, or a switch was started on it whose result is not
 /// known yet.
-fn is_by_us(view: &MachineView<'_>) -> bool {
+fn was_interrupted_by_us(view: &MachineView<'_>) -> bool {
     view.history.restarts.is_some() || view.history.updating.is_some() || view.has_unchecked_reboot()
 }

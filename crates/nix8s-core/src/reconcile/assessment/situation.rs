@@ -1,6 +1,6 @@
 //! The decision table: the first row that matches a machine decides what to do with it.
 
-use super::change::Class;
+use super::change::ChangeClass;
 use super::facts::Facts;
 use super::machine_facts::MachineFacts;
 use crate::hardware::Disk;
@@ -11,7 +11,7 @@ use crate::model::Provisioner;
 use crate::observed::EtcdMember;
 use crate::observed::Os;
 use crate::observed::Probe;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::onboarding::may_offer_erasure;
 use crate::plan::rule::Rule;
 
@@ -64,7 +64,7 @@ pub enum Situation {
 }
 
 /// Returns the first row that a machine matches. `class` says how disruptive the change to the wanted system is.
-pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
+pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     if view.history.delete {
         return Situation::Leave;
@@ -80,15 +80,17 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -
         return Situation::Paused;
     }
     let probe = match (view.reach, view.probe) {
-        (Reach::WrongKey { .. } | Reach::UnknownKey { .. }, _) => return Situation::WrongKey,
-        (Reach::Answered, Some(probe)) => probe,
+        (SshReachability::WrongKey { .. } | SshReachability::UnknownKey { .. }, _) => {
+            return Situation::WrongKey;
+        }
+        (SshReachability::Answered, Some(probe)) => probe,
         (
-            Reach::Answered
-            | Reach::Unknown
-            | Reach::Refused
-            | Reach::Locked
-            | Reach::TimedOut
-            | Reach::Denied { .. },
+            SshReachability::Answered
+            | SshReachability::Unknown
+            | SshReachability::Refused
+            | SshReachability::Locked
+            | SshReachability::TimedOut
+            | SshReachability::Denied { .. },
             _,
         ) => {
             return if view.was_provisioned() { Situation::Silent } else { Situation::NotThereYet };
@@ -121,7 +123,8 @@ fn classify_changed_hardware(view: &MachineFacts<'_>) -> Option<Situation> {
 /// member.
 pub fn find_other_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<&'a str> {
     let mark = view.probe?.mark.as_ref().filter(|mark| mark.cluster == cx.cluster.name.as_str())?;
-    let is_node = |api: &crate::observed::ApiSeen| api.nodes.keys().any(|name| name.as_str() == mark.machine);
+    let is_node =
+        |api: &crate::observed::ObservedApi| api.nodes.keys().any(|name| name.as_str() == mark.machine);
     (mark.machine != view.name.as_str() && cx.api.is_none_or(is_node)).then_some(mark.machine.as_str())
 }
 
@@ -129,7 +132,7 @@ fn classify_by_erase_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise
     if find_other_member(view, cx).is_some() {
         return Situation::Unmanaged;
     }
-    match (cx.erase_scope(view.name), view.node_seen()) {
+    match (cx.approved_erase_scope(view.name), view.node_seen()) {
         (Some(scope), _) if required_erase_scope(view, cx) > scope => Situation::NeedsErase,
         (Some(_), Some(_)) => Situation::LeaveToErase,
         (Some(scope), None) => Situation::Provision(scope),
@@ -142,11 +145,11 @@ fn classify_installer(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Situation {
     if Rule::NeverErasedTwice.forbids(view.was_provisioned() || marked) {
         return classify_by_erase_approval(view, cx, Situation::NeedsErase);
     }
-    match view.machine.is_some_and(|machine| machine.provisioner.takes_over()) {
+    match view.machine.is_some_and(|machine| machine.provisioner.adopts_machines()) {
         true => Situation::WrongSystem,
         false => {
             let needed = required_erase_scope(view, cx);
-            match cx.erase_scope(view.name) {
+            match cx.approved_erase_scope(view.name) {
                 Some(scope) if needed <= scope => Situation::Provision(scope),
                 None if needed == EraseScope::System => Situation::Provision(needed),
                 None if needed == EraseScope::Foreign && may_erase_unnamed(view, cx) => {
@@ -179,14 +182,14 @@ pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
 /// because the mark may be on a file system that an installer cannot read.
 pub fn is_installed(view: &MachineFacts<'_>) -> bool {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return false };
-    let mut erased = machine.disks.erased(EraseScope::System);
+    let mut erased = machine.disks.list_erased(EraseScope::System);
     probe.mark.is_some() || erased.any(|path| find_disk_content(probe, path) == Some(&DiskContent::Managed))
 }
 
 fn classify_foreign_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
-    match provisioner.takes_over() {
+    match provisioner.adopts_machines() {
         true => Situation::WrongSystem,
-        false => match cx.erase_scope(view.name) {
+        false => match cx.approved_erase_scope(view.name) {
             Some(EraseScope::System | EraseScope::Foreign) | None
                 if required_erase_scope(view, cx) == EraseScope::All =>
             {
@@ -202,7 +205,7 @@ fn classify_foreign_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner:
 }
 
 fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
-    match provisioner.takes_over() {
+    match provisioner.adopts_machines() {
         true if find_missing_release(view).is_some() => Situation::WrongSystem,
         true => Situation::Adopt,
         // A member whose mark was lost is still a member: it gets its mark back.
@@ -211,7 +214,7 @@ fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner
         false
             if cx.cluster.has_own_kubernetes()
                 && holds_kubernetes(view)
-                && cx.erase_scope(view.name).is_none() =>
+                && cx.approved_erase_scope(view.name).is_none() =>
         {
             Situation::Adopt
         }
@@ -223,7 +226,7 @@ fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner
 
 /// Whether the machine runs a system that was built for nix8s and records a disk layout.
 fn has_our_layout(view: &MachineFacts<'_>) -> bool {
-    view.running().is_some_and(|system| system.layout.is_some())
+    view.running_system().is_some_and(|system| system.layout.is_some())
 }
 
 /// The release that the user should have installed, if another one is running.
@@ -236,15 +239,15 @@ pub fn find_missing_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
     (!runs).then_some(wanted)
 }
 
-fn classify_member(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
+fn classify_member(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     // `--erase` only approves what is needed; `node reinstall` requests an installation.
-    if cx.erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
+    if cx.approved_erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
         return classify_by_erase_approval(view, cx, Situation::Same);
     }
     let may_be_member = cx.api.is_none() && view.history.joined.is_some();
     if machine.role == crate::model::Role::None && !may_be_member {
-        return if class == Class::Same { Situation::Same } else { Situation::Update };
+        return if class == ChangeClass::Same { Situation::Same } else { Situation::Update };
     }
     let node = match &view.node {
         crate::observed::Known::Unknown => return Situation::Unknown,
@@ -262,8 +265,8 @@ fn classify_member(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Sit
     }
     match (node.ready, class) {
         (false, _) => Situation::NotReady,
-        (true, Class::Same) => Situation::Same,
-        (true, Class::InPlace | Class::Drain) => Situation::Update,
+        (true, ChangeClass::Same) => Situation::Same,
+        (true, ChangeClass::InPlace | ChangeClass::Drain) => Situation::Update,
     }
 }
 
@@ -286,7 +289,7 @@ fn is_left_behind(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let is_other = |member: &EtcdMember| !member.name.is_empty() && member.name != view.name.as_str();
     (holds_old_data || !holds_kubernetes(view))
         && view.is_control_plane_node()
-        && cx.seen.working_etcd().any(|members| members.iter().all(is_other))
+        && cx.seen.list_etcd_views_with_quorum().any(|members| members.iter().all(is_other))
 }
 
 fn holds_kubernetes(view: &MachineFacts<'_>) -> bool {
@@ -297,12 +300,12 @@ fn holds_kubernetes(view: &MachineFacts<'_>) -> bool {
 /// create.
 pub fn required_erase_scope(view: &MachineFacts<'_>, cx: &Facts<'_>) -> EraseScope {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return EraseScope::Foreign };
-    if machine.provisioner.is_by_anywhere() && !cx.cluster.anywhere.has(InstallPhase::Disko) {
+    if machine.provisioner.uses_nixos_anywhere() && !cx.cluster.anywhere.has_phase(InstallPhase::Disko) {
         return EraseScope::System;
     }
     let foreign = |path: &str| is_foreign(probe, path);
-    let mut erased = machine.disks.erased(EraseScope::System);
-    let kept = machine.disks.kept().filter(|(path, _)| foreign(path)).map(|(_, scope)| scope).max();
+    let mut erased = machine.disks.list_erased(EraseScope::System);
+    let kept = machine.disks.list_preserved().filter(|(path, _)| foreign(path)).map(|(_, scope)| scope).max();
     let system = if erased.any(foreign) { EraseScope::Foreign } else { EraseScope::System };
     kept.map_or(system, |kept| kept.max(system))
 }

@@ -12,7 +12,7 @@ use crate::maintenance::Maintenance;
 use crate::plan::Reason;
 
 /// Refuses to interrupt a machine outside a maintenance window.
-pub fn await_window(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Refusal> {
+pub fn check_maintenance_window(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Refusal> {
     let (maintenance, needed) = find_windows(cx, view)?;
     // The estimate is shorter than the longest window, so there is always a next period.
     let start = maintenance.find_period(cx.now, needed)?.start;
@@ -35,7 +35,7 @@ fn find_windows<'a>(cx: &Machines<'a>, view: &MachineView<'_>) -> Option<(&'a Ma
 }
 
 /// Returns why an update (`is_update`) or a plain reboot must wait for a person at the machine's console.
-pub fn await_console(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
+pub fn check_console_need(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
     let (encryption, probe) = (view.machine?.encryption.as_ref()?, view.probe?);
     let reboots = !is_update || probe.needs_reboot || needs_reboot(cx.cluster, view, view.wanted?);
     (cx.approval.is_unattended && reboots && encryption.needs_console(&probe.disk_tokens, is_update))

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::failure::find_blocker;
 use super::machines::Machines;
 use super::view::MachineView;
-use crate::authority::certificate::RENEWAL;
+use crate::authority::certificate::RENEWAL_MARGIN;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
@@ -17,7 +17,7 @@ use crate::plan::Reason;
 use crate::secret::user_files::digest_machine;
 
 /// The minimum time before a renewal that did not help is repeated.
-const AGAIN: SignedDuration = SignedDuration::from_hours(24);
+const RENEWAL_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// Why renewing certificates was given up, if it was.
 pub fn find_give_up_reason(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
@@ -45,12 +45,12 @@ pub fn is_renewal_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     }
     let Some(end) = find_certificate_expiry(cx, view) else { return false };
     let left = end.duration_since(cx.now);
-    let is_over = |at| cx.now >= at + AGAIN && left <= end.duration_since(at) / 3;
-    left < RENEWAL && view.history.renewed.is_none_or(is_over)
+    let is_over = |at| cx.now >= at + RENEWAL_RETRY_DELAY && left <= end.duration_since(at) / 3;
+    left < RENEWAL_MARGIN && view.history.renewed.is_none_or(is_over)
 }
 
 /// Plans a restart of the units whose secret files have changed, once all secret files of the machine are up to date.
-pub fn restart_stale_units(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
+pub fn plan_stale_unit_restart(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let probe = view.probe.filter(|probe| !probe.stale_units.is_empty())?;
     let is_current = digest_machine(cx.cluster, view.name, &cx.seen.secret_files).ok()? == probe.secret_files;
     is_current.then(|| {
@@ -69,9 +69,11 @@ pub fn has_failed_units(view: &MachineView<'_>) -> bool {
 
 /// Plans the rest of an interrupted `kubeadm upgrade` on a machine that already runs its wanted system.
 pub fn plan_unfinished_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
-    let wanted = view.wanted.filter(|wanted| view.running().is_some_and(|runs| runs.path == wanted.path))?;
+    let wanted =
+        view.wanted.filter(|wanted| view.running_system().is_some_and(|runs| runs.path == wanted.path))?;
     // A worker reports its version once its kubelet has started, which takes a moment.
-    let starts = view.history.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::GRACE);
+    let starts =
+        view.history.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::NOT_READY_GRACE);
     if !view.is_control_plane_node() && starts {
         return None;
     }

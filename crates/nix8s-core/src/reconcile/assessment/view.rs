@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use super::change::Class;
+use super::change::ChangeClass;
 use super::machine_facts::MachineFacts;
 use super::situation::Situation;
 use crate::model::Action;
@@ -11,8 +11,8 @@ use crate::model::Action;
 pub struct MachineView<'a> {
     /// The facts about the machine.
     pub facts: MachineFacts<'a>,
-    /// How disruptive the change to the wanted system is; [`Class::Same`] if the running or the wanted system is unknown.
-    pub class: Class,
+    /// How disruptive the change to the wanted system is; [`ChangeClass::Same`] if the running or the wanted system is unknown.
+    pub class: ChangeClass,
     /// The action that activated the wanted system, if that system is active only until the next reboot, or only after it.
     pub held: Option<Action>,
     /// The matching row of the decision table.
@@ -29,8 +29,8 @@ impl<'a> Deref for MachineView<'a> {
 
 impl MachineView<'_> {
     /// Whether the next reboot activates the machine's wanted system.
-    pub fn starts_later(&self) -> bool {
-        let runs = self.running().map(|system| &system.path);
+    pub fn is_staged_for_next_boot(&self) -> bool {
+        let runs = self.running_system().map(|system| &system.path);
         self.held == Some(Action::Boot) && runs != self.wanted.map(|wanted| &wanted.path)
     }
 }

@@ -19,7 +19,7 @@ use crate::history::Failures;
 use crate::model::EraseScope;
 use crate::model::Provisioner;
 use crate::observed::Os;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::Reason;
 use crate::plan::Remedy;
 use crate::plan::Sign;
@@ -59,24 +59,24 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
 fn explain_host_key(view: &MachineView<'_>) -> Option<Reason> {
     let name = view.name.clone();
     match view.reach {
-        Reach::WrongKey { fingerprint } => {
+        SshReachability::WrongKey { fingerprint } => {
             Some(Reason::HostKeyChanged { name, fingerprint: fingerprint.clone() })
         }
-        Reach::UnknownKey { fingerprint } => {
+        SshReachability::UnknownKey { fingerprint } => {
             Some(Reason::HostKeyUnknown { name, fingerprint: fingerprint.clone() })
         }
-        Reach::Unknown
-        | Reach::Refused
-        | Reach::Locked
-        | Reach::TimedOut
-        | Reach::Denied { .. }
-        | Reach::Answered => None,
+        SshReachability::Unknown
+        | SshReachability::Refused
+        | SshReachability::Locked
+        | SshReachability::TimedOut
+        | SshReachability::Denied { .. }
+        | SshReachability::Answered => None,
     }
 }
 
 /// The ssh error and a hint for the user, if a machine refuses the login.
 pub fn find_login_error(view: &MachineView<'_>) -> Option<(String, String)> {
-    let Reach::Denied { message } = view.reach else { return None };
+    let SshReachability::Denied { message } = view.reach else { return None };
     Some((message.clone(), crate::tool::ssh::choose_denied_hint(message).to_owned()))
 }
 
@@ -86,13 +86,13 @@ fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         return Reason::IsDenied { name, reported: message, advice };
     }
     match view.history.power_attempt {
-        _ if *view.reach == Reach::Locked => return Reason::IsLocked { name },
+        _ if *view.reach == SshReachability::Locked => return Reason::IsLocked { name },
         Some(EffectKind::PowerCycle) => return Reason::WasPowerCycled { name },
         Some(_) => return Reason::WasPoweredOn { name },
         None if view.history.is_powered_off => return Reason::IsPoweredOff { name },
         None => {}
     }
-    if let Some((at, wanted)) = view.moves() {
+    if let Some((at, wanted)) = view.find_address_change() {
         // For a control plane, the message explains how it can be moved.
         return match view.is_control_plane_node() {
             true => Reason::ControlPlaneWorksElsewhere { name, at, wanted },
@@ -105,13 +105,13 @@ fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if is_last_copy(view, cx) {
         return Reason::HoldsOnlyCopy { name, cluster };
     }
-    match find_lost_majority(view, cx) {
+    match find_lost_quorum(view, cx) {
         Some((0, _)) => return Reason::NoControlPlaneAnswers { name, cluster },
         Some((left, all)) => return Reason::HoldsMajority { name, left, all, cluster },
         None => {}
     }
     let seconds = view.history.silent_since.map(|since| cx.now.duration_since(since));
-    let seconds = seconds.filter(|silence| *silence >= WORTH_SAYING).map(|silence| silence.as_secs());
+    let seconds = seconds.filter(|silence| *silence >= REPORTED_SILENCE_MIN).map(|silence| silence.as_secs());
     // Perhaps only its address in the configuration was changed.
     let at = view.machine.and_then(|machine| machine.ssh.host.clone());
     Reason::IsSilent { name, silence: Silence { at, seconds } }
@@ -148,7 +148,7 @@ fn explain_missing_machine(view: &MachineView<'_>) -> Reason {
 }
 
 fn explain_wrong_system(view: &MachineView<'_>) -> Reason {
-    let (name, os) = (view.name.clone(), view.os());
+    let (name, os) = (view.name.clone(), view.describe_os());
     match find_missing_release(view) {
         Some(wanted) => Reason::OtherRelease { name, os, wanted: wanted.to_owned() },
         None if view.machine.is_some_and(|m| m.by_hand.may_be_foreign) => Reason::MayBeForeign { name, os },
@@ -168,7 +168,7 @@ fn is_not_started(cx: &Machines<'_>) -> bool {
 }
 
 /// Returns the number of answering control planes and their total, if this control plane is silent and the others have no quorum.
-pub fn find_lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
+pub fn find_lost_quorum(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
     let servers = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (silent, others): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         servers.partition(|view| view.probe.is_none());
@@ -183,21 +183,21 @@ fn is_last_copy(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 }
 
 /// A silence shorter than this is reported without its length: "for 0s" would say nothing.
-const WORTH_SAYING: SignedDuration = SignedDuration::from_mins(1);
+const REPORTED_SILENCE_MIN: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a machine may take from the end of its installation to its first answer before that is reported.
-const FIRST_START: SignedDuration = SignedDuration::from_mins(10);
+const FIRST_BOOT_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
 /// Whether the machine is probably still booting for the first time after its installation.
 pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     let installed = view.history.provisioned.as_ref().map(|p| p.at);
-    view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)
+    view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_BOOT_TIMEOUT)
 }
 
 fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
-    let (name, os) = (view.name.clone(), view.os());
+    let (name, os) = (view.name.clone(), view.describe_os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
-    let is_named = cx.erase_scope(view.name).is_some();
+    let is_named = cx.approved_erase_scope(view.name).is_some();
     let is_new = mark.is_none() && !view.was_provisioned();
     if required_erase_scope(view, cx) == EraseScope::All
         && (is_named || is_new)
@@ -224,14 +224,14 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
 /// The content of the first disk that an installation would erase, and that holds data of another system.
 fn describe_used_disk(view: &MachineView<'_>) -> String {
     let used = view.machine.zip(view.probe).and_then(|(machine, probe)| {
-        let path = machine.disks.erased(EraseScope::All).find(|path| is_foreign(probe, path))?;
+        let path = machine.disks.list_erased(EraseScope::All).find(|path| is_foreign(probe, path))?;
         probe.hardware.disks.iter().find(|disk| disk.has_path(path))
     });
     used.map_or_else(|| "unknown data".to_owned(), Disk::describe_content)
 }
 
 fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
-    let (name, os) = (view.name.clone(), view.os());
+    let (name, os) = (view.name.clone(), view.describe_os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
     if let Some(member) = find_other_member(view, cx) {
         let is_configured =

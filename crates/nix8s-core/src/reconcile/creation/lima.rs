@@ -16,7 +16,7 @@ use crate::tool::lima;
 /// Plans creating, starting and deleting Lima machines.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let managed = cx.cluster.machines.values().filter(|machine| machine.provisioner == Provisioner::Lima);
-    for machine in managed.filter(|machine| !machine.skip && cx.is_named(&machine.name)) {
+    for machine in managed.filter(|machine| !machine.skip && cx.is_selected(&machine.name)) {
         plan_start(cx, machine, out);
     }
     for (name, machine) in &cx.seen.created.machines {
@@ -27,10 +27,10 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
         let name = name.clone();
         if Rule::NeverErasedTwice.forbids(!cx.approval.erase.contains_key(&name)) {
-            out.wait(Some(&name.clone()), Reason::VirtualMachineIsLeft { name });
+            out.add_wait(Some(&name.clone()), Reason::VirtualMachineIsLeft { name });
             continue;
         }
-        out.step(Risk::Erases, Effect::DeleteMachine { machine: name }, Purpose::IsNotNeeded);
+        out.add_step(Risk::Erases, Effect::DeleteMachine { machine: name }, Purpose::IsNotNeeded);
     }
 }
 
@@ -40,32 +40,32 @@ fn plan_start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_,
         return;
     }
     let Some(all) = &cx.seen.created.lima else {
-        return out.wait(Some(name), Reason::LimaDoesNotAnswer { name: name.clone() });
+        return out.add_wait(Some(name), Reason::LimaDoesNotAnswer { name: name.clone() });
     };
     let settings = machine.vm.as_ref().map(|vm| vm.settings.clone()).unwrap_or_default();
     let is_managed = cx.seen.created.machines.contains_key(name);
     let is_named = cx.approval.erase.contains_key(name);
-    let had = cx.of(name).is_some_and(|view| view.was_provisioned());
+    let had = cx.find_view(name).is_some_and(|view| view.was_provisioned());
     let why = match all.get(name) {
         None if Rule::NeverErasedTwice.forbids(had && !is_named) => {
-            return out.wait(Some(name), Reason::LimaLostMachine { name: name.clone() });
+            return out.add_wait(Some(name), Reason::LimaLostMachine { name: name.clone() });
         }
         None => Purpose::DoesNotExistYet,
         Some(_) if !is_managed && !had => {
-            return out.wait(Some(name), Reason::LimaHasAnother { name: name.clone() });
+            return out.add_wait(Some(name), Reason::LimaHasAnother { name: name.clone() });
         }
         Some(VmState::Broken) => {
-            return out.wait(Some(name), Reason::LimaCallsItBroken { name: name.clone() });
+            return out.add_wait(Some(name), Reason::LimaCallsItBroken { name: name.clone() });
         }
         Some(_) if !is_managed => Purpose::IsNotOnRecord,
         Some(VmState::Stopped) => Purpose::IsSwitchedOff,
         Some(VmState::Runs) => {
             let created = &cx.seen.created.machines[name].settings;
             if lima::has_other_size(created, &settings) {
-                out.wait(Some(name), Reason::LimaResizesLater { name: name.clone() });
+                out.add_wait(Some(name), Reason::LimaResizesLater { name: name.clone() });
             }
             return;
         }
     };
-    out.step(Risk::None, Effect::StartMachine { machine: name.clone(), settings }, why);
+    out.add_step(Risk::None, Effect::StartMachine { machine: name.clone(), settings }, why);
 }

@@ -27,13 +27,13 @@ use crate::model::VmSettings;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
-use crate::reconcile::assessment::unattended::await_window;
+use crate::reconcile::assessment::unattended::check_maintenance_window;
 
 /// A machine that has been silent for longer than any restart takes may have been destroyed by another program.
-const MAY_BE_GONE: SignedDuration = SignedDuration::from_mins(10);
+const SILENCE_BEFORE_REPLAN: SignedDuration = SignedDuration::from_mins(10);
 
 /// How long a refusal holds before Terraform is asked again.
-const ASK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
+const REFUSAL_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
 /// Plans runs of `terraform plan` and `terraform apply`.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -48,23 +48,27 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if let Some(plan) = created.planned.as_ref().filter(|plan| plan.digest == digest) {
         let is_refused = !plan_apply(cx, terraform, plan, out);
         // The user may have restored the Terraform state, or reverted a change to the files.
-        if is_refused && created.asked.is_some_and(|asked| cx.now > asked + ASK_AGAIN) {
-            out.step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, Purpose::WasRefused);
+        if is_refused && created.asked.is_some_and(|asked| cx.now > asked + REFUSAL_RETRY_DELAY) {
+            out.add_step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, Purpose::WasRefused);
         }
         return;
     }
     let gone = find_silent_machine(cx);
     if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::list_missing(cx).is_empty()
     {
-        return out.wait(None, Reason::CreationLacksSecrets);
+        return out.add_wait(None, Reason::CreationLacksSecrets);
     }
     if created.applied.as_ref() != Some(&digest) {
-        out.step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, Purpose::MachinesHaveChanged);
+        out.add_step(
+            Risk::None,
+            Effect::PlanMachines { digest, machines: wanted },
+            Purpose::MachinesHaveChanged,
+        );
         return;
     }
     if let Some(name) = gone {
         let why = Purpose::MayBeGone { name: name.clone() };
-        out.step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, why);
+        out.add_step(Risk::None, Effect::PlanMachines { digest, machines: wanted }, why);
         return;
     }
     let lacks = |name: &&MachineName| {
@@ -72,7 +76,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         !is_placed && created.machines.get(*name).is_none_or(|machine| machine.ip.is_none())
     };
     for name in wanted.keys().filter(lacks) {
-        out.wait(Some(name), Reason::TerraformSaysNoAddress { name: name.clone() });
+        out.add_wait(Some(name), Reason::TerraformSaysNoAddress { name: name.clone() });
     }
 }
 
@@ -104,7 +108,7 @@ fn collect_wanted_machines(
             wanted.remove(name);
         } else {
             wanted.entry(name.clone()).or_insert_with(|| machine.settings.clone());
-            out.wait(Some(name), Reason::VirtualMachineIsLeft { name: name.clone() });
+            out.add_wait(Some(name), Reason::VirtualMachineIsLeft { name: name.clone() });
         }
     }
     wanted
@@ -112,7 +116,7 @@ fn collect_wanted_machines(
 
 /// A digest of the machines, their settings, and the files that describe them to Terraform.
 fn digest_inputs(terraform: &Terraform, wanted: &BTreeMap<MachineName, VmSettings>) -> String {
-    digest::of(serde_json::to_string(&(terraform, wanted)).expect("plain data").as_bytes())
+    digest::short_sha256(serde_json::to_string(&(terraform, wanted)).expect("plain data").as_bytes())
 }
 
 /// A machine that has not answered since Terraform was last asked.
@@ -120,7 +124,9 @@ fn find_silent_machine<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
     let asked = cx.seen.created.asked;
     let is_gone = |name: &&MachineName| {
         let since = cx.seen.history.machines.get(*name).and_then(|history| history.silent_since);
-        since.is_some_and(|since| cx.now > since + MAY_BE_GONE && asked.is_none_or(|asked| asked < since))
+        since.is_some_and(|since| {
+            cx.now > since + SILENCE_BEFORE_REPLAN && asked.is_none_or(|asked| asked < since)
+        })
     };
     cx.seen.created.machines.keys().find(is_gone)
 }
@@ -136,7 +142,7 @@ fn plan_apply(
     let refused: Vec<(Option<&MachineName>, Reason)> =
         plan.changes.iter().filter_map(|change| check_change(cx, terraform, change)).collect();
     if !refused.is_empty() {
-        refused.into_iter().for_each(|(machine, reason)| out.wait(machine, reason));
+        refused.into_iter().for_each(|(machine, reason)| out.add_wait(machine, reason));
         return false;
     }
     let changed = |is: fn(ResourceAction) -> bool| -> BTreeSet<&MachineName> {
@@ -146,9 +152,9 @@ fn plan_apply(
             .filter_map(|change| change.machine.as_ref())
             .collect()
     };
-    let unnamed = changed(|_| true).into_iter().find(|name| !cx.is_named(name));
+    let unnamed = changed(|_| true).into_iter().find(|name| !cx.is_selected(name));
     if let Some(name) = unnamed {
-        out.mention(name, Reason::HasSomethingToDo { name: name.clone() });
+        out.add_note(name, Reason::HasSomethingToDo { name: name.clone() });
         return true;
     }
     let updated: Vec<&MachineName> = changed(|does| does == ResourceAction::Update)
@@ -156,11 +162,11 @@ fn plan_apply(
         .filter(|name| is_member(cx, name))
         .collect();
     if let Some(reason) = find_restart_obstacle(cx, &updated) {
-        out.wait(None, reason);
+        out.add_wait(None, reason);
         return true;
     }
-    if let Some(refusal) = updated.iter().find_map(|name| await_window(cx, cx.of(name)?)) {
-        out.refuse(None, refusal);
+    if let Some(refusal) = updated.iter().find_map(|name| check_maintenance_window(cx, cx.find_view(name)?)) {
+        out.add_refusal(None, refusal);
         return true;
     }
     let erases = changed(ResourceAction::destroys).into_iter().any(|name| !is_blank(cx, name));
@@ -170,8 +176,8 @@ fn plan_apply(
         (true, true) => Risk::None,
     };
     if !cx.approval.allows(risk) {
-        let names = List::of(updated.iter().copied().chain(changed(ResourceAction::destroys)));
-        out.wait(None, Reason::TerraformNeedsApproval { names });
+        let names = List::new(updated.iter().copied().chain(changed(ResourceAction::destroys)));
+        out.add_wait(None, Reason::TerraformNeedsApproval { names });
         return true;
     }
     let is_new = |change: &&ResourceChange| {
@@ -182,7 +188,7 @@ fn plan_apply(
         new: plan.changes.iter().filter(is_new).filter_map(|change| change.machine.clone()).collect(),
         changes: plan.changes.clone(),
     };
-    out.step(risk, effect, Purpose::TerraformSaysSo);
+    out.add_step(risk, effect, Purpose::TerraformSaysSo);
     true
 }
 
@@ -192,12 +198,12 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
     if let Some(other) = cx.disruptions.granted.keys().next() {
         return Some(Reason::TerraformComesLater { other: (*other).clone() });
     }
-    let views = || updated.iter().filter_map(|name| cx.of(name));
-    let is_server = |view: &&MachineView<'_>| view.role_now() == Some(Role::ControlPlane);
+    let views = || updated.iter().filter_map(|name| cx.find_view(name));
+    let is_server = |view: &&MachineView<'_>| view.current_role() == Some(Role::ControlPlane);
     let servers: Vec<&MachineView<'_>> = views().filter(is_server).collect();
     if Rule::EtcdQuorum.forbids(servers.len() > 1) {
         return Some(Reason::TerraformChangesSeveral {
-            names: List::of(servers.iter().map(|view| view.name)),
+            names: List::new(servers.iter().map(|view| view.name)),
         });
     }
     if let Some(server) = servers.first() {
@@ -210,10 +216,10 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
             return Some(reason);
         }
     }
-    let max = cx.cluster.upgrade.workers_max();
-    let workers = List::of(views().filter(|view| !is_server(view)).map(|view| view.name));
+    let max = cx.cluster.upgrade.max_unavailable_workers();
+    let workers = List::new(views().filter(|view| !is_server(view)).map(|view| view.name));
     let is_down = |view: &&MachineView<'_>| {
-        view.role_now() == Some(Role::Worker) && view.is_down() && !updated.contains(&view.name)
+        view.current_role() == Some(Role::Worker) && view.is_down() && !updated.contains(&view.name)
     };
     let down = cx.views.values().filter(is_down).count();
     let changed = updated.len() - servers.len();
@@ -228,7 +234,7 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
 
 /// Whether nix8s created the machine and never installed it, so that it holds no data.
 fn is_blank(cx: &PlanContext<'_>, name: &MachineName) -> bool {
-    let was_installed = cx.of(name).is_some_and(|view| view.was_provisioned());
+    let was_installed = cx.find_view(name).is_some_and(|view| view.was_provisioned());
     cx.seen.created.is_managed(name) && !was_installed && !is_member(cx, name)
 }
 
@@ -258,7 +264,7 @@ fn check_change<'p>(
     }
     // If Terraform's state already has a resource of the machine, this change only adds another resource, such as a disk.
     let is_known = cx.seen.created.planned.as_ref().is_some_and(|plan| plan.known.contains(name));
-    let exists = cx.of(name).is_some_and(|view| match view.was_provisioned() {
+    let exists = cx.find_view(name).is_some_and(|view| match view.was_provisioned() {
         true => view.probe.is_some(),
         // The machine may still be booting.
         false => cx.seen.created.machines.get(name).is_some_and(|machine| machine.is_managed),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::model::ObjectSet;
 use crate::objects::ObjectAction;
-use crate::objects::SetSeen;
+use crate::objects::ObservedObjectSet;
 
 /// The features without which volume claims and LoadBalancer Services stay pending.
 const INFRASTRUCTURE: [&str; 3] = ["linstor", "helm.longhorn", "metallb"];
@@ -13,7 +13,7 @@ const INFRASTRUCTURE: [&str; 3] = ["linstor", "helm.longhorn", "metallb"];
 /// A set that has something to apply.
 pub struct PendingSet<'s> {
     pub set: &'s ObjectSet,
-    pub seen: &'s SetSeen,
+    pub seen: &'s ObservedObjectSet,
     /// Whether the set has failed or needs the user. Other sets only wait for such a set if `order` says so.
     pub is_stuck: bool,
 }
@@ -78,15 +78,12 @@ impl<'s> Order<'s> {
     }
 
     /// Orders the sets that have left the configuration: an operator is removed after the resources that it cleans up.
-    pub fn for_removing(leaving: &[(&'s String, &SetSeen)]) -> Self {
+    pub fn for_removing(leaving: &[(&'s String, &ObservedObjectSet)]) -> Self {
         let pairs = || leaving.iter().flat_map(|later| leaving.iter().map(move |first| (later, first)));
         let configured = pairs().filter(|((later, _), (_, first))| first.after.as_ref() == Some(later));
         let by_kinds = pairs().filter(|((_, later), (_, first))| {
-            let mut groups = later
-                .gone
-                .iter()
-                .filter(|id| id.kind.is_definition())
-                .filter_map(|id| id.name.split_once('.'));
+            let mut groups =
+                later.gone.iter().filter(|id| id.kind.is_crd()).filter_map(|id| id.name.split_once('.'));
             groups.any(|(_, group)| first.gone.iter().any(|id| id.kind.group() == group))
         });
         let mut order = Self::default();

@@ -4,47 +4,51 @@ use ipnet::IpNet;
 use x509_cert::Certificate;
 
 use super::HOST;
-use super::only;
-use super::url;
+use super::check_url;
+use super::require;
 use crate::redacted::reference::has_reference;
 
 type Checked = Result<(), Option<String>>;
 
-fn advise(help: &str) -> Checked {
+fn reject_with_hint(help: &str) -> Checked {
     Err(Some(help.to_owned()))
 }
 
 pub(super) fn check_server(text: &str) -> Checked {
     if text.contains('@') {
-        return advise("remove the login from the URL, and write it in the keys username and password");
+        return reject_with_hint(
+            "remove the login from the URL, and write it in the keys username and password",
+        );
     }
     let Some((_, rest)) = text.split_once("://") else {
-        return advise("begin the URL with https:// or http://");
+        return reject_with_hint("begin the URL with https:// or http://");
     };
     let authority = rest.split('/').next().unwrap_or_default();
     let port = authority.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.ends_with(']'));
     if port.is_some_and(|port| port.parse::<u16>().is_err()) {
-        return advise("use a port from 1 to 65535");
+        return reject_with_hint("use a port from 1 to 65535");
     }
-    url(text).and_then(|()| only(!text.contains(['?', '#', '$'])))
+    check_url(text).and_then(|()| require(!text.contains(['?', '#', '$'])))
 }
 
 pub(super) fn check_issuer(text: &str) -> Checked {
     if text.contains("/.well-known/") {
-        return advise("remove /.well-known and what follows: the API server adds that path itself");
+        return reject_with_hint(
+            "remove /.well-known and what follows: the API server adds that path itself",
+        );
     }
-    only(text.starts_with("https://")).and_then(|()| check_server(text))
+    require(text.starts_with("https://")).and_then(|()| check_server(text))
 }
 
 pub(super) fn check_certificate(text: &str) -> Checked {
     if text.contains("PRIVATE KEY") {
-        return advise("remove the private key: this value is readable on every machine");
+        return reject_with_hint("remove the private key: this value is readable on every machine");
     }
     // The parser panics on empty input.
     if !text.contains("-----END CERTIFICATE-----")
         || Certificate::load_pem_chain(text.trim().as_bytes()).is_err()
     {
-        return advise(
+        return reject_with_hint(
             "after `ca: |`, paste the whole file, from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----",
         );
     }
@@ -53,14 +57,14 @@ pub(super) fn check_certificate(text: &str) -> Checked {
 
 pub(super) fn check_no_proxy(text: &str) -> Checked {
     if text.contains(',') {
-        return advise("write one item for each entry, as in [.example.com, 10.0.0.0/8]");
+        return reject_with_hint("write one item for each entry, as in [.example.com, 10.0.0.0/8]");
     }
-    only((HOST.check)(text).is_ok() || text.parse::<IpNet>().is_ok())
+    require((HOST.check)(text).is_ok() || text.parse::<IpNet>().is_ok())
 }
 
 pub(super) fn check_secret_reference(text: &str) -> Checked {
     if has_reference(text) {
         return Ok(());
     }
-    advise("store the value with `nix8s secrets set NAME`, and write ${secret:NAME} in quotes here")
+    reject_with_hint("store the value with `nix8s secrets set NAME`, and write ${secret:NAME} in quotes here")
 }

@@ -13,7 +13,7 @@ pub struct Cause {
 }
 
 /// The search ends after this many lookalike characters.
-const ODD_MAX: usize = 10_000;
+const LOOKALIKES_MAX: usize = 10_000;
 
 /// Characters that word processors insert instead of spaces and quotes, each with the correction.
 pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)> {
@@ -32,7 +32,7 @@ pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)>
                 '\u{2018}'..='\u{201f}' => ("a typographic quote", "\" or '"),
                 _ => continue,
             };
-            let span = place(file, index, at);
+            let span = build_span(file, index, at);
             let help = format!(
                 "line {}, column {} has {what} (U+{:04X}): write {instead}",
                 span.line,
@@ -41,20 +41,20 @@ pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)>
             );
             all.push((span, help));
         }
-        if all.len() >= ODD_MAX {
+        if all.len() >= LOOKALIKES_MAX {
             break;
         }
     }
     all
 }
 
-fn place(file: u16, line: usize, column: usize) -> Span {
+fn build_span(file: u16, line: usize, column: usize) -> Span {
     let number = |n: usize| u32::try_from(n + 1).unwrap_or(u32::MAX);
     Span { file, line: number(line), column: number(column) }
 }
 
 /// The cause of a syntax error that the parser reported at this place.
-pub fn find(text: &str, at: Span) -> Option<Cause> {
+pub fn find_cause(text: &str, at: Span) -> Option<Cause> {
     let lines: Vec<&str> = text.lines().take(at.line as usize + 1).collect();
     let last = (at.line as usize).checked_sub(1)?;
     // The parser reports some errors a line early, and some a line late.
@@ -63,7 +63,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
             .into_iter()
             .filter_map(|index| Some((index, *lines.get(index)?)))
     };
-    let place = |index, column| place(at.file, index, column);
+    let place = |index, column| build_span(at.file, index, column);
     let is_marker = |line: &str| line.starts_with("<<<<<<< ") || line.starts_with(">>>>>>> ");
     if let Some(index) = text.lines().position(is_marker) {
         return Some(Cause {
@@ -121,7 +121,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
         });
     }
     let above = (0..lines.len().min(last + 1)).rev();
-    if let Some((index, column, open)) = above.take(OPEN_MAX).find_map(|index| {
+    if let Some((index, column, open)) = above.take(UNCLOSED_SEARCH_LINES).find_map(|index| {
         let (column, open) = find_unclosed(lines[index])?;
         Some((index, column, open))
     }) {
@@ -159,7 +159,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
 }
 
 /// How many lines before a syntax error are searched for an unclosed quote or bracket.
-const OPEN_MAX: usize = 3;
+const UNCLOSED_SEARCH_LINES: usize = 3;
 
 /// The key of a line such as `version:"1.34"`, which YAML reads as a single string.
 fn find_key_without_space(line: &str) -> Option<&str> {
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     fn found(text: &str, line: u32) -> (u32, String) {
-        let cause = find(text, Span { file: 0, line, column: 1 }).expect("there is a cause");
+        let cause = find_cause(text, Span { file: 0, line, column: 1 }).expect("there is a cause");
         (cause.span.line, cause.help)
     }
 

@@ -75,7 +75,7 @@ pub fn ensure_within_limits(text: &str) -> Result<(), Exceeded> {
             }
             Ok((Event::Alias(anchor), _)) => (0, anchors.get(anchor).copied().unwrap_or_default()),
             Ok(_) => continue,
-            Err(error) if super::syntax_code(&error.info()) == super::code::TOO_DEEP => {
+            Err(error) if super::choose_error_code(&error.info()) == super::code::TOO_DEEP => {
                 return Err(Exceeded::Depth);
             }
             Err(_) => break,

@@ -16,10 +16,10 @@ pub fn parse_unquoted(text: &str, interner: &mut Interner) -> Value {
         return Value::Text(interner.intern(text));
     }
     if first.is_ascii_digit() || matches!(first, b'-' | b'+' | b'.') {
-        if let Some(number) = integer(text) {
+        if let Some(number) = parse_integer(text) {
             return Value::Integer(number);
         }
-        if let Some(number) = float(text) {
+        if let Some(number) = parse_float(text) {
             return Value::Float(number, interner.intern(text));
         }
     }
@@ -34,12 +34,12 @@ fn is_padded(text: &str) -> bool {
     is_number && (digits.len() < text.len() || digits.len() > 1 && digits.starts_with('0'))
 }
 
-fn integer(text: &str) -> Option<i64> {
+fn parse_integer(text: &str) -> Option<i64> {
     if let Some(digits) = text.strip_prefix("0x") {
-        return unsigned(digits, 16);
+        return parse_unsigned(digits, 16);
     }
     if let Some(digits) = text.strip_prefix("0o") {
-        return unsigned(digits, 8);
+        return parse_unsigned(digits, 8);
     }
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -48,13 +48,13 @@ fn integer(text: &str) -> Option<i64> {
     text.parse().ok()
 }
 
-fn unsigned(digits: &str, radix: u32) -> Option<i64> {
+fn parse_unsigned(digits: &str, radix: u32) -> Option<i64> {
     let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_hexdigit());
     if plain { i64::from_str_radix(digits, radix).ok() } else { None }
 }
 
 /// Accepts only what YAML calls a number: Rust parses `infinity` and `nan` as well.
-fn float(text: &str) -> Option<f64> {
+fn parse_float(text: &str) -> Option<f64> {
     let shape = |b: u8| b.is_ascii_digit() || matches!(b, b'.' | b'-' | b'+' | b'e' | b'E');
     if text.bytes().all(shape) && text.bytes().any(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
 }

@@ -15,7 +15,7 @@ pub fn has_more_values_than(text: &str, limit: usize) -> bool {
         if block.is_some_and(|outer| indent > outer || indent == line.len()) {
             continue;
         }
-        let ended = of_line(&line[indent..], &mut flow);
+        let ended = scan_line(&line[indent..], &mut flow);
         values += ended.values;
         if values > limit {
             return true;
@@ -30,7 +30,7 @@ struct Line {
     opens_block: bool,
 }
 
-fn of_line(line: &[u8], flow: &mut usize) -> Line {
+fn scan_line(line: &[u8], flow: &mut usize) -> Line {
     let (mut values, mut at) = (0usize, 0);
     // Whether a value may begin here, and whether a dash precedes it.
     let (mut begins, mut dashed) = (true, false);
@@ -75,7 +75,7 @@ mod tests {
 
     fn count(text: &str) -> usize {
         let mut flow = 0;
-        text.lines().map(|line| of_line(line.trim_start().as_bytes(), &mut flow).values).sum()
+        text.lines().map(|line| scan_line(line.trim_start().as_bytes(), &mut flow).values).sum()
     }
 
     #[test]

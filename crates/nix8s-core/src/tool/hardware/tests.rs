@@ -1,7 +1,7 @@
 //! Tests the file that is generated from the output of machines.
 
 use super::*;
-use crate::input::At;
+use crate::input::DocumentPart;
 use crate::input::Source;
 use crate::input::load;
 
@@ -52,7 +52,8 @@ fn machines(of: &str, distribution: &str) -> (Cluster, Machine) {
         "clusters: {{ c: {{ distribution: {distribution}, version: \"1.34\", members: {{ m: {{ role: control-plane, ip: 10.0.0.1, \
          {of} }} }} }} }}\nprovisioning: {{ manual: {{}} }}\n"
     );
-    let source = Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() };
+    let source =
+        Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes: text.into_bytes() };
     let fleet = load(&[source]).fleet.expect("the document is in order");
     let cluster = fleet.clusters.values().next().expect("there is one");
     let machine = cluster.machines.values().next().expect("there is one");
@@ -162,7 +163,8 @@ fn the_directory_is_the_configured_one() {
             "clusters: {{ c: {{ version: \"1.34\", members: {{ m: {{ role: control-plane, ip: 10.0.0.1 }} }} }} }}\n\
              provisioning: {{ manual: {{ {provisioning} }} }}\n"
         );
-        let source = Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.into_bytes() };
+        let source =
+            Source { name: "nix8s.yaml".to_owned(), at: DocumentPart::Document, bytes: text.into_bytes() };
         let fleet = load(&[source]).fleet?;
         Some(fleet.clusters.values().next()?.machines.values().next()?.hardware.clone())
     };

@@ -5,25 +5,26 @@ use std::time::Duration;
 
 use super::pass_values;
 use crate::objects::ApplyMethod;
-use crate::objects::During;
+use crate::objects::ChartOperation;
 use crate::objects::release::ReleaseId;
 use crate::redacted::Redacted;
 use crate::secret::delivery::File;
 use crate::tool::Command;
 use crate::tool::FILES;
 use crate::tool::objects::ChartInput;
-use crate::tool::version::Number;
+use crate::tool::version::ProgramVersion;
 
 /// The oldest Helm with `--take-ownership`.
 pub const OLDEST: &[u32] = &[3, 17];
 
 /// Whether nix8s can use this Helm. Before 4.1.1, Helm 4 deletes an object whose `apiVersion` changes (`isMatchingInfo` in pkg/kube).
-pub fn is_supported(version: &Number) -> bool {
-    version.0.as_slice() >= OLDEST && !(Number(vec![4])..Number(vec![4, 1, 1])).contains(version)
+pub fn is_supported(version: &ProgramVersion) -> bool {
+    version.0.as_slice() >= OLDEST
+        && !(ProgramVersion(vec![4])..ProgramVersion(vec![4, 1, 1])).contains(version)
 }
 
 /// Helm's default limit for each hook.
-const HOOK: Duration = Duration::from_secs(300);
+const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The variables with which a user's shell would send Helm to another cluster, or to another storage for releases.
 const OVERRIDES: [&str; 8] = [
@@ -41,7 +42,7 @@ const OVERRIDES: [&str; 8] = [
 #[derive(Debug)]
 pub struct Helm {
     /// The version of the program.
-    pub version: Number,
+    pub version: ProgramVersion,
     /// The administrator's kubeconfig.
     pub kubeconfig: Redacted,
     /// The API server to use instead of the server in the kubeconfig.
@@ -53,17 +54,17 @@ pub struct Helm {
 impl Helm {
     /// Whether this is Helm 4 or later.
     pub fn applies_server_side(&self) -> bool {
-        self.version >= Number(vec![4])
+        self.version >= ProgramVersion(vec![4])
     }
 
     /// Prints the next revision as JSON, with the cluster's capabilities and the results of `lookup`. The cluster is not changed.
-    pub fn dry_run(&self, during: During, input: &ChartInput) -> Command {
-        let mut command = self.build_deployment(during, &input.path, input, HOOK);
+    pub fn dry_run(&self, during: ChartOperation, input: &ChartInput) -> Command {
+        let mut command = self.build_deployment(during, &input.path, input, HOOK_TIMEOUT);
         // nix8s validates each object with a server-side dry run.
         command
             .argv
             .extend(["--dry-run=server", "--disable-openapi-validation", "--output=json"].map(str::to_owned));
-        Command { timeout: HOOK, ..command }
+        Command { timeout: HOOK_TIMEOUT, ..command }
     }
 
     /// Installs or upgrades the release from a chart with these files. The values are only passed for `helm get values`. `wait` limits
@@ -75,10 +76,13 @@ impl Helm {
         input: &ChartInput,
         wait: Option<Duration>,
     ) -> Command {
-        let during =
-            if matches!(method, ApplyMethod::Upgrade { .. }) { During::Upgrade } else { During::Install };
+        let during = if matches!(method, ApplyMethod::Upgrade { .. }) {
+            ChartOperation::Upgrade
+        } else {
+            ChartOperation::Install
+        };
         let mut command =
-            self.build_deployment(during, &format!("{FILES}/chart"), input, wait.unwrap_or(HOOK));
+            self.build_deployment(during, &format!("{FILES}/chart"), input, wait.unwrap_or(HOOK_TIMEOUT));
         command
             .files
             .extend(files.into_iter().map(|(name, text)| (format!("chart/{name}"), File::private(text))));
@@ -91,26 +95,26 @@ impl Helm {
 
     /// Returns to an earlier revision.
     pub fn roll_back(&self, revision: u32) -> Command {
-        self.force_conflicts(self.build_command("rollback", &[&revision.to_string()], HOOK))
+        self.force_conflicts(self.build_command("rollback", &[&revision.to_string()], HOOK_TIMEOUT))
     }
 
     /// Runs the deletion hooks, and deletes the objects and the revisions.
     pub fn uninstall(&self) -> Command {
-        self.build_command("uninstall", &[], HOOK)
+        self.build_command("uninstall", &[], HOOK_TIMEOUT)
     }
 
     fn build_deployment(
         &self,
-        during: During,
+        during: ChartOperation,
         chart: &str,
         input: &ChartInput,
         timeout: Duration,
     ) -> Command {
         // The plan has already refused objects that belong to someone else.
         let command = match during {
-            During::Install => self.build_command("install", &[chart, "--take-ownership"], timeout),
+            ChartOperation::Install => self.build_command("install", &[chart, "--take-ownership"], timeout),
             // Without values, Helm would reuse the values of the last revision.
-            During::Upgrade => {
+            ChartOperation::Upgrade => {
                 self.build_command("upgrade", &[chart, "--take-ownership", "--reset-values"], timeout)
             }
         };
@@ -127,9 +131,9 @@ impl Helm {
 
     fn build_command(&self, verb: &str, arguments: &[&str], timeout: Duration) -> Command {
         // Helm applies its timeout to each hook separately.
-        let mut command = Command::here(
+        let mut command = Command::local(
             [&["helm", verb, &self.release.name], arguments].concat(),
-            timeout.saturating_mul(10).max(HOOK),
+            timeout.saturating_mul(10).max(HOOK_TIMEOUT),
         );
         command.argv.extend([
             format!("--namespace={}", self.release.namespace),

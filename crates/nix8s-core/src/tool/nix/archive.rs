@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::FLAKES;
+use super::ENABLE_FLAKES;
 use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::tool::Command;
-use crate::tool::NotUnderstood;
-use crate::tool::json;
+use crate::tool::UnexpectedOutput;
+use crate::tool::parse_json;
 
-const COPY: Duration = Duration::from_secs(4 * 3600);
+const COPY_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 
 /// The URL of a directory as a binary cache. zstd compresses many times faster than Nix's default.
 fn to_cache_url(directory: &str) -> String {
@@ -22,13 +22,13 @@ fn to_cache_url(directory: &str) -> String {
 
 /// Downloads the inputs of a flake, and prints their store paths as JSON.
 pub fn fetch_inputs(flake: &str) -> Command {
-    Command::here(
-        ["nix", "flake", "archive"].into_iter().chain(FLAKES).chain([
+    Command::local(
+        ["nix", "flake", "archive"].into_iter().chain(ENABLE_FLAKES).chain([
             "--json",
             "--no-write-lock-file",
             flake,
         ]),
-        COPY,
+        COPY_TIMEOUT,
     )
 }
 
@@ -50,8 +50,10 @@ pub fn build_parts<'p>(
     version: &Version,
     parts: impl Iterator<Item = &'p str>,
 ) -> Command {
-    let mut command =
-        Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(["--no-link", "--json"]), COPY);
+    let mut command = Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(["--no-link", "--json"]),
+        COPY_TIMEOUT,
+    );
     command.argv.extend(parts.map(|part| {
         format!("{flake}#nix8sConfigurations.{cluster}.\"{version}\".{machine}.config.system.build.{part}")
     }));
@@ -62,19 +64,19 @@ pub fn build_parts<'p>(
 ///
 /// # Errors
 /// If the output has another format.
-pub fn parse_built_derivations(stdout: &str) -> Result<Vec<StorePath>, NotUnderstood> {
+pub fn parse_built_derivations(stdout: &str) -> Result<Vec<StorePath>, UnexpectedOutput> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Built {
         drv_path: StorePath,
     }
-    Ok(json::<Vec<Built>>("nix build", stdout)?.into_iter().map(|built| built.drv_path).collect())
+    Ok(parse_json::<Vec<Built>>("nix build", stdout)?.into_iter().map(|built| built.drv_path).collect())
 }
 
 /// Prints the results of derivations, and the paths in the store that are needed to build the derivations.
 pub fn list_build_inputs(derivations: &[StorePath]) -> Command {
     let query = ["nix-store", "--query", "--requisites", "--include-outputs"];
-    Command::here(query.into_iter().chain(derivations.iter().map(StorePath::as_str)), COPY)
+    Command::local(query.into_iter().chain(derivations.iter().map(StorePath::as_str)), COPY_TIMEOUT)
 }
 
 /// Copies store paths, with everything that they refer to, into a directory.
@@ -89,19 +91,19 @@ pub fn import_paths(paths: &[StorePath], directory: &str) -> Command {
 
 fn copy_paths(paths: &[StorePath], options: &[&str]) -> Command {
     let lines: String = paths.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
-    Command::here(
-        ["nix", "copy"].into_iter().chain(FLAKES).chain(["--stdin"]).chain(options.iter().copied()),
-        COPY,
+    Command::local(
+        ["nix", "copy"].into_iter().chain(ENABLE_FLAKES).chain(["--stdin"]).chain(options.iter().copied()),
+        COPY_TIMEOUT,
     )
-    .reading(lines)
+    .with_stdin(lines)
 }
 
 /// Protects store paths from the garbage collector, with links whose names begin with `link`.
 pub fn add_roots(paths: &[StorePath], link: &str) -> Command {
     let lines: String = paths.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
-    Command::here(
-        ["nix", "build"].into_iter().chain(FLAKES).chain(["--offline", "--stdin", "--out-link", link]),
-        COPY,
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(["--offline", "--stdin", "--out-link", link]),
+        COPY_TIMEOUT,
     )
-    .reading(lines)
+    .with_stdin(lines)
 }

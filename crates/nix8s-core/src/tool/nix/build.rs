@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::FLAKES;
+use super::ENABLE_FLAKES;
 use crate::model::ClusterName;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -13,21 +13,24 @@ use crate::model::StorePath;
 use crate::model::Sudo;
 use crate::model::Version;
 use crate::tool::Command;
-use crate::tool::NotUnderstood;
-use crate::tool::json;
+use crate::tool::UnexpectedOutput;
+use crate::tool::parse_json;
 use crate::tool::ssh;
 
 /// Builds a machine's system and prints its path.
 pub fn build_system(flake: &str, cluster: &ClusterName, machine: &MachineName, version: &Version) -> Command {
     let attribute = format!("{flake}#nix8sBuilds.{cluster}.\"{version}\".{machine}");
     let build = ["--no-link", "--print-out-paths", &attribute];
-    Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(build),
+        Duration::from_secs(4 * 3600),
+    )
 }
 
 /// Succeeds if the store has this derivation, which the garbage collector may have deleted.
 pub fn find_derivation(derivation: &StorePath) -> Command {
-    Command::here(
-        ["nix", "path-info"].into_iter().chain(FLAKES).chain(["--offline", derivation.as_str()]),
+    Command::local(
+        ["nix", "path-info"].into_iter().chain(ENABLE_FLAKES).chain(["--offline", derivation.as_str()]),
         Duration::from_secs(60),
     )
 }
@@ -35,7 +38,10 @@ pub fn find_derivation(derivation: &StorePath) -> Command {
 /// Builds the derivation of a system without evaluating anything, and prints the system's path.
 pub fn build_derivation(derivation: &StorePath) -> Command {
     let build = ["--no-link", "--print-out-paths", &format!("{derivation}^out")];
-    Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(build),
+        Duration::from_secs(4 * 3600),
+    )
 }
 
 /// Builds a part of a machine's configuration (`config.system.build.PART`) and prints its path.
@@ -49,19 +55,22 @@ pub fn build_part(
     let attribute =
         format!("{flake}#nix8sConfigurations.{cluster}.\"{version}\".{machine}.config.system.build.{part}");
     let build = ["--no-link", "--print-out-paths", &attribute];
-    Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(build),
+        Duration::from_secs(4 * 3600),
+    )
 }
 
 /// Reads what [`build_system`] printed.
 ///
 /// # Errors
 /// If the output is not exactly one store path.
-pub fn parse_built_path(stdout: &str) -> Result<StorePath, NotUnderstood> {
+pub fn parse_built_path(stdout: &str) -> Result<StorePath, UnexpectedOutput> {
     let path = stdout.trim();
     if path.starts_with("/nix/store/") && !path.contains(char::is_whitespace) {
         Ok(StorePath::new(path))
     } else {
-        Err(NotUnderstood { program: "nix build", why: "expected one store path".to_owned() })
+        Err(UnexpectedOutput { program: "nix build", why: "expected one store path".to_owned() })
     }
 }
 
@@ -84,15 +93,15 @@ pub fn instantiate_system(
 ) -> Command {
     let attribute = format!("{flake}#nix8sBuilds.{cluster}.\"{version}\".{machine}");
     let options = ["--json", "--apply", "it: { file = it.drvPath; system = it.outPath; }", &attribute];
-    Command::here(["nix", "eval"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
+    Command::local(["nix", "eval"].into_iter().chain(ENABLE_FLAKES).chain(options), Duration::from_secs(1800))
 }
 
 /// Reads what [`instantiate_system`] printed.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_derivation(stdout: &str) -> Result<Derivation, NotUnderstood> {
-    json("nix eval", stdout)
+pub fn parse_derivation(stdout: &str) -> Result<Derivation, UnexpectedOutput> {
+    parse_json("nix eval", stdout)
 }
 
 /// The garbage collector root for the system that a machine is about to switch to. The switch uses the same root, so
@@ -102,7 +111,7 @@ const NEXT_SYSTEM_ROOT: &str = "/nix/var/nix/gcroots/nix8s/to";
 /// Builds a copied derivation on a machine, and protects the result from garbage collection.
 pub fn build_on_machine(machine: &Machine, derivation: &StorePath) -> Command {
     let argv = ["nix-store", "--realise", derivation.as_str(), "--add-root", NEXT_SYSTEM_ROOT];
-    Command::on(machine, argv, Duration::from_secs(4 * 3600))
+    Command::on_machine(machine, argv, Duration::from_secs(4 * 3600))
 }
 
 /// Copies a system with its closure to a machine.
@@ -138,14 +147,14 @@ fn copy_with(machine: &Machine, flag: &str, path: &StorePath) -> Command {
     options.extend(ssh.key_file.iter().map(|key| format!("-i {}", quote(key))));
     let environment = format!("NIX_SSHOPTS={}", options.join(" "));
     let copy = ["--no-check-sigs", flag, "--to", &store, path.as_str()];
-    let argv = ["env", &environment, "nix", "copy"].into_iter().chain(FLAKES).chain(copy);
-    Command::here(argv, Duration::from_secs(3600)).reaching(machine)
+    let argv = ["env", &environment, "nix", "copy"].into_iter().chain(ENABLE_FLAKES).chain(copy);
+    Command::local(argv, Duration::from_secs(3600)).with_ssh_target(machine)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::input::At;
+    use crate::input::DocumentPart;
     use crate::input::Source;
 
     /// Host keys are verified, and no shell interprets any argument except OpenSSH's own options.
@@ -155,7 +164,7 @@ mod tests {
 clusters: { prod: { version: '1.34', network: { podCidr: 'fd42::/56', serviceCidr: 'fd43::/112' }, members: {
   cp1: { node: m, role: control-plane, ip: 'fd00::1', ssh: { user: admin, port: 2222, sudo: passwordless, keyFile: keys/id } } } } }
 provisioning: { nixos-anywhere: {} }";
-        let source = Source { name: "x".to_owned(), at: At::Document, bytes: text.into() };
+        let source = Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into() };
         let fleet = crate::input::load(&[source]).fleet.expect("it is well");
         let cluster = fleet.clusters.values().next().expect("there is one");
         let machine = cluster.machines.values().next().expect("there is one");

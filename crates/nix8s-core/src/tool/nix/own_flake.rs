@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::FLAKES;
+use super::ENABLE_FLAKES;
 use super::quote_string;
 use crate::tool::Command;
 
@@ -22,8 +22,8 @@ pub struct PinnedFlake {
 
 /// Copies a flake's source to the store, and prints its path and hash.
 pub fn prefetch_flake(flake: &str) -> Command {
-    Command::here(
-        ["nix", "flake", "prefetch"].into_iter().chain(FLAKES).chain([
+    Command::local(
+        ["nix", "flake", "prefetch"].into_iter().chain(ENABLE_FLAKES).chain([
             "--option",
             "flake-registry",
             "",
@@ -60,8 +60,8 @@ pub fn parse_pinned_flake(prefetched: &str, metadata: &str) -> Option<PinnedFlak
 
 /// Protects a flake's source from the garbage collector for as long as the link exists.
 pub fn keep_source(flake: &PinnedFlake, link: &str) -> Command {
-    Command::here(
-        ["nix", "build"].into_iter().chain(FLAKES).chain(["--out-link", link, &flake.source]),
+    Command::local(
+        ["nix", "build"].into_iter().chain(ENABLE_FLAKES).chain(["--out-link", link, &flake.source]),
         Duration::from_secs(60),
     )
 }
@@ -78,14 +78,14 @@ pub fn describe_flake(flake: &PinnedFlake) -> Command {
     );
     // A flake without a lock file needs an impure evaluation, because reading writes no lock file.
     let options = ["eval", "--json", "--impure", "--expr", &expression];
-    Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
+    Command::local(["nix"].into_iter().chain(ENABLE_FLAKES).chain(options), Duration::from_secs(1800))
 }
 
 /// Prints the virtual address in the text of a `cluster.nix`. The text cannot read any file.
 pub fn read_vip(text: &str) -> Command {
     let expression = format!("({text}\n).vip or \"\"");
-    Command::here(
-        ["nix"].into_iter().chain(FLAKES).chain(["eval", "--raw", "--expr", &expression]),
+    Command::local(
+        ["nix"].into_iter().chain(ENABLE_FLAKES).chain(["eval", "--raw", "--expr", &expression]),
         Duration::from_secs(60),
     )
 }

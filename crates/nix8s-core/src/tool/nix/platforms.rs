@@ -2,18 +2,21 @@
 
 use serde_json::Value as Json;
 
-use super::FLAKES;
+use super::ENABLE_FLAKES;
 use crate::observed::BuildPlatforms;
 use crate::tool::Command;
-use crate::tool::NotUnderstood;
-use crate::tool::SHORT;
-use crate::tool::json;
+use crate::tool::SHORT_TIMEOUT;
+use crate::tool::UnexpectedOutput;
+use crate::tool::parse_json;
 
 /// The commands that print all settings, to be tried in this order. Nix 2.19 knows only the second, which later
 /// versions deprecate.
 pub fn show_settings() -> [Command; 2] {
     let command = |verb: &[&'static str]| {
-        Command::here(["nix"].iter().chain(verb).chain(&FLAKES).chain(&["--json"]).copied(), SHORT)
+        Command::local(
+            ["nix"].iter().chain(verb).chain(&ENABLE_FLAKES).chain(&["--json"]).copied(),
+            SHORT_TIMEOUT,
+        )
     };
     [command(&["config", "show"]), command(&["show-config"])]
 }
@@ -32,11 +35,11 @@ impl BuildSettings {
     ///
     /// # Errors
     /// If the output does not name the platform of this computer.
-    pub fn parse(stdout: &str) -> Result<Self, NotUnderstood> {
+    pub fn parse(stdout: &str) -> Result<Self, UnexpectedOutput> {
         let program = "nix config show";
-        let all: Json = json(program, stdout)?;
+        let all: Json = parse_json(program, stdout)?;
         let value = |name: &str| &all[name]["value"];
-        let no_system = || NotUnderstood { program, why: "the setting `system` is missing".to_owned() };
+        let no_system = || UnexpectedOutput { program, why: "the setting `system` is missing".to_owned() };
         let system = value("system").as_str().ok_or_else(no_system)?.to_owned();
         let extra = value("extra-platforms").as_array().into_iter().flatten().filter_map(Json::as_str);
         // With `max-jobs = 0`, only remote builders build.
@@ -48,7 +51,7 @@ impl BuildSettings {
     /// The commands that print the files with further builders. The default of `builders` is `@/etc/nix/machines`.
     pub fn read_builder_files(&self) -> Vec<Command> {
         let paths = split_builders(&self.builders).filter_map(|entry| entry.strip_prefix('@'));
-        paths.map(|path| Command::here(["cat", "--", path.trim()], SHORT)).collect()
+        paths.map(|path| Command::local(["cat", "--", path.trim()], SHORT_TIMEOUT)).collect()
     }
 
     /// All platforms, given the output of [`Self::read_builder_files`].

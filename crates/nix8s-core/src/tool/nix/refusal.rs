@@ -40,7 +40,7 @@ pub fn extract_error(stderr: &str) -> String {
 const TRACE: &str = "… while evaluating";
 
 /// Errors during evaluation that may be transient. Nix prints a trace for them, too.
-const PASSES: [&str; 8] = [
+const TRANSIENT_ERRORS: [&str; 8] = [
     "unable to download",
     "Could not resolve host",
     "Failed to fetch",
@@ -64,8 +64,8 @@ pub fn find_evaluation_error(stderr: &str) -> Option<String> {
 }
 
 /// Whether the evaluation failed in a way that lasts until the evaluated files change.
-pub fn is_refused(stderr: &str) -> bool {
+pub fn is_permanent_evaluation_error(stderr: &str) -> bool {
     let error = extract_error(stderr);
     let is_evaluation = stderr.contains(TRACE) || error.starts_with("syntax error");
-    is_evaluation && !PASSES.iter().any(|passes| error.contains(passes))
+    is_evaluation && !TRANSIENT_ERRORS.iter().any(|passes| error.contains(passes))
 }

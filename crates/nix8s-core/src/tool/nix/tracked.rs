@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Evaluates;
-use super::FLAKES;
+use super::ENABLE_FLAKES;
+use super::SystemEvaluation;
 use super::quote_string;
 use crate::model::MachineName;
 use crate::tool::Command;
@@ -14,7 +14,7 @@ use crate::tool::Command;
 /// The prefix of the trace lines that carry a report.
 const PREFIX: &str = "trace: nix8s-";
 
-/// The answer to [`Evaluates::resolve_fleet`].
+/// The answer to [`SystemEvaluation::resolve_fleet`].
 #[derive(Debug, Deserialize)]
 pub struct ResolvedFleet {
     /// The digest of the flake that Nix has read.
@@ -23,7 +23,7 @@ pub struct ResolvedFleet {
     pub fleet: Value,
 }
 
-/// One report of [`Evaluates::track`].
+/// One report of [`SystemEvaluation::track`].
 #[derive(Debug, PartialEq)]
 pub enum Trace {
     /// The evaluator has read the flake with this digest. This report comes first.
@@ -34,7 +34,7 @@ pub enum Trace {
     System(MachineName, Value),
 }
 
-impl Evaluates {
+impl SystemEvaluation {
     /// Prints a [`ResolvedFleet`]. This evaluates no NixOS module.
     pub fn resolve_fleet(&self) -> Command {
         self.apply_to_tracked(&format!(
@@ -58,7 +58,10 @@ impl Evaluates {
         // Without the dot, Nix would look for a package of that name first.
         let (attribute, function) = (format!("{}#.nix8sTracked", self.flake), format!("it: {body}"));
         let options = ["--json", &attribute, "--option", "eval-cache", "false", "--apply", &function];
-        Command::here(["nix", "eval"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
+        Command::local(
+            ["nix", "eval"].into_iter().chain(ENABLE_FLAKES).chain(options),
+            Duration::from_secs(1800),
+        )
     }
 }
 

@@ -8,17 +8,17 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::FLAKES;
+use super::ENABLE_FLAKES;
 use crate::model::Machine;
 use crate::model::StorePath;
 use crate::redacted::Redacted;
 use crate::tool::Command;
-use crate::tool::NotUnderstood;
-use crate::tool::SHORT;
-use crate::tool::json;
+use crate::tool::SHORT_TIMEOUT;
+use crate::tool::UnexpectedOutput;
+use crate::tool::parse_json;
 
 /// A transfer may take as long as a copy from this computer.
-const TRANSFER: Duration = Duration::from_secs(3600);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// What the Nix store of this computer knows about a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,14 +55,14 @@ pub struct Transfer {
 /// Prints the closure of a system that was built on this computer.
 pub fn describe_closure(system: &StorePath) -> Command {
     let options = ["--json", "--recursive", system.as_str()];
-    Command::here(["nix", "path-info"].into_iter().chain(FLAKES).chain(options), SHORT)
+    Command::local(["nix", "path-info"].into_iter().chain(ENABLE_FLAKES).chain(options), SHORT_TIMEOUT)
 }
 
 /// Reads the output of [`describe_closure`].
 ///
 /// # Errors
 /// If the output has another format.
-pub fn parse_closure(stdout: &str) -> Result<Closure, NotUnderstood> {
+pub fn parse_closure(stdout: &str) -> Result<Closure, UnexpectedOutput> {
     #[derive(Deserialize)]
     struct Listed {
         path: StorePath,
@@ -71,16 +71,16 @@ pub fn parse_closure(stdout: &str) -> Result<Closure, NotUnderstood> {
     }
     // Lix prints a list, as Nix did before 2.19.
     if stdout.trim_start().starts_with('[') {
-        let listed: Vec<Listed> = json("nix path-info", stdout)?;
+        let listed: Vec<Listed> = parse_json("nix path-info", stdout)?;
         return Ok(listed.into_iter().map(|Listed { path, info }| (path, info)).collect());
     }
-    json("nix path-info", stdout)
+    parse_json("nix path-info", stdout)
 }
 
 /// Prints the paths of a closure that a machine's store lacks, one path on each line.
 pub fn list_missing_paths(machine: &Machine, closure: &Closure) -> Command {
     let paths = serde_json::to_string(&closure.keys().collect::<Vec<_>>()).expect("strings");
-    Command::on(machine, ["nix8s", "on-node", "missing-paths"], SHORT).reading(paths)
+    Command::on_machine(machine, ["nix8s", "on-node", "missing-paths"], SHORT_TIMEOUT).with_stdin(paths)
 }
 
 /// Selects the paths that the receiver lacks and the sender has, from the output of [`list_missing_paths`] on each machine.
@@ -119,7 +119,7 @@ pub fn receive_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> 
 
 fn build_transfer_command(machine: &Machine, verb: &str, transfer: &Transfer, key: &Redacted) -> Command {
     let order = serde_json::to_string(&(transfer, key.expose())).expect("plain data");
-    Command::on(machine, ["nix8s", "on-node", verb], TRANSFER).reading(order)
+    Command::on_machine(machine, ["nix8s", "on-node", verb], TRANSFER_TIMEOUT).with_stdin(order)
 }
 
 /// Renders the file that describes a path in a binary cache. `archive` is the name of the path's NAR file in that cache.

@@ -6,12 +6,12 @@ use serde::Serialize;
 use crate::hardware::DiskContent;
 use crate::hardware::Hardware;
 use crate::hardware::RULE_DISK;
-use crate::observed::Mark;
+use crate::observed::IdentityMark;
 use crate::observed::Probe;
 
 /// The facts that the plan was based on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Expected {
+pub struct ExpectedMachine {
     /// The hardware that was observed.
     pub hardware: Hardware,
     /// Device paths that will be erased.
@@ -22,14 +22,14 @@ pub struct Expected {
     #[serde(rename = "ours")]
     pub managed: bool,
     /// The identity mark that the machine may have; `None` for a machine that was never provisioned.
-    pub mark: Option<Mark>,
+    pub mark: Option<IdentityMark>,
     /// Whether the machine may have any identity mark, because the user has named it with `--erase`.
     pub any_mark: bool,
 }
 
-impl Expected {
+impl ExpectedMachine {
     /// The differences between the planned machine and this machine; empty if they are the same.
-    pub fn differs(&self, found: &Probe) -> Vec<String> {
+    pub fn list_differences(&self, found: &Probe) -> Vec<String> {
         let here = &found.hardware;
         let mut differs = Vec::new();
         if here.uuid != self.hardware.uuid {
@@ -44,7 +44,7 @@ impl Expected {
             differs.push("this machine already has a nix8s installation".to_owned());
         }
         for path in &self.erase {
-            differs.extend(self.disk_differs(path, here));
+            differs.extend(self.find_disk_difference(path, here));
         }
         differs
     }
@@ -61,7 +61,7 @@ impl Expected {
         only.paths.first().map(String::as_str)
     }
 
-    fn disk_differs(&self, path: &str, here: &Hardware) -> Option<String> {
+    fn find_disk_difference(&self, path: &str, here: &Hardware) -> Option<String> {
         let at =
             |hardware: &Hardware| hardware.disks.iter().find(|d| d.paths.iter().any(|p| p == path)).cloned();
         let Some(found) = at(here) else { return Some(format!("there is no disk {path}")) };
@@ -103,12 +103,12 @@ mod tests {
         }
     }
 
-    fn found(hardware: Hardware, mark: Option<Mark>) -> Probe {
-        Probe { mark, ..Probe::bare(Os::Installer, hardware) }
+    fn found(hardware: Hardware, mark: Option<IdentityMark>) -> Probe {
+        Probe { mark, ..Probe::new(Os::Installer, hardware) }
     }
 
-    fn expected() -> Expected {
-        Expected {
+    fn expected() -> ExpectedMachine {
+        ExpectedMachine {
             hardware: hardware(disk("S1", DiskContent::Empty)),
             erase: vec!["/dev/disk/by-id/ata".to_owned()],
             foreign: false,
@@ -118,14 +118,14 @@ mod tests {
         }
     }
 
-    fn mark() -> Mark {
+    fn mark() -> IdentityMark {
         let text = || "x".to_owned();
-        Mark { cluster: text(), machine: text(), installation: text(), booted: true }
+        IdentityMark { cluster: text(), machine: text(), installation: text(), booted: true }
     }
 
     #[test]
     fn rule_15_a_disk_is_erased_only_if_it_is_the_planned_one() {
-        let differs = |disk: Disk| expected().differs(&found(hardware(disk), None)).join("; ");
+        let differs = |disk: Disk| expected().list_differences(&found(hardware(disk), None)).join("; ");
         assert_eq!(differs(disk("S1", DiskContent::Empty)), "");
         assert_eq!(
             differs(disk("S2", DiskContent::Empty)),
@@ -143,23 +143,27 @@ mod tests {
         assert_eq!(differs(renamed), "there is no disk /dev/disk/by-id/ata");
         let layout = "/dev/disk/by-id/ata contains the partitions of a nix8s installation";
         assert_eq!(differs(disk("S1", DiskContent::Managed)), layout);
-        let managed = Expected { managed: true, ..expected() };
-        assert!(managed.differs(&found(hardware(disk("S1", DiskContent::Managed)), None)).is_empty());
-        let foreign = Expected { foreign: true, ..expected() };
-        assert!(foreign.differs(&found(hardware(disk("S1", DiskContent::Foreign)), None)).is_empty());
+        let managed = ExpectedMachine { managed: true, ..expected() };
+        assert!(
+            managed.list_differences(&found(hardware(disk("S1", DiskContent::Managed)), None)).is_empty()
+        );
+        let foreign = ExpectedMachine { foreign: true, ..expected() };
+        assert!(
+            foreign.list_differences(&found(hardware(disk("S1", DiskContent::Foreign)), None)).is_empty()
+        );
     }
 
     #[test]
     fn rule_2_a_machine_is_installed_only_if_it_is_the_planned_one_and_was_never_installed() {
         let here = hardware(disk("S1", DiskContent::Empty));
         let other = Hardware { uuid: "u2".to_owned(), ..here.clone() };
-        assert_eq!(expected().differs(&found(other, None)), ["this machine's UUID is u2, not u1"]);
+        assert_eq!(expected().list_differences(&found(other, None)), ["this machine's UUID is u2, not u1"]);
         let cards = Hardware { macs: vec!["aa:bb:cc:dd:ee:02".parse().unwrap()], ..here.clone() };
         let none = ["this machine has none of the planned machine's network cards"];
-        assert_eq!(expected().differs(&found(cards, None)), none);
+        assert_eq!(expected().list_differences(&found(cards, None)), none);
         let marked = found(here, Some(mark()));
-        assert_eq!(expected().differs(&marked), ["this machine already has a nix8s installation"]);
-        assert!(Expected { any_mark: true, ..expected() }.differs(&marked).is_empty());
-        assert!(Expected { mark: Some(mark()), ..expected() }.differs(&marked).is_empty());
+        assert_eq!(expected().list_differences(&marked), ["this machine already has a nix8s installation"]);
+        assert!(ExpectedMachine { any_mark: true, ..expected() }.list_differences(&marked).is_empty());
+        assert!(ExpectedMachine { mark: Some(mark()), ..expected() }.list_differences(&marked).is_empty());
     }
 }

@@ -9,7 +9,7 @@ use crate::tool::Command;
 /// The record from which other computers learn that they need not evaluate the running system.
 const EVALUATION_FILE: &str = "/var/lib/nix8s/evaluation.json";
 
-/// The same limit as for a probe: an unreachable machine must not delay a plan for long.
+/// The timeout is that of a probe: an unreachable machine must not delay a plan for long.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// NixOS writes a service to its unit file, or to `overrides.conf` if a package already has a unit file of that name.
@@ -23,7 +23,7 @@ done | xargs -0 -r sha256sum --"#;
 
 /// Prints the packages and active services of the running system. The script works with every NixOS system, including those of other tools.
 pub fn list_contents(machine: &Machine) -> Command {
-    Command::on(machine, ["sh", "-c", LIST_CONTENTS], TIMEOUT)
+    Command::on_machine(machine, ["sh", "-c", LIST_CONTENTS], TIMEOUT)
 }
 
 /// Parses the output of [`list_contents`].
@@ -44,7 +44,7 @@ pub fn parse_contents(stdout: &str) -> RunningContents {
 
 /// Prints the record of the evaluation. Read-only commands also need the record, so this runs without `nix8s-node`.
 pub fn read_evaluation(machine: &Machine) -> Command {
-    Command { stdout_max: 1 << 20, ..Command::on(machine, ["cat", EVALUATION_FILE], TIMEOUT) }
+    Command { stdout_max: 1 << 20, ..Command::on_machine(machine, ["cat", EVALUATION_FILE], TIMEOUT) }
 }
 
 /// Replaces the record of the evaluation.

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::super::NotUnderstood;
+use super::super::UnexpectedOutput;
 pub use crate::hardware::Firmware;
 use crate::model::MacAddr;
 
@@ -156,13 +156,13 @@ pub struct Gpu {
 ///
 /// # Errors
 /// If the files list no processor or no memory.
-pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnderstood> {
-    let wrong = |why: &str| NotUnderstood { program: "/proc", why: why.to_owned() };
+pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, UnexpectedOutput> {
+    let wrong = |why: &str| UnexpectedOutput { program: "/proc", why: why.to_owned() };
     let file = |path: &str| tree.get(path).map(|text| text.trim()).unwrap_or_default();
     let kib = |line: &str| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<u64>().ok();
     let memory = file("proc/meminfo").lines().find_map(kib);
     let memory = memory.and_then(|kib| kib.checked_mul(1024));
-    let cpu = cpu(file("proc/cpuinfo"));
+    let cpu = parse_cpu(file("proc/cpuinfo"));
     if cpu.threads == 0 {
         return Err(wrong("cpuinfo names no processor"));
     }
@@ -176,14 +176,14 @@ pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnders
         uuid: file("sys/class/dmi/id/product_uuid").to_lowercase(),
         cpu,
         memory: memory.ok_or_else(|| wrong("meminfo has no MemTotal"))?,
-        disks: disks(tree),
-        nics: nics(tree),
-        gpus: gpus(tree),
+        disks: parse_disks(tree),
+        nics: parse_nics(tree),
+        gpus: parse_gpus(tree),
     })
 }
 
 /// Parses `/proc/cpuinfo`. ARM reports neither a model nor sockets.
-fn cpu(cpuinfo: &str) -> Cpu {
+fn parse_cpu(cpuinfo: &str) -> Cpu {
     let fields =
         || cpuinfo.lines().filter_map(|line| line.split_once(':')).map(|(k, v)| (k.trim(), v.trim()));
     let first =
@@ -217,12 +217,12 @@ fn cpu(cpuinfo: &str) -> Cpu {
 }
 
 /// The entries of a directory from which something was read.
-fn entries<'a>(tree: &'a Tree, directory: &str) -> BTreeSet<&'a str> {
+fn list_entries<'a>(tree: &'a Tree, directory: &str) -> BTreeSet<&'a str> {
     let name = |path: &'a String| path.strip_prefix(directory)?.split('/').next();
     tree.keys().filter_map(name).collect()
 }
 
-fn disks(tree: &Tree) -> Vec<Disk> {
+fn parse_disks(tree: &Tree) -> Vec<Disk> {
     let disk = |name: &str| {
         let file = |file: &str| tree.get(&format!("sys/block/{name}/{file}")).map(|text| text.trim());
         let any = |files: [&str; 2]| files.into_iter().find_map(file).unwrap_or_default().to_owned();
@@ -232,20 +232,20 @@ fn disks(tree: &Tree) -> Vec<Disk> {
         let stays = file("removable") == Some("0") && file("device/uevent").is_some();
         (size > 0 && stays).then(|| Disk {
             device: format!("/dev/{name}"),
-            by_id: by_id(tree, name),
+            by_id: list_stable_names(tree, name),
             size,
             model: file("device/model").unwrap_or_default().to_owned(),
             serial: any(["device/serial", "serial"]),
             rotational: file("queue/rotational") == Some("1"),
         })
     };
-    let mut disks: Vec<Disk> = entries(tree, "sys/block/").into_iter().filter_map(disk).collect();
+    let mut disks: Vec<Disk> = list_entries(tree, "sys/block/").into_iter().filter_map(disk).collect();
     disks.sort_by(|a, b| (a.size, &a.device).cmp(&(b.size, &b.device)));
     disks
 }
 
 /// Lists a disk's names below `/dev/disk/by-id`, with descriptive names before numeric names.
-fn by_id(tree: &Tree, disk: &str) -> Vec<String> {
+fn list_stable_names(tree: &Tree, disk: &str) -> Vec<String> {
     const DIRECTORY: &str = "dev/disk/by-id/";
     let rank = |name: &str| {
         let kinds = ["nvme-eui.", "nvme-uuid.", "nvme-nvme.", "wwn-", "dm-", "lvm-"];
@@ -260,7 +260,7 @@ fn by_id(tree: &Tree, disk: &str) -> Vec<String> {
     names.into_iter().map(|name| format!("/{DIRECTORY}{name}")).collect()
 }
 
-fn nics(tree: &Tree) -> Vec<Nic> {
+fn parse_nics(tree: &Tree) -> Vec<Nic> {
     let nic = |name: &str| {
         let file = |file: &str| tree.get(&format!("sys/class/net/{name}/{file}")).map(|text| text.trim());
         let mac: MacAddr = file("address")?.parse().ok()?;
@@ -275,12 +275,12 @@ fn nics(tree: &Tree) -> Vec<Nic> {
             speed: file("speed").filter(|_| link).and_then(|speed| speed.parse().ok()),
         })
     };
-    let mut nics: Vec<Nic> = entries(tree, "sys/class/net/").into_iter().filter_map(nic).collect();
+    let mut nics: Vec<Nic> = list_entries(tree, "sys/class/net/").into_iter().filter_map(nic).collect();
     nics.sort_by(|a, b| (!a.link, &a.name).cmp(&(!b.link, &b.name)));
     nics
 }
 
-fn gpus(tree: &Tree) -> Vec<Gpu> {
+fn parse_gpus(tree: &Tree) -> Vec<Gpu> {
     /// Graphics chips by ATI for the consoles of servers.
     const SCREENS: [&str; 2] = ["515e", "5969"];
     let gpu = |slot: &str| {
@@ -301,7 +301,7 @@ fn gpus(tree: &Tree) -> Vec<Gpu> {
         (draws && !SCREENS.contains(&device))
             .then(|| Gpu { vendor: vendor.to_owned(), device: device.to_owned() })
     };
-    entries(tree, "sys/bus/pci/devices/").into_iter().filter_map(gpu).collect()
+    list_entries(tree, "sys/bus/pci/devices/").into_iter().filter_map(gpu).collect()
 }
 
 #[cfg(test)]

@@ -21,12 +21,12 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::System;
 use crate::procedure::RECORD_FILE;
-use crate::tool::NotUnderstood;
+use crate::tool::UnexpectedOutput;
 use crate::tool::df;
 use crate::tool::drbd;
 
 /// The first line of the output.
-pub const FIRST: &str = "nix8s facts 1";
+pub const HEADER_LINE: &str = "nix8s facts 1";
 
 /// `VARIANT_ID`s of installers: NixOS's own images, and that of nix8s.
 const INSTALLERS: [&str; 2] = ["installer", "nix8s-installer"];
@@ -40,19 +40,20 @@ struct Facts<'a> {
 ///
 /// # Errors
 /// If the output has an unexpected format, or is incomplete.
-pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
-    let facts = Facts::of(text)?;
-    let disks = facts.disks()?;
-    let running = facts.running();
-    let copied = facts.lines("copied").filter_map(store_path).chain(running.iter().map(|r| r.path.clone()));
+pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
+    let facts = Facts::parse_sections(text)?;
+    let disks = facts.parse_disks()?;
+    let running = facts.parse_running_system();
+    let copied =
+        facts.lines("copied").filter_map(parse_store_path).chain(running.iter().map(|r| r.path.clone()));
     Ok(Probe {
-        os: facts.os(),
+        os: facts.parse_os(),
         hardware: Hardware {
             uuid: facts.lines("uuid").next().unwrap_or_default().trim().to_lowercase(),
             macs: facts.lines("macs").filter_map(|line| line.trim().parse().ok()).collect(),
             disks,
         },
-        equipment: facts.has("architecture").then(|| Arc::new(parse_equipment(&facts.sections))),
+        equipment: facts.has_section("architecture").then(|| Arc::new(parse_equipment(&facts.sections))),
         mark: match facts.section_text("mark") {
             Some(text) => {
                 // An unreadable mark is an error, so that the machine is not treated as unmarked.
@@ -64,33 +65,33 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
             None => None,
         },
         copied: copied.collect(),
-        boots: facts.lines("boots").find_map(store_path),
+        boots: facts.lines("boots").find_map(parse_store_path),
         boot_id: facts.section_text("boot-id").filter(|id| !id.is_empty()),
         disk_tokens: (facts
             .lines("luks")
             .map(|line| line.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()))
         .reduce(|shared, tokens| &shared & &tokens)
         .unwrap_or_default(),
-        generation: facts.lines("generation").find_map(generation),
-        needs_reboot: facts.has("restart"),
-        pending: facts.has("armed"),
-        unconfirmed: facts.has("unconfirmed"),
+        generation: facts.lines("generation").find_map(parse_generation),
+        needs_reboot: facts.has_section("restart"),
+        pending: facts.has_section("armed"),
+        unconfirmed: facts.has_section("unconfirmed"),
         kubelet: facts.lines("kubelet").any(|state| state == "active"),
-        datastore: facts.has("datastore"),
-        sqlite: facts.has("sqlite"),
-        data_lost: facts.has("data-lost"),
-        encrypts: facts.has("encrypts"),
-        distribution_state: facts.has("distribution") || facts.has("datastore"),
+        datastore: facts.has_section("datastore"),
+        sqlite: facts.has_section("sqlite"),
+        data_lost: facts.has_section("data-lost"),
+        encrypts: facts.has_section("encrypts"),
+        distribution_state: facts.has_section("distribution") || facts.has_section("datastore"),
         // An unreadable record may be the record of an unfinished procedure.
         procedure: (facts.section_text("procedure").map(|text| serde_json::from_str(&text)).transpose())
             .map_err(|error| build_probe_error(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
         shared_record: facts.lines("shared").next().and_then(|line| line.get(..16)).map(str::to_owned),
-        secret_files: facts.has("secret-files").then(|| facts.lines("secret-files").collect()),
+        secret_files: facts.has_section("secret-files").then(|| facts.lines("secret-files").collect()),
         stale_units: facts.lines("stale-units").map(str::to_owned).collect(),
         role: facts.section_text("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
-        components: facts.lines("components").filter_map(component).last(),
+        components: facts.lines("components").filter_map(parse_component_version).last(),
         certificates_end: facts.certificates().filter_map(|pem| certificate::parse_expiry(&pem)).min(),
         kubelet_end: facts
             .section_text("kubelet-certificate")
@@ -98,11 +99,11 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
         authority_end: facts.section_text("authority").and_then(|pem| certificate::parse_expiry(&pem)),
         trusts_former_authority: facts
             .section_text("authority")
-            .and_then(|pem| Trust::of(&pem))
+            .and_then(|pem| Trust::from_pem(&pem))
             .is_some_and(|trust| trust.former),
-        etcd: facts.etcd(),
-        etcd_version: facts.etcd_version(),
-        etcd_data: facts.etcd_data(),
+        etcd: facts.parse_etcd_members(),
+        etcd_version: facts.parse_etcd_version(),
+        etcd_data: facts.parse_etcd_data(),
         volumes: facts.section_text("volumes").map_or(Ok(Vec::new()), |text| drbd::parse_volumes(&text))?,
         clock: facts.lines("clock").find_map(|line| line.trim().parse().ok()),
         space: facts.lines("space").filter_map(df::parse_line).collect(),
@@ -111,19 +112,19 @@ pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
 }
 
 /// The number in `system-42-link`.
-fn generation(link: &str) -> Option<u32> {
+fn parse_generation(link: &str) -> Option<u32> {
     link.strip_prefix("system-")?.strip_suffix("-link")?.parse().ok()
 }
 
-fn build_probe_error(why: impl Into<String>) -> NotUnderstood {
-    NotUnderstood { program: "the probe of a machine", why: why.into() }
+fn build_probe_error(why: impl Into<String>) -> UnexpectedOutput {
+    UnexpectedOutput { program: "the probe of a machine", why: why.into() }
 }
 
 impl<'a> Facts<'a> {
-    fn of(text: &'a str) -> Result<Self, NotUnderstood> {
+    fn parse_sections(text: &'a str) -> Result<Self, UnexpectedOutput> {
         let mut lines = text.lines();
-        if lines.next() != Some(FIRST) {
-            return Err(build_probe_error(format!("it does not begin with {FIRST:?}")));
+        if lines.next() != Some(HEADER_LINE) {
+            return Err(build_probe_error(format!("it does not begin with {HEADER_LINE:?}")));
         }
         let mut sections: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         let mut section = None;
@@ -144,7 +145,7 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn has(&self, section: &str) -> bool {
+    fn has_section(&self, section: &str) -> bool {
         self.sections.contains_key(section)
     }
 
@@ -162,7 +163,7 @@ impl<'a> Facts<'a> {
         sections.map(|(_, lines)| lines.join("\n"))
     }
 
-    fn os(&self) -> Os {
+    fn parse_os(&self) -> Os {
         let value = |name: &str| {
             let line = self.lines("os-release").find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
             line.map(|value| value.trim_matches(['"', '\'']).to_owned())
@@ -179,14 +180,14 @@ impl<'a> Facts<'a> {
         )
     }
 
-    fn running(&self) -> Option<System> {
+    fn parse_running_system(&self) -> Option<System> {
         Some(parse_system(
-            store_path(self.lines("running").next()?)?,
+            parse_store_path(self.lines("running").next()?)?,
             &self.section_text("system").unwrap_or_default(),
         ))
     }
 
-    fn disks(&self) -> Result<Vec<Disk>, NotUnderstood> {
+    fn parse_disks(&self) -> Result<Vec<Disk>, UnexpectedOutput> {
         let text = self.section_text("lsblk").unwrap_or_default();
         let devices: BlockDevices = if text.trim().is_empty() {
             BlockDevices::default()
@@ -208,7 +209,7 @@ impl<'a> Facts<'a> {
                     .cloned()
                     .unwrap_or_default(),
                 size: device.size,
-                content: device.content(&unread),
+                content: device.classify_content(&unread),
                 details: device.read_details(),
             }
         };
@@ -216,7 +217,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Parses the size of etcd's database. The JSON is generated from protobufs, so its numbers are strings.
-    fn etcd_data(&self) -> Option<EtcdData> {
+    fn parse_etcd_data(&self) -> Option<EtcdData> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Status {
@@ -234,7 +235,7 @@ impl<'a> Facts<'a> {
     }
 
     /// The version of the etcd on this machine.
-    fn etcd_version(&self) -> Option<String> {
+    fn parse_etcd_version(&self) -> Option<String> {
         #[derive(Deserialize)]
         struct Says {
             etcdserver: String,
@@ -242,7 +243,7 @@ impl<'a> Facts<'a> {
         serde_json::from_str(&self.section_text("etcd-version")?).ok().map(|Says { etcdserver }| etcdserver)
     }
 
-    fn etcd(&self) -> Option<Vec<EtcdMember>> {
+    fn parse_etcd_members(&self) -> Option<Vec<EtcdMember>> {
         #[derive(Deserialize)]
         struct List {
             members: Vec<Member>,
@@ -266,7 +267,7 @@ impl<'a> Facts<'a> {
         let list: List = serde_json::from_str(&k3s.or_else(|| self.section_text("etcd"))?).ok()?;
         let member = |member: Member| {
             let id = member.id.parse::<u64>().ok()?;
-            let name = if is_k3s { without_suffix(&member.name) } else { &member.name };
+            let name = if is_k3s { strip_member_suffix(&member.name) } else { &member.name };
             let mut urls = member.clients.iter().chain(&member.peers);
             let healthy = urls.any(|own| self.lines("health").any(|url| url == own));
             let learner = member.learner;
@@ -277,21 +278,21 @@ impl<'a> Facts<'a> {
 }
 
 /// Removes the suffix from the name of an etcd member of k3s, which is the node's name followed by eight hexadecimal digits.
-fn without_suffix(name: &str) -> &str {
+fn strip_member_suffix(name: &str) -> &str {
     match name.rsplit_once('-') {
         Some((node, digits)) if digits.len() == 8 && digits.bytes().all(|b| b.is_ascii_hexdigit()) => node,
         Some(_) | None => name,
     }
 }
 
-fn store_path(line: &str) -> Option<StorePath> {
+fn parse_store_path(line: &str) -> Option<StorePath> {
     let name = line.strip_prefix("/nix/store/")?;
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"+-._?=".contains(&b);
     (!name.is_empty() && name.bytes().all(plain)).then(|| StorePath::new(line))
 }
 
 /// Parses the version in `k3s version v1.34.1+k3s1 (24fc436e)`, `k0s version v1.34.1+k0s.0`, or `kube-apiserver v1.34.1`.
-fn component(line: &str) -> Option<crate::model::Version> {
+fn parse_component_version(line: &str) -> Option<crate::model::Version> {
     let programs = ["k3s version ", "k0s version ", "kube-apiserver "];
     let version = programs.into_iter().find_map(|program| line.strip_prefix(program))?;
     version.split_whitespace().next()?.trim_matches('"').parse().ok()
@@ -304,7 +305,7 @@ mod tests {
     use crate::model::Parts;
 
     fn probe(more: &str) -> Probe {
-        parse_script_output(&format!("{FIRST}\n{more}= end\n")).unwrap()
+        parse_script_output(&format!("{HEADER_LINE}\n{more}= end\n")).unwrap()
     }
 
     /// The output of lsblk 2.38, with the requested columns.
@@ -346,9 +347,13 @@ mod tests {
         assert_eq!(disks[0].content, DiskContent::Foreign);
         let disks = probe(&format!("{DISKS}= unread\n /dev/sdc1\n= unread\n /dev/sda1\n")).hardware.disks;
         assert_eq!(disks[0].content, DiskContent::Foreign);
-        let torn = parse_script_output(&format!("{FIRST}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
+        let torn =
+            parse_script_output(&format!("{HEADER_LINE}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
         assert!(torn.to_string().contains("the identity mark"), "{torn}");
-        assert!(parse_script_output(&format!("{FIRST}\n= uuid\n 1\n")).is_err(), "the output is truncated");
+        assert!(
+            parse_script_output(&format!("{HEADER_LINE}\n= uuid\n 1\n")).is_err(),
+            "the output is truncated"
+        );
         assert!(parse_script_output("Welcome!\n").is_err());
     }
 

@@ -68,13 +68,13 @@ fn keep_printable(text: &str) -> String {
 }
 
 impl BlockDevice {
-    pub(super) fn content(&self, unread: &[&str]) -> DiskContent {
-        if self.any(&|device| unread.contains(&device.path.as_str())) {
+    pub(super) fn classify_content(&self, unread: &[&str]) -> DiskContent {
+        if self.has_matching_device(&|device| unread.contains(&device.path.as_str())) {
             return DiskContent::Foreign;
         }
         let is_managed =
             |label: &Option<String>| label.as_deref().is_some_and(|label| label.starts_with(LABEL_PREFIX));
-        if self.any(&|device| is_managed(&device.partlabel) || is_managed(&device.label)) {
+        if self.has_matching_device(&|device| is_managed(&device.partlabel) || is_managed(&device.label)) {
             return DiskContent::Managed;
         }
         let bare = self.fstype.is_none() && self.pttype.is_none() && self.children.is_empty();
@@ -100,7 +100,7 @@ impl BlockDevice {
         }
     }
 
-    fn any(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
-        holds(self) || self.children.iter().any(|child| child.any(holds))
+    fn has_matching_device(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
+        holds(self) || self.children.iter().any(|child| child.has_matching_device(holds))
     }
 }

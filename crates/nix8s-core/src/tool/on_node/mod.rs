@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Command;
-use super::NotUnderstood;
-use super::SHORT;
+use super::SHORT_TIMEOUT;
+use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
-use super::json;
+use super::parse_json;
 use super::secrets;
 use crate::model::Action;
 use crate::model::Distribution;
@@ -29,15 +29,15 @@ use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::Ssh;
 use crate::model::StorePath;
-use crate::observed::Mark;
+use crate::observed::IdentityMark;
 use crate::observed::Probe;
 use crate::secret::delivery::File;
-use crate::secret::user_files::Parcel;
+use crate::secret::user_files::SecretFileBundle;
 use crate::shared_record::SHARED_FILE;
-pub use confirm::Expected;
+pub use confirm::ExpectedMachine;
 
 /// A script for sh(1) that knows how to query the etcd of a machine.
-pub const ETCD: &str = include_str!("../../../../../nix/distributions/etcd.sh");
+pub const ETCD_SCRIPT: &str = include_str!("../../../../../nix/distributions/etcd.sh");
 
 /// A script for sh(1) that prints the facts of a machine, whether or not nix8s is on it. An argument sets
 /// another root than `/`.
@@ -49,7 +49,7 @@ pub const PROBE: &str = concat!(
 
 /// Collects all facts of a machine in one round trip.
 pub fn probe(machine: &Machine) -> Command {
-    let probe = Command::on(machine, ["nix8s", "on-node", "probe"], Duration::from_secs(20));
+    let probe = Command::on_machine(machine, ["nix8s", "on-node", "probe"], Duration::from_secs(20));
     Command { instead: Some(PROBE), ..probe }
 }
 
@@ -62,17 +62,17 @@ pub fn probe_new_machine(name: &MachineName, ssh: &Ssh) -> Command {
 ///
 /// # Errors
 /// If the output has neither format.
-pub fn parse_probe(stdout: &str) -> Result<Probe, NotUnderstood> {
-    if stdout.starts_with(facts::FIRST) {
+pub fn parse_probe(stdout: &str) -> Result<Probe, UnexpectedOutput> {
+    if stdout.starts_with(facts::HEADER_LINE) {
         facts::parse_script_output(stdout)
     } else {
-        json("nix8s on-node probe", stdout)
+        parse_json("nix8s on-node probe", stdout)
     }
 }
 
 /// Writes a file atomically: temporary file, fsync, rename; mode 0600.
 pub fn write_file(machine: &Machine, path: &str, content: String) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "write", path], SHORT).reading(content)
+    Command::on_machine(machine, ["nix8s", "on-node", "write", path], SHORT_TIMEOUT).with_stdin(content)
 }
 
 /// The file with the membership data.
@@ -80,16 +80,16 @@ pub const MEMBERSHIP_FILE: &str = "/var/lib/nix8s/membership.json";
 
 /// Reads a small file.
 pub fn read_file(machine: &Machine, path: &str) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "read", path], SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "read", path], SHORT_TIMEOUT)
 }
 
-/// The same limit as for a probe: an unreachable control plane must not delay a run for long.
+/// The timeout is that of a probe: an unreachable control plane must not delay a run for long.
 const SHARED_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Prints the shared record, or nothing if there is none. Read-only commands also need the record, so this runs without
 /// `nix8s-node`.
 pub fn read_shared_record(machine: &Machine) -> Command {
-    Command::on(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, SHARED_FILE], SHARED_TIMEOUT)
+    Command::on_machine(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, SHARED_FILE], SHARED_TIMEOUT)
 }
 
 /// Replaces the shared record.
@@ -98,37 +98,38 @@ pub fn write_shared_record(machine: &Machine, text: String) -> Command {
 }
 
 /// Writes the identity mark.
-pub fn write_mark(machine: &Machine, mark: &Mark) -> Command {
+pub fn write_mark(machine: &Machine, mark: &IdentityMark) -> Command {
     let mark = serde_json::to_string(mark).expect("a mark is three strings");
-    Command::on(machine, ["nix8s", "on-node", "adopt"], SHORT).reading(mark)
+    Command::on_machine(machine, ["nix8s", "on-node", "adopt"], SHORT_TIMEOUT).with_stdin(mark)
 }
 
 /// Writes the files of a machine that contain secrets, each atomically.
 pub fn deliver_secrets(machine: &Machine, files: &BTreeMap<String, File>) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "deliver"], SHORT).reading(secrets::print_files(files))
+    Command::on_machine(machine, ["nix8s", "on-node", "deliver"], SHORT_TIMEOUT)
+        .with_stdin(secrets::render_files(files))
 }
 
 /// Replaces the user's secret files, and notes the units that need a restart.
-pub fn write_secret_files(machine: &Machine, parcel: &Parcel) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "secret-files"], SHORT)
-        .reading(serde_json::to_string(parcel).expect("plain data"))
+pub fn write_secret_files(machine: &Machine, parcel: &SecretFileBundle) -> Command {
+    Command::on_machine(machine, ["nix8s", "on-node", "secret-files"], SHORT_TIMEOUT)
+        .with_stdin(serde_json::to_string(parcel).expect("plain data"))
 }
 
 /// Restarts the units that [`write_secret_files`] has noted.
 pub fn restart_stale_units(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "stale-units"], Duration::from_secs(600))
+    Command::on_machine(machine, ["nix8s", "on-node", "stale-units"], Duration::from_secs(600))
 }
 
 /// Clears the list of units that [`write_secret_files`] has noted.
 pub fn forget_stale_units(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "stale-units", "--forget"], SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "stale-units", "--forget"], SHORT_TIMEOUT)
 }
 
 /// Asks a machine to confirm that it is the planned machine. With exit status 0, stdout has the host key of the installer that is
 /// booted next. With [`NOT_CONFIRMED`], stderr lists the differences.
-pub fn confirm_identity(machine: &Machine, expected: &Expected) -> Command {
+pub fn confirm_identity(machine: &Machine, expected: &ExpectedMachine) -> Command {
     let expected = serde_json::to_string(expected).expect("plain data");
-    Command::on(machine, ["nix8s", "on-node", "confirm"], SHORT).reading(expected)
+    Command::on_machine(machine, ["nix8s", "on-node", "confirm"], SHORT_TIMEOUT).with_stdin(expected)
 }
 
 /// The exit status of [`confirm_identity`] for another machine, or another disk.
@@ -152,27 +153,27 @@ pub fn switch_system(
     let mut argv = vec!["nix8s", "on-node", "switch", "--reboot", reboot, "--nonce", &nonce];
     argv.extend((action == Action::Test).then_some("--test"));
     argv.push(system.as_str());
-    Command::on(machine, argv, Duration::from_secs(900))
+    Command::on_machine(machine, argv, Duration::from_secs(900))
 }
 
 /// Makes an already copied system the default for booting. The running system stays active.
-pub fn set_boot(machine: &Machine, system: &StorePath) -> Command {
+pub fn set_boot_default(machine: &Machine, system: &StorePath) -> Command {
     let argv = ["nix8s", "on-node", "switch", "--boot-only", system.as_str()];
-    Command::on(machine, argv, Duration::from_secs(300))
+    Command::on_machine(machine, argv, Duration::from_secs(300))
 }
 
 /// Confirms a switch over a new connection. Exit status 0: confirmed; [`ROLLED_BACK`]: too late.
 pub fn confirm_switch(machine: &Machine, nonce: u64) -> Command {
     let argv = ["nix8s", "on-node", "confirm-switch", &format!("{nonce:016x}")];
     // The timeout allows for writing the boot loader, possibly to two disks.
-    Command::on(machine, argv, Duration::from_secs(300)).over_new_connection()
+    Command::on_machine(machine, argv, Duration::from_secs(300)).over_new_connection()
 }
 
 /// Confirms, over a new connection, the system that a machine has booted for an earlier run. Exit status 0:
 /// confirmed.
 pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Command {
     let argv = ["nix8s", "on-node", "confirm-boot", system.as_str()];
-    Command::on(machine, argv, Duration::from_secs(300)).over_new_connection()
+    Command::on_machine(machine, argv, Duration::from_secs(300)).over_new_connection()
 }
 
 /// The exit status of [`confirm_switch`] if no such switch is waiting, because the switch was never started or the machine lost
@@ -192,12 +193,12 @@ pub fn parse_rollback_reason(stderr: &str) -> &str {
 /// Rolls back to a system that is on the machine.
 pub fn roll_back(machine: &Machine, to: &StorePath) -> Command {
     let argv = ["nix8s", "on-node", "switch", "--reboot", "auto", "--unarmed", to.as_str()];
-    Command::on(machine, argv, Duration::from_secs(900))
+    Command::on_machine(machine, argv, Duration::from_secs(900))
 }
 
 /// Reboots the machine, unless the boot with this ID has ended. The command prints [`HAS_REBOOTED`] in that case.
 pub fn reboot(machine: &Machine, boot: &str) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "reboot", boot], SHORT).over_new_connection()
+    Command::on_machine(machine, ["nix8s", "on-node", "reboot", boot], SHORT_TIMEOUT).over_new_connection()
 }
 
 /// The output of [`reboot`] after the reboot.
@@ -205,12 +206,12 @@ pub const HAS_REBOOTED: &str = "rebooted";
 
 /// Shuts the machine down.
 pub fn power_off(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "power-off"], SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "power-off"], SHORT_TIMEOUT)
 }
 
 /// Only logs in, to find out whether the machine is running.
 pub fn log_in(machine: &Machine) -> Command {
-    Command::on(machine, ["true"], Duration::from_secs(20)).over_new_connection()
+    Command::on_machine(machine, ["true"], Duration::from_secs(20)).over_new_connection()
 }
 
 /// Runs the health checks that the machine can run itself: units and local addresses.
@@ -220,32 +221,32 @@ pub fn run_health_checks(machine: &Machine, gates: &Gates) -> Command {
     let kubelet = gates.ready && machine.role == Role::Worker;
     let asked = serde_json::json!({ "units": gates.units, "http": gates.http, "kubelet": kubelet });
     let timeout = gates.timeout + gates.soak + Duration::from_secs(30);
-    Command::on(machine, ["nix8s", "on-node", "gates"], timeout).reading(asked.to_string())
+    Command::on_machine(machine, ["nix8s", "on-node", "gates"], timeout).with_stdin(asked.to_string())
 }
 
 /// Runs only the checks that the machine's system has for its own settings, such as the login to a registry.
 pub fn check_settings(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "gates"], Duration::from_secs(300))
-        .reading(r#"{"units":[],"http":[]}"#.to_owned())
+    Command::on_machine(machine, ["nix8s", "on-node", "gates"], Duration::from_secs(300))
+        .with_stdin(r#"{"units":[],"http":[]}"#.to_owned())
 }
 
 /// Parses the output of [`run_health_checks`]: each failed health check with its message.
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, String>, NotUnderstood> {
-    json("nix8s on-node gates", stdout)
+pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, String>, UnexpectedOutput> {
+    parse_json("nix8s on-node gates", stdout)
 }
 
 /// Prevents k3s from starting again after it stops, until the machine is rebooted or cleaned.
 pub fn prevent_k3s_restart(machine: &Machine) -> Command {
-    Command::on(machine, ["nix8s", "on-node", "stay-out"], SHORT)
+    Command::on_machine(machine, ["nix8s", "on-node", "stay-out"], SHORT_TIMEOUT)
 }
 
 /// Stops the distribution and removes its state; data disks are not touched.
 pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution) -> Command {
     let argv = ["nix8s", "on-node", "clean", &distribution.to_string()];
-    Command::on(machine, argv, Duration::from_secs(300))
+    Command::on_machine(machine, argv, Duration::from_secs(300))
 }
 
 /// Known error messages of nix8s on machines.

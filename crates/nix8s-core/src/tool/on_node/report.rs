@@ -10,12 +10,12 @@ use super::discover::Discovered;
 pub use crate::tool::ssh::PublicKey;
 
 /// The kernel argument with the URL for reports.
-const ADDRESS: &str = "nix8s.report=https://";
+const URL_ARGUMENT: &str = "nix8s.report=https://";
 /// The kernel argument with the SHA-256 of the server's certificate.
-const PIN: &str = "nix8s.pin=";
+const PIN_ARGUMENT: &str = "nix8s.pin=";
 /// The kernel argument for each key that may log in; a unit of the image reads it
 /// (`nix/provisioners/netboot.nix`).
-const KEY: &str = "nix8s.key=";
+const KEY_ARGUMENT: &str = "nix8s.key=";
 
 /// The report of an installer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,16 +45,16 @@ pub struct Receiver<'a> {
 pub fn format_kernel_arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
     let Receiver { address, path, pin } = to;
     let keys = logins.iter().filter_map(|key| key.as_str().split(' ').nth(1));
-    let keys: String = keys.map(|key| format!(" {KEY}{key}")).collect();
-    format!("{ADDRESS}{address}{path} {PIN}{pin}{keys}")
+    let keys: String = keys.map(|key| format!(" {KEY_ARGUMENT}{key}")).collect();
+    format!("{URL_ARGUMENT}{address}{path} {PIN_ARGUMENT}{pin}{keys}")
 }
 
 /// Reads from the kernel arguments where a machine reports. Without a digest, no server is trusted.
 pub fn parse_receiver(arguments: &str) -> Option<Receiver<'_>> {
     let value = |name| arguments.split_whitespace().find_map(|word| word.strip_prefix(name));
-    let url = value(ADDRESS)?;
+    let url = value(URL_ARGUMENT)?;
     let (address, path) = url.split_at(url.find('/')?);
-    Some(Receiver { address, path, pin: value(PIN).unwrap_or_default() })
+    Some(Receiver { address, path, pin: value(PIN_ARGUMENT).unwrap_or_default() })
 }
 
 #[cfg(test)]

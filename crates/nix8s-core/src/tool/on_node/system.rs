@@ -11,14 +11,14 @@ use crate::model::StorePath;
 use crate::model::Version;
 use crate::observed::System;
 use crate::tool::Command;
-use crate::tool::SHORT;
+use crate::tool::SHORT_TIMEOUT;
 
 /// The path of the description in a system.
 pub const DESCRIPTION: &str = "/etc/nix8s/system.json";
 
 /// Prints the description of a system that is on the machine.
 pub fn read_description(machine: &Machine, system: &StorePath) -> Command {
-    Command::on(machine, ["cat".to_owned(), format!("{system}{DESCRIPTION}")], SHORT)
+    Command::on_machine(machine, ["cat".to_owned(), format!("{system}{DESCRIPTION}")], SHORT_TIMEOUT)
 }
 
 /// Parses a description. Without a valid description, every part of the system counts as different from other systems.

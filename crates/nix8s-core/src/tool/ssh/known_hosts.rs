@@ -5,7 +5,7 @@ use crate::model::MachineName;
 use crate::model::Ssh;
 use crate::tool::Command;
 use crate::tool::Output;
-use crate::tool::SHORT;
+use crate::tool::SHORT_TIMEOUT;
 use crate::tool::ssh::PublicKey;
 
 /// The types of host keys to ask for, the most common one first.
@@ -28,7 +28,7 @@ pub fn fetch_host_key(mut connect: Vec<String>, kind: &str, file: &str) -> Comma
     let options = [
         "PreferredAuthentications=none".to_owned(),
         "StrictHostKeyChecking=accept-new".to_owned(),
-        format!("UserKnownHostsFile={}", super::quoted(file)),
+        format!("UserKnownHostsFile={}", super::quote_option_value(file)),
         "GlobalKnownHostsFile=/dev/null".to_owned(),
         "HashKnownHosts=no".to_owned(),
         format!("HostKeyAlgorithms={kind}"),
@@ -38,17 +38,17 @@ pub fn fetch_host_key(mut connect: Vec<String>, kind: &str, file: &str) -> Comma
         connect.splice(1..1, ["-o".to_owned(), option]);
     }
     connect.push("true".to_owned());
-    Command::here(connect, SHORT)
+    Command::local(connect, SHORT_TIMEOUT)
 }
 
 /// Prints the fingerprints of the keys in a file.
 pub fn print_fingerprints(file: &str) -> Command {
-    Command::here(["ssh-keygen", "-l", "-E", "sha256", "-f", file], SHORT)
+    Command::local(["ssh-keygen", "-l", "-E", "sha256", "-f", file], SHORT_TIMEOUT)
 }
 
 /// Removes a machine from a file; the old version is kept as `FILE.old`.
 pub fn remove_host(pattern: &str, file: &str) -> Command {
-    Command::here(["ssh-keygen", "-R", pattern, "-f", file], SHORT)
+    Command::local(["ssh-keygen", "-R", pattern, "-f", file], SHORT_TIMEOUT)
 }
 
 /// The hint for a machine whose host key differs from the known one.
@@ -69,9 +69,9 @@ pub fn find_fingerprint(output: &Output) -> Option<String> {
 /// Prints a machine's Ed25519 host key. `None` behind a jump host, where the same address may be another machine.
 pub fn scan_key(ssh: &Ssh) -> Option<Command> {
     let host = ssh.host.as_deref().filter(|_| ssh.jump.is_none())?;
-    Some(Command::here(
+    Some(Command::local(
         ["ssh-keyscan", "-t", "ed25519", "-p", &ssh.port.to_string(), "--", host],
-        crate::tool::SHORT,
+        crate::tool::SHORT_TIMEOUT,
     ))
 }
 
@@ -103,10 +103,10 @@ mod tests {
     #[test]
     fn a_key_is_asked_for_without_logging_in_and_nothing_else_counts() {
         let connect = super::super::build_argv(
-            &Ssh::root_at(None),
+            &Ssh::for_root(None),
             "h",
             &super::super::SshFiles { known_hosts: "/k".to_owned(), is_all: false, sockets: None },
-            super::super::Asks::Never,
+            super::super::Prompting::Never,
             crate::tool::Connection::New,
         );
         let argv = fetch_host_key(connect, KINDS[0], "/tmp/a b/keys").argv;
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn another_port_is_a_part_of_a_machines_name() {
-        let mut ssh = Ssh::root_at(None);
+        let mut ssh = Ssh::for_root(None);
         assert_eq!(format_host_pattern(&ssh, "10.0.0.1"), "10.0.0.1");
         ssh.port = 2222;
         assert_eq!(format_host_pattern(&ssh, "10.0.0.1"), "[10.0.0.1]:2222");

@@ -20,10 +20,10 @@ use super::Connection;
 use super::FILES;
 use super::KNOWN_HOSTS;
 pub use public_key::PublicKey;
+pub use unreached::ConnectionFailure;
+pub use unreached::ConnectionFailureCause;
 pub use unreached::SUDO_ASKS;
 pub use unreached::SUDO_REFUSES;
-pub use unreached::Unreached;
-pub use unreached::Why;
 pub use unreached::choose_denied_hint;
 pub use unreached::classify_failure;
 pub use unreached::find_connection_hint;
@@ -41,7 +41,7 @@ pub struct SshFiles {
 
 /// What happens if OpenSSH asks a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asks {
+pub enum Prompting {
     /// The user answers at the terminal: with a passphrase, or whether an unknown host key is correct.
     Person,
     /// There is no terminal: the connection fails.
@@ -61,15 +61,21 @@ const SOCKET_MAX: usize = 107 - 18;
 /// `ssh` and its arguments up to the destination. The remote command follows, as [`format_shell_line`] formats it.
 ///
 /// Host keys are always verified, and a key that differs from the known one is never accepted.
-pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection: Connection) -> Vec<String> {
+pub fn build_argv(
+    ssh: &Ssh,
+    host: &str,
+    kept: &SshFiles,
+    asks: Prompting,
+    connection: Connection,
+) -> Vec<String> {
     let mut argv = vec!["ssh".to_owned()];
     let (batch, strict) = match asks {
-        Asks::Person => ("no", "ask"),
-        Asks::Never => (batch(ssh), "yes"),
+        Prompting::Person => ("no", "ask"),
+        Prompting::Never => (choose_batch_mode(ssh), "yes"),
     };
     let strict = if kept.is_all { "yes" } else { strict };
     let users = if kept.is_all { "" } else { " ~/.ssh/known_hosts ~/.ssh/known_hosts2" };
-    let hosts = format!("UserKnownHostsFile={}{users}", quoted(&kept.known_hosts));
+    let hosts = format!("UserKnownHostsFile={}{users}", quote_option_value(&kept.known_hosts));
     let mut options = vec![
         format!("BatchMode={batch}"),
         format!("StrictHostKeyChecking={strict}"),
@@ -82,8 +88,8 @@ pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection
     if kept.is_all {
         options.push("GlobalKnownHostsFile=/dev/null".to_owned());
     }
-    options.extend(password::find_prompt_limit_option(ssh).filter(|_| asks == Asks::Never));
-    if asks == Asks::Never {
+    options.extend(password::find_prompt_limit_option(ssh).filter(|_| asks == Prompting::Never));
+    if asks == Prompting::Never {
         // Options that the user's configuration may set for interactive sessions.
         options.extend(["RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes"].map(str::to_owned));
     }
@@ -92,14 +98,17 @@ pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection
     let key = ssh
         .host_key
         .as_ref()
-        .map(|key| digest::of(key.trim().as_bytes())[..8].to_owned())
+        .map(|key| digest::short_sha256(key.trim().as_bytes())[..8].to_owned())
         .unwrap_or_default();
     let sockets =
         kept.sockets.as_ref().filter(|directory| directory.len() + 1 + key.len() + 40 <= SOCKET_MAX);
     match (connection, sockets) {
         (Connection::Shared, Some(directory)) => options.extend([
             "ControlMaster=auto".to_owned(),
-            format!("ControlPath={}", quoted(&format!("{}/{key}%C", directory.replace('%', "%%")))),
+            format!(
+                "ControlPath={}",
+                quote_option_value(&format!("{}/{key}%C", directory.replace('%', "%%")))
+            ),
             format!("ControlPersist={}", PERSIST.as_secs()),
         ]),
         (Connection::Shared, None) => {}
@@ -123,18 +132,18 @@ pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection
 }
 
 /// The value of `BatchMode`. With a password file, OpenSSH must be allowed to prompt, so that the askpass program can answer.
-fn batch(ssh: &Ssh) -> &'static str {
+fn choose_batch_mode(ssh: &Ssh) -> &'static str {
     if ssh.password_file.is_some() { "no" } else { "yes" }
 }
 
 /// The option that selects an agent.
 pub fn format_agent_option(socket: &str) -> String {
-    format!("IdentityAgent={}", quoted(socket))
+    format!("IdentityAgent={}", quote_option_value(socket))
 }
 
 /// Quotes the value of an option, which may contain spaces (`ssh_config`(5), "Arguments may optionally be
 /// enclosed in double quotes").
-fn quoted(value: &str) -> String {
+fn quote_option_value(value: &str) -> String {
     format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
@@ -145,7 +154,7 @@ pub fn list_options(ssh: &Ssh) -> Vec<String> {
         format!("UserKnownHostsFile={FILES}/{KNOWN_HOSTS}"),
         "GlobalKnownHostsFile=/dev/null".to_owned(),
         "StrictHostKeyChecking=yes".to_owned(),
-        format!("BatchMode={}", batch(ssh)),
+        format!("BatchMode={}", choose_batch_mode(ssh)),
         format!("ConnectTimeout={}", CONNECT_TIMEOUT.as_secs()),
         "ServerAliveInterval=15".to_owned(),
         "ServerAliveCountMax=3".to_owned(),
@@ -188,8 +197,8 @@ mod tests {
 
     #[test]
     fn only_required_options_override_the_users_configuration() {
-        let ssh = Ssh::root_at(None);
-        assert_snapshot!(build_argv(&ssh, "192.168.1.10", &kept(), Asks::Never, Connection::Shared).join("\n"), @r#"
+        let ssh = Ssh::for_root(None);
+        assert_snapshot!(build_argv(&ssh, "192.168.1.10", &kept(), Prompting::Never, Connection::Shared).join("\n"), @r#"
         ssh
         -o
         BatchMode=yes
@@ -231,10 +240,10 @@ mod tests {
             user: "admin".to_owned(),
             key_file: Some("keys/id".to_owned()),
             jump: Some("me@gate:22".to_owned()),
-            ..Ssh::root_at(None)
+            ..Ssh::for_root(None)
         };
         let kept = SshFiles { sockets: Some("x".repeat(60)), ..kept() };
-        let argv = build_argv(&ssh, "-oProxyCommand=evil", &kept, Asks::Person, Connection::Shared);
+        let argv = build_argv(&ssh, "-oProxyCommand=evil", &kept, Prompting::Person, Connection::Shared);
         let end = argv.len() - 10;
         assert_eq!(
             argv[end..],
@@ -247,10 +256,10 @@ mod tests {
     #[test]
     fn a_configured_host_key_is_the_only_one_that_counts() {
         let argv = build_argv(
-            &Ssh::root_at(None),
+            &Ssh::for_root(None),
             "h",
             &SshFiles { is_all: true, ..kept() },
-            Asks::Person,
+            Prompting::Person,
             Connection::Shared,
         );
         assert!(argv.contains(&"StrictHostKeyChecking=yes".to_owned()), "there is nothing to ask a person");
@@ -261,8 +270,8 @@ mod tests {
     #[test]
     fn a_connection_is_not_shared_across_a_change_of_the_configured_host_key() {
         let path = |key: Option<&str>| {
-            let ssh = Ssh { host_key: key.map(str::to_owned), ..Ssh::root_at(None) };
-            let argv = build_argv(&ssh, "h", &kept(), Asks::Never, Connection::Shared);
+            let ssh = Ssh { host_key: key.map(str::to_owned), ..Ssh::for_root(None) };
+            let argv = build_argv(&ssh, "h", &kept(), Prompting::Never, Connection::Shared);
             argv.into_iter().find(|word| word.starts_with("ControlPath=")).unwrap()
         };
         assert_eq!(path(None), "ControlPath=\"/run/user/0/nix8s/%C\"");

@@ -2,7 +2,7 @@
 //! a message.
 
 use crate::tool::Command;
-use crate::tool::SHORT;
+use crate::tool::SHORT_TIMEOUT;
 
 /// The text that names this cause in the message of a refused login.
 pub(super) const LOCKED: &str = "`ssh.keyFile` has a passphrase, and the key is not in your SSH agent";
@@ -17,7 +17,7 @@ case $(ssh-add -l) in *"${fingerprint%% *}"*) exit 1 ;; esac"#;
 
 /// The command that succeeds if ssh cannot use the key without asking for its passphrase.
 pub fn test_locked(key_file: &str) -> Command {
-    Command::here(["sh", "-c", IS_LOCKED, "sh", key_file], SHORT)
+    Command::local(["sh", "-c", IS_LOCKED, "sh", key_file], SHORT_TIMEOUT)
 }
 
 /// Describes a locked key, for the message of a refused login.

@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn only_questions_of_the_machine_itself_are_answered() {
-        assert_snapshot!(render_askpass_script(&Ssh::root_at(None), "Server.Example", "it's", b""), @r"
+        assert_snapshot!(render_askpass_script(&Ssh::for_root(None), "Server.Example", "it's", b""), @r"
         #!/bin/sh
         case $1 in
         'root@server.example'\''s password: '* | '(root@server.example) '*) exec cat -- 'it'\''s' ;;
@@ -52,7 +52,7 @@ mod tests {
         exit 1
         ");
         assert!(
-            render_askpass_script(&Ssh::root_at(None), "FD00:0::1", "x", b"").contains("'(root@fd00::1) '*")
+            render_askpass_script(&Ssh::for_root(None), "FD00:0::1", "x", b"").contains("'(root@fd00::1) '*")
         );
     }
 }

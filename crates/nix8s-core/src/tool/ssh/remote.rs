@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::format_shell_line;
 use crate::model::Sudo;
 use crate::redacted::Redacted;
-use crate::switch::UNCONFIRMED;
+use crate::switch::PENDING_SWITCH_FILE;
 use crate::tool::Command;
 use crate::tool::FILES;
 use crate::tool::Output;
@@ -32,10 +32,10 @@ pub const PROGRAMS: &str = "/var/lib/nix8s/bin";
 pub const NOT_FOUND: i32 = 127;
 
 /// The prefix of the message with the architecture of a machine that does not have nix8s yet.
-const LACKS: &str = "nix8s: not on this";
+const MISSING_PROGRAM_PREFIX: &str = "nix8s: not on this";
 
 /// The prefix of the exit status in the last line of standard error. If that line is missing, it is unknown how the command ended.
-const ENDED: &str = "nix8s: ended with";
+const EXIT_STATUS_PREFIX: &str = "nix8s: ended with";
 
 /// How much longer a command may run on the machine than nix8s waits for it, before the machine stops it by
 /// itself.
@@ -47,9 +47,9 @@ const BEGIN: &str = "nix8s: begin";
 /// Wraps a command to run on a machine. `nix8s` is the file in [`PROGRAMS`] with the same version as this program, and `password`
 /// is used if sudo asks for a password.
 pub fn wrap_command(command: &Command, nix8s: &str, sudo: Sudo, password: Option<&str>) -> Remote {
-    let text = text(command, nix8s);
-    let read = read(text.len());
-    let Remote { line, input } = begin(&read, sudo, password);
+    let text = render_script(command, nix8s);
+    let read = render_script_reader(text.len());
+    let Remote { line, input } = wrap_as_root(&read, sudo, password);
     let stdin = command.stdin.as_ref().map_or("", Redacted::expose);
     Remote { line, input: [input.expose(), &text, stdin].concat().into() }
 }
@@ -57,14 +57,14 @@ pub fn wrap_command(command: &Command, nix8s: &str, sudo: Sudo, password: Option
 /// Renders shell code that reads exactly `length` bytes from standard input and runs them. The following bytes belong to the
 /// command. A dd without `iflag=fullblock` fails before it reads anything. The fallback reads byte by byte, which takes about as
 /// long as running a small program.
-fn read(length: usize) -> String {
+fn render_script_reader(length: usize) -> String {
     let whole = format!("dd bs={length} count=1 iflag=fullblock 2>/dev/null");
     format!(r#"eval "$({whole} || dd bs=1 count={length} 2>/dev/null)""#)
 }
 
 /// The architecture of a machine that does not have nix8s yet, as `uname -m` prints it.
 pub fn parse_missing_architecture(output: &Output) -> Option<&str> {
-    let line = output.stderr.lines().rev().find_map(|line| line.strip_prefix(LACKS));
+    let line = output.stderr.lines().rev().find_map(|line| line.strip_prefix(MISSING_PROGRAM_PREFIX));
     line.filter(|_| output.status == NOT_FOUND).map(str::trim)
 }
 
@@ -82,9 +82,9 @@ pub fn upload_nix8s(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str
             r#"machines need the static program nix8s-node, which make install puts next to nix8s" >&2; exit 1; }; "#,
             r#"sync "$t" || true; mv -f "$t" "$n""#,
         ),
-        format_args!(r#"[ -e {UNCONFIRMED} ] || find . -name "nix8s-*" -atime +30 -delete"#),
+        format_args!(r#"[ -e {PENDING_SWITCH_FILE} ] || find . -name "nix8s-*" -atime +30 -delete"#),
     );
-    begin(&text, sudo, password)
+    wrap_as_root(&text, sudo, password)
 }
 
 /// Copies a file to a machine atomically, readable only by root. nix8s chooses `path`, which needs no quotes.
@@ -95,11 +95,11 @@ pub fn upload_file(path: &str, digest: &str, sudo: Sudo, password: Option<&str>)
             r#"echo "{digest}  {path}.part" | sha256sum -c --status || {{ rm -f {path}.part; echo "the uploaded file has the wrong checksum" >&2; exit 1; }}"#
         )
     );
-    begin(&text, sudo, password)
+    wrap_as_root(&text, sudo, password)
 }
 
 /// Runs a script for sh(1), which contains no single quotes, as root.
-fn begin(text: &str, sudo: Sudo, password: Option<&str>) -> Remote {
+fn wrap_as_root(text: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     match sudo {
         Sudo::None => Remote { line: format!("exec sh -c '{text}'"), input: Redacted::default() },
         Sudo::Passwordless => {
@@ -114,7 +114,7 @@ fn begin(text: &str, sudo: Sudo, password: Option<&str>) -> Remote {
 }
 
 /// Renders the script for sh(1) that creates the command's files, runs the command, and reports its exit status.
-fn text(command: &Command, nix8s: &str) -> String {
+fn render_script(command: &Command, nix8s: &str) -> String {
     let mut text = format!("PATH={PROGRAMS}:/run/current-system/sw/bin:$PATH:/usr/sbin:/sbin\nexport PATH\n");
     let input = command.stdin.as_ref().map(|text| text.expose().len()).filter(|length| *length > 0);
     let holds = input.is_some() || !command.files.is_empty();
@@ -144,8 +144,8 @@ fn text(command: &Command, nix8s: &str) -> String {
     if holds {
         text.push_str("umask \"$u\"\n");
     }
-    text.push_str(&format!("set -- {}\n", words(command)));
-    if command.is_own() {
+    text.push_str(&format!("set -- {}\n", render_arguments(command)));
+    if command.runs_nix8s() {
         text.push_str(&render_program_lookup(command, nix8s));
     }
     // If the connection ends at once, setsid has not created the process group yet.
@@ -154,13 +154,13 @@ fn text(command: &Command, nix8s: &str) -> String {
         "setsid timeout -k 10 {seconds} \"$@\" <&4 3<&- 4<&- &\nc=$!\nexec 4<&-\n\
          {{ cat; kill -TERM \"-$c\" || kill -TERM \"$c\"; sleep 10; kill -KILL \"-$c\"; }} <&3 >/dev/null 2>&1 &\nw=$!\nexec 3<&-\n\
          trap '' PIPE\nwait \"$c\"\ns=$?\nkill \"$w\"\nkill -KILL \"-$c\" 2>/dev/null\n\
-         printf '\\n{ENDED} %s\\n' \"$s\" >&2\n"
+         printf '\\n{EXIT_STATUS_PREFIX} %s\\n' \"$s\" >&2\n"
     ));
     text
 }
 
 /// The command's arguments, with the directory of its files filled in.
-fn words(command: &Command) -> String {
+fn render_arguments(command: &Command) -> String {
     let word = |word: &String| {
         let parts: Vec<String> = word.split(FILES).map(|part| format_shell_line([part])).collect();
         if command.files.is_empty() { format_shell_line([word]) } else { parts.join("\"$d\"") }
@@ -173,7 +173,9 @@ fn render_program_lookup(command: &Command, nix8s: &str) -> String {
     let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
     let otherwise = match command.instead {
         Some(instead) => format!("set -- sh -c {} nix8s", format_shell_line([instead])),
-        None => format!(r#"printf '{LACKS} %s\n\n{ENDED} {NOT_FOUND}\n' "$(uname -m)" >&2; exit"#),
+        None => format!(
+            r#"printf '{MISSING_PROGRAM_PREFIX} %s\n\n{EXIT_STATUS_PREFIX} {NOT_FOUND}\n' "$(uname -m)" >&2; exit"#
+        ),
     };
     // A power cut can leave an empty file, which the shell would run as a script that succeeds.
     format!(
@@ -186,7 +188,7 @@ fn render_program_lookup(command: &Command, nix8s: &str) -> String {
 /// # Errors
 /// Returns the raw output of ssh or the login shell, if it is unknown whether the command ran or how it ended.
 pub fn parse_remote_output(output: Output) -> Result<Output, Output> {
-    let line = format!("\n{ENDED} ");
+    let line = format!("\n{EXIT_STATUS_PREFIX} ");
     let found = output.stderr.rfind(&line).and_then(|at| {
         let rest = &output.stderr[at + line.len()..];
         let (status, after) = rest.split_once('\n')?;
@@ -206,23 +208,23 @@ mod tests {
 
     fn on_machine(argv: &[&str]) -> Command {
         let name = "w1".parse().unwrap();
-        let on = Host::Machine { name, ssh: crate::model::Ssh::root_at(None) };
-        Command { on, ..Command::here(argv.iter().copied(), Duration::from_secs(20)) }
+        let on = Host::Machine { name, ssh: crate::model::Ssh::for_root(None) };
+        Command { on, ..Command::local(argv.iter().copied(), Duration::from_secs(20)) }
     }
 
     #[test]
     fn the_line_for_the_login_shell_holds_nothing_but_a_number() {
-        let command = on_machine(&["echo", "$(reboot)", "it's\n"]).reading("secret".to_owned());
+        let command = on_machine(&["echo", "$(reboot)", "it's\n"]).with_stdin("secret".to_owned());
         let remote = wrap_command(&command, "nix8s-1", Sudo::Passwordless, None);
         let length = remote.input.expose().len() - "secret".len();
-        let expected = format!("exec sudo -n -- sh -c '{}'", read(length));
+        let expected = format!("exec sudo -n -- sh -c '{}'", render_script_reader(length));
         assert_eq!(remote.line, expected);
         assert!(remote.input.expose().ends_with("secret"));
     }
 
     #[test]
     fn a_command_with_files_and_input_as_sh_reads_it() {
-        let mut command = on_machine(&["bash", "{files}/script"]).reading("token".to_owned());
+        let mut command = on_machine(&["bash", "{files}/script"]).with_stdin("token".to_owned());
         command.files.insert("script".to_owned(), crate::secret::delivery::File::private("echo 'x'\n"));
         assert_snapshot!(wrap_command(&command, "nix8s-1", Sudo::None, None).input.expose(), @r#"
         PATH=/var/lib/nix8s/bin:/run/current-system/sw/bin:$PATH:/usr/sbin:/sbin

@@ -5,16 +5,16 @@ use crate::tool::last_lines;
 
 /// Why a connection failed, and the message of ssh.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unreached {
+pub struct ConnectionFailure {
     /// Why the connection failed.
-    pub why: Why,
+    pub why: ConnectionFailureCause,
     /// The line of ssh's output that says so.
     pub message: String,
 }
 
 /// The cause of a failed connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Why {
+pub enum ConnectionFailureCause {
     /// The connection was refused.
     Refused,
     /// There was no answer, or no route.
@@ -38,35 +38,35 @@ pub enum Why {
 }
 
 /// Messages of ssh, and their causes. The first match counts.
-const SAYS: &[(&str, Why)] = &[
-    ("REMOTE HOST IDENTIFICATION HAS CHANGED", Why::WrongKey),
-    ("Host key verification failed", Why::UnknownKey),
-    ("Could not resolve hostname", Why::NoAddress),
-    ("Name or service not known", Why::NoAddress),
-    ("failure in name resolution", Why::NoAddress),
-    ("Connection refused", Why::Refused),
-    ("Permission denied (", Why::Denied),
-    ("Too many authentication failures", Why::Denied),
-    ("Unable to negotiate with", Why::Denied),
-    (FORBIDDEN, Why::Denied),
-    ("Connection timed out", Why::TimedOut),
-    ("Operation timed out", Why::TimedOut),
-    ("No route to host", Why::TimedOut),
-    ("Network is unreachable", Why::TimedOut),
-    ("Connection reset", Why::Closed),
-    ("Connection closed by", Why::Closed),
-    ("closed by remote host", Why::Closed),
-    ("Broken pipe", Why::Closed),
-    ("Disconnected from", Why::Closed),
-    ("resource shortage", Why::Closed),
-    ("Failed to connect to new control master", Why::Closed),
+const KNOWN_MESSAGES: &[(&str, ConnectionFailureCause)] = &[
+    ("REMOTE HOST IDENTIFICATION HAS CHANGED", ConnectionFailureCause::WrongKey),
+    ("Host key verification failed", ConnectionFailureCause::UnknownKey),
+    ("Could not resolve hostname", ConnectionFailureCause::NoAddress),
+    ("Name or service not known", ConnectionFailureCause::NoAddress),
+    ("failure in name resolution", ConnectionFailureCause::NoAddress),
+    ("Connection refused", ConnectionFailureCause::Refused),
+    ("Permission denied (", ConnectionFailureCause::Denied),
+    ("Too many authentication failures", ConnectionFailureCause::Denied),
+    ("Unable to negotiate with", ConnectionFailureCause::Denied),
+    (FORBIDDEN, ConnectionFailureCause::Denied),
+    ("Connection timed out", ConnectionFailureCause::TimedOut),
+    ("Operation timed out", ConnectionFailureCause::TimedOut),
+    ("No route to host", ConnectionFailureCause::TimedOut),
+    ("Network is unreachable", ConnectionFailureCause::TimedOut),
+    ("Connection reset", ConnectionFailureCause::Closed),
+    ("Connection closed by", ConnectionFailureCause::Closed),
+    ("closed by remote host", ConnectionFailureCause::Closed),
+    ("Broken pipe", ConnectionFailureCause::Closed),
+    ("Disconnected from", ConnectionFailureCause::Closed),
+    ("resource shortage", ConnectionFailureCause::Closed),
+    ("Failed to connect to new control master", ConnectionFailureCause::Closed),
 ];
 
 /// The answer of a jump host that does not forward connections, or not to this machine.
 const FORBIDDEN: &str = "administratively prohibited";
 
 /// Messages of ssh about unusable keys, and what to do. The first match counts.
-const KEYS: &[(&str, &str)] = &[
+const KEY_ERRORS: &[(&str, &str)] = &[
     (
         super::passphrase::LOCKED,
         "nix8s cannot ask for the passphrase. Add the key to your agent with `ssh-add`, and run the command again",
@@ -80,7 +80,7 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// The text with which ssh names the remote end of a connection through a proxy command, such as the second ssh for a jump host.
-const BY_PROGRAM: &str = "UNKNOWN port";
+const PROXY_COMMAND_PEER: &str = "UNKNOWN port";
 
 /// The message of the ssh process for the jump host, if the jump host was reached but the machine was not.
 const NOT_FORWARDED: &str = "open failed: ";
@@ -89,57 +89,68 @@ const NOT_FORWARDED: &str = "open failed: ";
 const JUMP_HOST: &str = "its jump host: ";
 
 /// The cause, if ssh itself failed (exit status 255) and no command has run.
-pub fn classify_failure(output: &Output) -> Unreached {
+pub fn classify_failure(output: &Output) -> ConnectionFailure {
     let text = &output.stderr;
-    let programs = text.matches(BY_PROGRAM).count();
+    let programs = text.matches(PROXY_COMMAND_PEER).count();
     if programs == 0 {
-        return first_known(&text.lines())
-            .unwrap_or_else(|| Unreached { why: Why::Other, message: last_lines(text) });
+        return find_known_failure(&text.lines()).unwrap_or_else(|| ConnectionFailure {
+            why: ConnectionFailureCause::Other,
+            message: last_lines(text),
+        });
     }
-    if let Some(silence) = text.lines().find(|line| line.contains(BY_PROGRAM) && line.ends_with("timed out"))
+    if let Some(silence) =
+        text.lines().find(|line| line.contains(PROXY_COMMAND_PEER) && line.ends_with("timed out"))
     {
-        return Unreached { why: Why::TimedOut, message: silence.to_owned() };
+        return ConnectionFailure { why: ConnectionFailureCause::TimedOut, message: silence.to_owned() };
     }
     // Ignore the lines in which ssh only reports that the proxy command has ended.
     let ends = ["kex_exchange_identification: ", "banner exchange: "];
-    let is_end = |line: &str| line.contains(BY_PROGRAM) || ends.iter().any(|end| line.starts_with(end));
+    let is_end =
+        |line: &str| line.contains(PROXY_COMMAND_PEER) || ends.iter().any(|end| line.starts_with(end));
     let mut others = text.lines().filter(|line| !is_end(line)).peekable();
     if others.peek().is_none() {
-        return Unreached { why: Why::ClosedUnseen, message: last_lines(text) };
+        return ConnectionFailure { why: ConnectionFailureCause::ClosedUnseen, message: last_lines(text) };
     }
-    let Some(found) = first_known(&others) else {
-        return Unreached { why: Why::Closed, message: last_lines(text) };
+    let Some(found) = find_known_failure(&others) else {
+        return ConnectionFailure { why: ConnectionFailureCause::Closed, message: last_lines(text) };
     };
     // Several proxy commands mean that there is a second jump host behind the first.
     if programs == 1 && found.message.contains(NOT_FORWARDED) {
         return found;
     }
     let why = match found.why {
-        Why::Closed | Why::ClosedUnseen => Why::Closed,
-        Why::WrongKey | Why::UnknownKey | Why::Denied => Why::Denied,
+        ConnectionFailureCause::Closed | ConnectionFailureCause::ClosedUnseen => {
+            ConnectionFailureCause::Closed
+        }
+        ConnectionFailureCause::WrongKey
+        | ConnectionFailureCause::UnknownKey
+        | ConnectionFailureCause::Denied => ConnectionFailureCause::Denied,
         // Nothing is known about the machine itself.
-        Why::Refused | Why::TimedOut | Why::NoAddress | Why::Other => Why::Other,
+        ConnectionFailureCause::Refused
+        | ConnectionFailureCause::TimedOut
+        | ConnectionFailureCause::NoAddress
+        | ConnectionFailureCause::Other => ConnectionFailureCause::Other,
     };
-    Unreached { why, message: format!("{JUMP_HOST}{}", found.message) }
+    ConnectionFailure { why, message: format!("{JUMP_HOST}{}", found.message) }
 }
 
 /// The first known message in these lines.
-fn first_known<'a>(lines: &(impl Iterator<Item = &'a str> + Clone)) -> Option<Unreached> {
-    let mut known = SAYS.iter();
+fn find_known_failure<'a>(lines: &(impl Iterator<Item = &'a str> + Clone)) -> Option<ConnectionFailure> {
+    let mut known = KNOWN_MESSAGES.iter();
     known.find_map(|(says, why)| {
         let plain = |line: &str| line.trim_matches(|c: char| c == '@' || c.is_whitespace()).to_owned();
         let message = plain(lines.clone().find(|line| line.contains(says))?);
         // If the configured key could not be used, that explains the refused login.
-        let key = || lines.clone().find(|line| KEYS.iter().any(|(says, _)| line.contains(says)));
-        let key = if *why == Why::Denied { key() } else { None };
-        Some(Unreached {
+        let key = || lines.clone().find(|line| KEY_ERRORS.iter().any(|(says, _)| line.contains(says)));
+        let key = if *why == ConnectionFailureCause::Denied { key() } else { None };
+        Some(ConnectionFailure {
             why: *why,
             message: key.map_or_else(|| message.clone(), |key| format!("{}; {message}", plain(key))),
         })
     })
 }
 
-impl Why {
+impl ConnectionFailureCause {
     /// The hint for this cause.
     pub fn advice(self) -> &'static str {
         match self {
@@ -175,13 +186,13 @@ pub fn choose_denied_hint(message: &str) -> &'static str {
     } else if message.starts_with(SUDO_REFUSES) {
         "run again with the correct password; nix8s does not retry a password, to avoid locking the account"
     } else {
-        find_connection_hint(message).unwrap_or_else(|| Why::Denied.advice())
+        find_connection_hint(message).unwrap_or_else(|| ConnectionFailureCause::Denied.advice())
     }
 }
 
 /// The hint if a jump host refused the login, or if the cause is not simply an unauthorized key.
 pub fn find_connection_hint(message: &str) -> Option<&'static str> {
-    if let Some((_, advice)) = KEYS.iter().find(|(says, _)| message.contains(says)) {
+    if let Some((_, advice)) = KEY_ERRORS.iter().find(|(says, _)| message.contains(says)) {
         Some(advice)
     } else if message.contains(FORBIDDEN) {
         Some(
@@ -200,7 +211,7 @@ pub fn find_connection_hint(message: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn why(stderr: &str) -> (Why, String) {
+    fn why(stderr: &str) -> (ConnectionFailureCause, String) {
         let output = Output { status: 255, stdout: String::new(), stderr: stderr.replace('\n', "\r\n") };
         let unreached = classify_failure(&output);
         (unreached.why, unreached.message)
@@ -209,46 +220,52 @@ mod tests {
     #[test]
     fn messages_of_ssh_are_interpreted() {
         let cases = [
-            ("ssh: connect to host 10.0.0.9 port 22: Connection refused\n", Why::Refused),
-            ("ssh: connect to host 10.0.0.9 port 22: Connection timed out\n", Why::TimedOut),
-            ("ssh: connect to host 10.0.0.9 port 22: No route to host\n", Why::TimedOut),
+            ("ssh: connect to host 10.0.0.9 port 22: Connection refused\n", ConnectionFailureCause::Refused),
+            (
+                "ssh: connect to host 10.0.0.9 port 22: Connection timed out\n",
+                ConnectionFailureCause::TimedOut,
+            ),
+            ("ssh: connect to host 10.0.0.9 port 22: No route to host\n", ConnectionFailureCause::TimedOut),
             (
                 "Connection timed out during banner exchange\nConnection to 10.0.0.9 port 22 timed out\n",
-                Why::TimedOut,
+                ConnectionFailureCause::TimedOut,
             ),
-            ("ssh: Could not resolve hostname nowhere: Name or service not known\n", Why::NoAddress),
-            ("root@10.0.0.9: Permission denied (publickey,password).\n", Why::Denied),
+            (
+                "ssh: Could not resolve hostname nowhere: Name or service not known\n",
+                ConnectionFailureCause::NoAddress,
+            ),
+            ("root@10.0.0.9: Permission denied (publickey,password).\n", ConnectionFailureCause::Denied),
             (
                 "Unable to negotiate with 10.0.0.9 port 22: no matching key exchange method found. Their offer: x\n",
-                Why::Denied,
+                ConnectionFailureCause::Denied,
             ),
             (
                 "No ED25519 host key is known for 10.0.0.9 and you have requested strict checking.\nHost key \
                  verification failed.\n",
-                Why::UnknownKey,
+                ConnectionFailureCause::UnknownKey,
             ),
             (
                 "@    WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!     @\nHost key verification failed.\n",
-                Why::WrongKey,
+                ConnectionFailureCause::WrongKey,
             ),
             // `MaxStartups`, `PerSourcePenalties`, and a server that is just starting or stopping.
             (
                 "kex_exchange_identification: Connection closed by remote host\nConnection closed by 10.0.0.9 port 22\n",
-                Why::Closed,
+                ConnectionFailureCause::Closed,
             ),
             (
                 "kex_exchange_identification: read: Connection reset by peer\nConnection reset by 10.0.0.9 port 22\n",
-                Why::Closed,
+                ConnectionFailureCause::Closed,
             ),
             // `LoginGraceTime`
-            ("Connection closed by 10.0.0.9 port 22\n", Why::Closed),
+            ("Connection closed by 10.0.0.9 port 22\n", ConnectionFailureCause::Closed),
             // `MaxSessions 0`
             (
                 "mux_client_request_session: session request failed: Session open refused by peer\nFailed to connect to new control master\n",
-                Why::Closed,
+                ConnectionFailureCause::Closed,
             ),
-            ("channel 0: open failed: connect failed: open failed\n", Why::Other),
-            ("Bad owner or permissions on /root/.ssh/config\n", Why::Other),
+            ("channel 0: open failed: connect failed: open failed\n", ConnectionFailureCause::Other),
+            ("Bad owner or permissions on /root/.ssh/config\n", ConnectionFailureCause::Other),
         ];
         for (stderr, expected) in cases {
             assert_eq!(why(stderr).0, expected, "{stderr}");
@@ -265,52 +282,52 @@ mod tests {
             (
                 "channel 0: open failed: connect failed: Connection refused\n",
                 NOT,
-                Why::Refused,
+                ConnectionFailureCause::Refused,
                 "channel 0: open failed: connect failed: Connection refused",
             ),
             (
                 "channel 0: open failed: connect failed: Temporary failure in name resolution\n",
                 NOT,
-                Why::NoAddress,
+                ConnectionFailureCause::NoAddress,
                 "channel 0: open failed: connect failed: Temporary failure in name resolution",
             ),
-            ("Only for members of staff!\n", "", Why::Closed, ""),
+            ("Only for members of staff!\n", "", ConnectionFailureCause::Closed, ""),
             // From the jump host.
             (
                 "channel 0: open failed: administratively prohibited: open failed\n",
                 NOT,
-                Why::Denied,
+                ConnectionFailureCause::Denied,
                 "channel 0: open failed: administratively prohibited: open failed",
             ),
             (
                 "kex_exchange_identification: Connection closed by remote host\nConnection closed by 10.0.0.1 port 22\n",
                 "",
-                Why::Closed,
+                ConnectionFailureCause::Closed,
                 "its jump host: Connection closed by 10.0.0.1 port 22",
             ),
             (
                 "ssh: connect to host 10.0.0.1 port 22: Connection refused\n",
                 "",
-                Why::Other,
+                ConnectionFailureCause::Other,
                 "its jump host: ssh: connect to host 10.0.0.1 port 22: Connection refused",
             ),
             (
                 "me@10.0.0.1: Permission denied (publickey).\n",
                 "",
-                Why::Denied,
+                ConnectionFailureCause::Denied,
                 "its jump host: me@10.0.0.1: Permission denied (publickey).",
             ),
             (
                 "Host key verification failed.\n",
                 "",
-                Why::Denied,
+                ConnectionFailureCause::Denied,
                 "its jump host: Host key verification failed.",
             ),
             // From the second of two jump hosts.
             (
                 "channel 0: open failed: connect failed: Connection refused\nstdio forwarding failed\n",
                 END,
-                Why::Other,
+                ConnectionFailureCause::Other,
                 "its jump host: channel 0: open failed: connect failed: Connection refused",
             ),
         ];
@@ -331,11 +348,11 @@ mod tests {
             "banner exchange: Connection to UNKNOWN port 65535: Broken pipe\n",
             "Connection closed by UNKNOWN port 65535\n",
         ] {
-            assert_eq!(why(stderr).0, Why::ClosedUnseen, "{stderr}");
+            assert_eq!(why(stderr).0, ConnectionFailureCause::ClosedUnseen, "{stderr}");
         }
         let silent =
             "Connection timed out during banner exchange\nConnection to UNKNOWN port 65535 timed out\n";
-        assert_eq!(why(silent).0, Why::TimedOut);
+        assert_eq!(why(silent).0, ConnectionFailureCause::TimedOut);
     }
 
     #[test]
@@ -347,7 +364,10 @@ mod tests {
             choose_denied_hint("channel 0: open failed: administratively prohibited: x")
                 .contains("AllowTcpForwarding")
         );
-        assert_eq!(choose_denied_hint("root@10.0.0.9: Permission denied (publickey)."), Why::Denied.advice());
+        assert_eq!(
+            choose_denied_hint("root@10.0.0.9: Permission denied (publickey)."),
+            ConnectionFailureCause::Denied.advice()
+        );
     }
 
     /// The messages of OpenSSH 9.2; older versions print `invalid format`.
@@ -361,7 +381,7 @@ mod tests {
             ("Warning: Identity file ./id not accessible: No such file or directory.", "`ssh.keyFile`"),
         ] {
             let (why, message) = why(&format!("{stderr}\n{DENIED}\n"));
-            assert_eq!(why, Why::Denied, "{stderr}");
+            assert_eq!(why, ConnectionFailureCause::Denied, "{stderr}");
             assert!(message.contains("./id") && message.ends_with(DENIED), "{message}");
             assert!(
                 choose_denied_hint(&message).contains(advice),

@@ -59,7 +59,7 @@ pub fn is_private_server(settings: &VmSettings) -> bool {
 
 impl Cloud {
     /// Translates a machine's settings to this provider's names, and adds the default image.
-    pub fn settings(&self, settings: &VmSettings) -> VmSettings {
+    pub fn translate_settings(&self, settings: &VmSettings) -> VmSettings {
         let today = |key: &String| {
             let renamed = self.renamed.iter().find(|(other, _)| other == key);
             renamed.map_or_else(|| key.clone(), |(_, own)| (*own).to_owned())
@@ -72,7 +72,7 @@ impl Cloud {
 
     /// Renders `main.tf.json` for machines with these settings. The file does not list the machines: they are passed in a
     /// variable.
-    pub fn file<'s>(
+    pub fn render_main_file<'s>(
         &self,
         backend: Option<&Value>,
         machines: impl Iterator<Item = &'s VmSettings>,
@@ -86,9 +86,9 @@ impl Cloud {
         let mut blocks = Map::new();
         let machines: Vec<&VmSettings> = machines.collect();
         let keys: BTreeSet<&String> = machines.iter().flat_map(|settings| settings.keys()).collect();
-        for key in keys.into_iter().filter(|key| !ALWAYS_GIVEN.contains(&key.as_str())) {
+        for key in keys.into_iter().filter(|key| !BUILT_IN_ATTRIBUTES.contains(&key.as_str())) {
             match self.blocks.contains(&key.as_str()) {
-                true => blocks.insert(key.clone(), self.block(key, &machines)),
+                true => blocks.insert(key.clone(), self.render_dynamic_block(key, &machines)),
                 false => machine.insert(key.clone(), json!(format!("${{try(each.value.{key}, null)}}"))),
             };
         }
@@ -98,7 +98,7 @@ impl Cloud {
         let Self { name, source, version, resource, ip, .. } = self;
         let mut terraform =
             json!({ "required_providers": { *name: { "source": source, "version": version } } });
-        if let Some((kind, settings)) = backend.and_then(split) {
+        if let Some((kind, settings)) = backend.and_then(split_backend) {
             terraform["backend"] = json!({ kind: settings });
         }
         let address = match machines.iter().copied().any(is_private_server) {
@@ -121,7 +121,7 @@ impl Cloud {
     }
 
     /// Renders a `dynamic` block, which expands to one block for each value of the setting: a single object, or a list of objects.
-    fn block(&self, key: &str, machines: &[&VmSettings]) -> Value {
+    fn render_dynamic_block(&self, key: &str, machines: &[&VmSettings]) -> Value {
         let values = machines.iter().filter_map(|settings| settings.get(key));
         let each =
             values.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
@@ -140,14 +140,14 @@ impl Cloud {
 }
 
 /// The attributes that nix8s passes for every machine, in addition to the machine's settings.
-const ALWAYS_GIVEN: &[&str] = &["ip", "name", "role"];
+const BUILT_IN_ATTRIBUTES: &[&str] = &["ip", "name", "role"];
 
 /// The arguments that nix8s reserves for itself, and that no setting may override.
-pub const RESERVED: &[&str] =
+pub const RESERVED_ARGUMENTS: &[&str] =
     &["user_data", "lifecycle", "for_each", "count", "provider", "depends_on", "connection", "provisioner"];
 
 /// The kind of a backend and its settings. Settings that refer to secrets are passed in the environment instead.
-fn split(backend: &Value) -> Option<(&str, Value)> {
+fn split_backend(backend: &Value) -> Option<(&str, Value)> {
     let settings = backend.as_object()?;
     let rest: Map<String, Value> = settings
         .iter()
@@ -166,7 +166,8 @@ mod tests {
         let settings: VmSettings =
             serde_json::from_value(json!({ "server_type": "cx33", "network": { "network_id": 4711 } }))
                 .unwrap();
-        let file: Value = serde_json::from_str(&CLOUDS[0].file(None, [&settings].into_iter())).unwrap();
+        let file: Value =
+            serde_json::from_str(&CLOUDS[0].render_main_file(None, [&settings].into_iter())).unwrap();
         let content = &file["resource"]["hcloud_server"]["machine"]["dynamic"]["network"]["content"];
         let wanted = json!({
             "network_id": "${try(network.value.network_id, null)}",
@@ -179,7 +180,8 @@ mod tests {
     fn a_server_without_a_public_address_is_reached_in_its_private_network() {
         let read_output = |settings| {
             let settings: VmSettings = serde_json::from_value(settings).unwrap();
-            let file: Value = serde_json::from_str(&CLOUDS[0].file(None, [&settings].into_iter())).unwrap();
+            let file: Value =
+                serde_json::from_str(&CLOUDS[0].render_main_file(None, [&settings].into_iter())).unwrap();
             file["output"]["machines"]["value"].to_string()
         };
         assert!(

@@ -1,8 +1,8 @@
 //! The user's own health checks: commands, and queries of Prometheus.
 
-use nix8s_core::model::Body;
 use nix8s_core::model::Machine;
 use nix8s_core::model::PromqlGate;
+use nix8s_core::model::ScriptBody;
 use nix8s_core::model::ScriptGate;
 use nix8s_core::redacted::reference;
 use nix8s_core::tool::last_lines;
@@ -23,7 +23,7 @@ pub(super) async fn run_until_failure(world: &World, machine: &Machine) -> Answe
     for check in &world.cluster.gates.script {
         if let answer @ (Answer::No(_) | Answer::NotAsked(_)) = run_script_check(world, machine, check).await
         {
-            return prefix_with_check(&name(check), answer);
+            return prefix_with_check(&describe_script_check(check), answer);
         }
     }
     for check in &world.cluster.gates.promql {
@@ -39,7 +39,10 @@ pub(super) async fn run_until_failure(world: &World, machine: &Machine) -> Answe
 pub(super) async fn run_user_checks(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = Vec::new();
     for check in &world.cluster.gates.script {
-        all.push(HealthCheck { gate: name(check), answer: run_script_check(world, machine, check).await });
+        all.push(HealthCheck {
+            gate: describe_script_check(check),
+            answer: run_script_check(world, machine, check).await,
+        });
     }
     for check in &world.cluster.gates.promql {
         all.push(HealthCheck {
@@ -59,10 +62,10 @@ fn prefix_with_check(check: &str, answer: Answer) -> Answer {
 }
 
 /// A command as users recognise it: its arguments, or the first line of a script.
-fn name(check: &ScriptGate) -> String {
+fn describe_script_check(check: &ScriptGate) -> String {
     match &check.run {
-        Body::Run(argv) => argv.join(" "),
-        Body::Text(text) => text.trim().lines().next().unwrap_or_default().to_owned(),
+        ScriptBody::Run(argv) => argv.join(" "),
+        ScriptBody::Text(text) => text.trim().lines().next().unwrap_or_default().to_owned(),
     }
 }
 

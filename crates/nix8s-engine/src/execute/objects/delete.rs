@@ -18,13 +18,13 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::super::StepResult;
-use super::SOON;
+use super::OBJECT_WAIT_TIMEOUT;
 use super::from_kube;
 use super::transient;
-use crate::execute::failure::run;
+use crate::execute::failure::run_checked;
 use crate::execute::failure::with_hint;
-use crate::objects::AT_ONCE;
-use crate::objects::Live;
+use crate::objects::LiveObjects;
+use crate::objects::REQUESTS_AT_ONCE;
 use crate::objects::read_inventory;
 use crate::objects::read_object;
 use crate::objects::release::forget_release;
@@ -32,11 +32,11 @@ use crate::objects::release::open_helm;
 use crate::objects::release::read_revisions;
 use crate::objects::store_inventory;
 use crate::port::KubeError;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The annotation that keeps an object of a chart when it is no longer configured.
-const KEEP: &str = "helm.sh/resource-policy";
+const RESOURCE_POLICY_ANNOTATION: &str = "helm.sh/resource-policy";
 
 /// The objects of a set that are no longer configured.
 #[derive(Clone, Copy)]
@@ -56,7 +56,9 @@ pub async fn delete_objects(world: &World, name: &str, gone: LeftoverObjects<'_>
     if let Some(Inventory { release: Some(log), objects, .. }) = before.as_ref().filter(|_| gone.ends) {
         let wanted = world.objects();
         if gone.objects.is_empty()
-            || objects.iter().any(|applied| wanted.has(&applied.id) && !applied.id.kind.is_foundation())
+            || objects
+                .iter()
+                .any(|applied| wanted.contains_object(&applied.id) && !applied.id.kind.is_prerequisite())
         {
             // The objects live on in another set, and a deletion hook would destroy their data.
             forget_release(world, &log.id).await.map_err(noted)?;
@@ -90,7 +92,7 @@ async fn uninstall_release(
         delete_in_stages(
             world,
             set,
-            &objects.iter().filter(|id| id.kind.is_added()).cloned().collect::<Vec<_>>(),
+            &objects.iter().filter(|id| id.kind.is_third_party()).cloned().collect::<Vec<_>>(),
         )
         .await?;
     }
@@ -103,7 +105,7 @@ async fn uninstall_release(
     // If a hook fails, the shortened revision must not pass for a complete release.
     last.mark_failed("Uninstalling").replace_manifest(&existing).save(world).await.map_err(explain)?;
     let advice = "read the log of the hook that has failed; `helm uninstall --no-hooks` removes the release without its hooks";
-    run(world, "helm uninstall", &helm.uninstall())
+    run_checked(world, "helm uninstall", &helm.uninstall())
         .await
         .map(drop)
         .map_err(|failure| with_hint(failure, advice))
@@ -118,18 +120,18 @@ fn belongs_to_set(live: &Value, set: &str) -> bool {
 async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Result<Vec<String>, Failure> {
     let mut left = Vec::new();
     for stage in Stage::ALL.into_iter().rev() {
-        let of_stage = objects.iter().filter(|id| Stage::of_kind(&id.kind) == stage);
-        let live = Live::of(world, of_stage.clone().collect()).await;
+        let of_stage = objects.iter().filter(|id| Stage::for_kind(&id.kind) == stage);
+        let live = LiveObjects::prefetch(world, of_stage.clone().collect()).await;
         // Custom resources are deleted first, because the operator that cleans up after them may be among the other objects.
-        let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_added());
+        let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_third_party());
         for group in [added, others] {
             let deleted: Vec<_> = stream::iter(&group)
                 .map(|id| delete_object(world, set, id, &live))
-                .buffered(AT_ONCE)
+                .buffered(REQUESTS_AT_ONCE)
                 .try_collect()
                 .await?;
             let ending =
-                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_added() && stays.is_none());
+                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_third_party() && stays.is_none());
             wait_until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
             left.extend(deleted.into_iter().flatten());
         }
@@ -139,9 +141,9 @@ async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Res
 
 /// Waits until objects are gone: their finalizers may take a while.
 async fn wait_until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), Failure> {
-    let until = world.ports.clock.now() + SOON;
+    let until = world.ports.clock.now() + OBJECT_WAIT_TIMEOUT;
     loop {
-        let listed = Live::of(world, ids.clone()).await;
+        let listed = LiveObjects::prefetch(world, ids.clone()).await;
         let mut ending = Vec::new();
         for id in ids {
             let live = match listed.get(world, id).await {
@@ -166,7 +168,7 @@ async fn delete_object(
     world: &World,
     set: &str,
     id: &ObjectId,
-    live: &Live<'_>,
+    live: &LiveObjects<'_>,
 ) -> Result<Option<String>, Failure> {
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id}"), &error);
@@ -176,13 +178,13 @@ async fn delete_object(
         Ok(Some(live)) => live,
         Err(error) => return Err(doing(error)),
     };
-    if live["metadata"]["annotations"][KEEP] == "keep" {
-        return Ok(Some(format!("{id} stays: it has the annotation {KEEP}: keep")));
+    if live["metadata"]["annotations"][RESOURCE_POLICY_ANNOTATION] == "keep" {
+        return Ok(Some(format!("{id} stays: it has the annotation {RESOURCE_POLICY_ANNOTATION}: keep")));
     }
     if !belongs_to_set(&live, set) {
         return Ok(Some(format!("{id} stays: another program has created it again")));
     }
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
-    world.kube(REQUEST, objects.delete(id, uid)).await.map_err(doing)?;
+    world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
     Ok(None)
 }

@@ -7,7 +7,7 @@ use super::save_inventory;
 use crate::execute::StepResult;
 use crate::execute::failure::from_kube;
 use crate::objects::read_object;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// Gives up field ownership of all objects, and empties the inventory, so that nix8s can never delete the objects.
@@ -18,7 +18,7 @@ pub async fn hand_over_set(world: &World, name: &str, inventory: &Inventory) -> 
             && let Some(owners) = transfer_to_kubectl(&live)
         {
             world
-                .kube(REQUEST, world.ports.kube.objects().set_owners(id, &live, &owners))
+                .call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().set_owners(id, &live, &owners))
                 .await
                 .map_err(explain)?;
         }

@@ -16,23 +16,23 @@ use serde_json::Value;
 use super::from_kube;
 use super::transient;
 use crate::execute::blocked::ObstacleReporter;
-use crate::objects::AT_ONCE;
-use crate::objects::Live;
+use crate::objects::LiveObjects;
+use crate::objects::REQUESTS_AT_ONCE;
 use crate::objects::explain_why_not_ready;
 use crate::port::KubeError;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The first pause between two checks: it doubles each time, up to [`super::super::POLL`], so that objects which are
 /// ready at once cause no delay.
-const FIRST: Duration = Duration::from_millis(250);
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The objects of a set that report their status. Hooks are left out: they were waited for when they ran, and may be
 /// deleted.
 pub fn list_objects_with_status(set: &WantedSet) -> Vec<&WantedObject> {
-    let lasting = set.objects.iter().filter(|wanted| !Hook::is(&wanted.object));
+    let lasting = set.objects.iter().filter(|wanted| !Hook::is_hook(&wanted.object));
     lasting.filter(|wanted| has_status(&wanted.id.kind)).collect()
 }
 
@@ -60,20 +60,20 @@ impl From<Unready> for Failure {
 }
 
 /// Waits until all objects are ready, for at most `limit`.
-pub async fn until_ready(
+pub async fn wait_until_ready(
     world: &World,
     objects: &[&WantedObject],
     limit: Duration,
     hold: &mut ObstacleReporter,
 ) -> Result<(), Unready> {
     let until = world.ports.clock.now() + limit;
-    let mut pause = FIRST;
+    let mut pause = FIRST_PAUSE;
     while let Some((why, is_final)) = find_unready_object(world, objects).await? {
         let now = world.ports.clock.now();
         if is_final || now >= until {
             return Err(Unready::Late(why));
         }
-        hold.is(&why, now);
+        hold.set_obstacle(&why, now);
         world.sleep(pause).await;
         pause = (pause * 2).min(super::super::POLL);
     }
@@ -85,10 +85,10 @@ async fn find_unready_object(
     world: &World,
     objects: &[&WantedObject],
 ) -> Result<Option<(String, bool)>, Failure> {
-    let listed = Live::of(world, objects.iter().map(|wanted| &wanted.id).collect()).await;
+    let listed = LiveObjects::prefetch(world, objects.iter().map(|wanted| &wanted.id).collect()).await;
     let mut all = stream::iter(objects.iter().copied())
         .map(|wanted| async { (&wanted.id, &wanted.object, listed.get(world, &wanted.id).await) })
-        .buffered(AT_ONCE);
+        .buffered(REQUESTS_AT_ONCE);
     while let Some((id, object, live)) = all.next().await {
         match live.map_err(|error| from_kube(&format!("reading {id}"), &error))? {
             Some(live) => {
@@ -110,12 +110,13 @@ async fn find_unready_object(
 /// CRD that gets a new version stays established all the time.
 async fn find_unserved_kind(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
     for kind in list_defined_kinds(id, live) {
-        let answer = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
-            Ok(Some(_)) => continue,
-            Ok(None) => String::new(),
-            Err(KubeError::Refused { message }) => format!(": {message}"),
-            Err(error) => return Err(from_kube(&format!("looking for the kinds of {id}"), &error)),
-        };
+        let answer =
+            match world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.objects().find_scope(&kind)).await {
+                Ok(Some(_)) => continue,
+                Ok(None) => String::new(),
+                Err(KubeError::Refused { message }) => format!(": {message}"),
+                Err(error) => return Err(from_kube(&format!("looking for the kinds of {id}"), &error)),
+            };
         return Ok(Some(format!("{id}: the API server does not serve {} yet{answer}", kind.api_version)));
     }
     Ok(None)

@@ -21,18 +21,18 @@ use nix8s_core::tool::helm::release::extract_error;
 use serde_json::Value;
 use serde_json::json;
 
-use super::Apply;
-use super::Changes;
+use super::PlannedChanges;
+use super::SetApplier;
+use super::delete_for_replacement;
 use super::release_rollback::fail_release;
 use super::release_rollback::settle_or_roll_back;
-use super::replace;
 use super::save_inventory;
 use crate::execute::POLL;
 use crate::execute::StepResult;
 use crate::execute::blocked::ObstacleReporter;
 use crate::execute::failure::from_kube;
 use crate::execute::failure::permanent;
-use crate::execute::failure::run;
+use crate::execute::failure::run_checked;
 use crate::execute::failure::transient;
 use crate::objects::explain_why_not_ready;
 use crate::objects::read_object;
@@ -45,15 +45,15 @@ use crate::port::KubeError;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedRelease;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// A new revision that is being deployed.
-struct Deployment<'d> {
+struct ReleaseDeployment<'d> {
     world: &'d World,
     set: &'d WantedSet,
     release: &'d WantedRelease,
-    planned: &'d Changes<'d>,
+    planned: &'d PlannedChanges<'d>,
     helm: Helm,
 }
 
@@ -64,12 +64,12 @@ fn explain_history_error(error: KubeError) -> Failure {
 
 /// Carries out a step that changes Helm's history of a release.
 pub async fn change_release(
-    apply: &Apply<'_>,
-    planned: &Changes<'_>,
+    apply: &SetApplier<'_>,
+    planned: &PlannedChanges<'_>,
     mut kept: Inventory,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
-    let Apply { world, set, .. } = *apply;
+    let SetApplier { world, set, .. } = *apply;
     let outdated = || transient(format!("the release of {} has changed since the plan was made", set.name));
     let release = set.release.as_ref().ok_or_else(outdated)?;
     let revisions = read_revisions(world, &release.id).await.map_err(explain_history_error)?;
@@ -89,7 +89,7 @@ pub async fn change_release(
             current.clone().replace_manifest(release.deployed.iter().map(|wanted| &wanted.object));
         return shortened.save(world).await.map(|()| None).map_err(explain_history_error);
     }
-    let deployment = Deployment {
+    let deployment = ReleaseDeployment {
         world,
         set,
         release,
@@ -98,9 +98,9 @@ pub async fn change_release(
     };
     deployment.prepare_history(revisions, &mut kept).await?;
     // Helm stores the release in a namespace that the chart itself may define.
-    let objects = set.by_key();
+    let objects = set.index_by_key();
     let is_prerequisite = |id: &ObjectId| {
-        objects.get(&id.key()).is_some_and(|wanted| !wanted.is_in_release) || id.kind.is("", "Namespace")
+        objects.get(&id.key()).is_some_and(|wanted| !wanted.is_in_release) || id.kind.is_kind("", "Namespace")
     };
     let prerequisites: Vec<_> =
         planned.changes.iter().filter(|change| is_prerequisite(&change.object)).cloned().collect();
@@ -119,7 +119,7 @@ pub async fn change_release(
 /// Fits an object to its live state for Helm. The live `spec.replicas` stays in the manifest, because Helm 3 would otherwise reset
 /// an autoscaler's replicas.
 fn fit_for_helm(wanted: &WantedObject, live: Option<&Value>) -> Value {
-    let mut object = wanted.fit_to(live);
+    let mut object = wanted.merge_with_live(live);
     if let Some(live) = live
         && wanted.object.pointer("/spec/replicas").is_some()
         && object.pointer("/spec/replicas").is_none()
@@ -129,7 +129,7 @@ fn fit_for_helm(wanted: &WantedObject, live: Option<&Value>) -> Value {
     object
 }
 
-impl Deployment<'_> {
+impl ReleaseDeployment<'_> {
     async fn read_live(&self, id: &ObjectId) -> Result<Option<Value>, Failure> {
         read_object(self.world, id).await.map_err(|error| from_kube(&format!("reading {id}"), &error))
     }
@@ -189,7 +189,7 @@ impl Deployment<'_> {
 
     /// The deployed objects that Helm may change or delete, with the rotated passwords and ignored fields that a rollback has to keep.
     async fn refit_deployed_objects(&self) -> Result<Vec<Value>, Failure> {
-        let (wanted, mut manifest) = (self.set.by_key(), Vec::new());
+        let (wanted, mut manifest) = (self.set.index_by_key(), Vec::new());
         for deployed in &self.release.deployed {
             let is_deleted = self.planned.method.list_deletions().iter().any(|id| id.is_same(&deployed.id));
             if is_deleted || wanted.get(&deployed.id.key()).is_some_and(|wanted| wanted.is_in_release) {
@@ -208,9 +208,10 @@ impl Deployment<'_> {
             if let Some(live) = &live
                 && let Some(owners) = transfer_to_helm(live)
             {
-                let transfer = self
-                    .world
-                    .kube(REQUEST, self.world.ports.kube.objects().set_owners(&wanted.id, live, &owners));
+                let transfer = self.world.call_api(
+                    API_REQUEST_TIMEOUT,
+                    self.world.ports.kube.objects().set_owners(&wanted.id, live, &owners),
+                );
                 transfer
                     .await
                     .map_err(|error| from_kube(&format!("passing {} to Helm", wanted.id), &error))?;
@@ -226,18 +227,18 @@ impl Deployment<'_> {
         let mut documents: Vec<String> =
             manifest.iter().map(|wanted| render_document(&wanted.object)).collect();
         for mut hook in self.release.hooks.iter().cloned() {
-            if let Ok(id) = ObjectId::of(&hook)
+            if let Ok(id) = ObjectId::from_object(&hook)
                 && self.read_live(&id).await?.is_some()
             {
                 // Helm would delete a claim or a namespace in order to create it again, and Helm 3 would stop at a CRD.
-                if id.is_precious() && !(id.kind.is_definition() && self.helm.applies_server_side()) {
+                if id.is_deletion_protected() && !(id.kind.is_crd() && self.helm.applies_server_side()) {
                     continue;
                 }
                 // Helm would stop at the disposable object that a failed or interrupted hook has left.
                 if let Some(Value::String(policy)) =
                     hook.pointer_mut("/metadata/annotations/helm.sh~1hook-delete-policy")
                     && !policy.contains("before-hook-creation")
-                    && (policy.contains("hook-succeeded") || id.kind.is("batch", "Job"))
+                    && (policy.contains("hook-succeeded") || id.kind.is_kind("batch", "Job"))
                 {
                     policy.push_str(",before-hook-creation");
                 }
@@ -246,7 +247,8 @@ impl Deployment<'_> {
         }
         let files = if *self.planned.method == ApplyMethod::Adopt {
             let output =
-                run(self.world, "reading Chart.yaml", &helm::show_part("chart", &self.release.input)).await?;
+                run_checked(self.world, "reading Chart.yaml", &helm::show_part("chart", &self.release.input))
+                    .await?;
             let metadata =
                 parse_objects(&output.stdout).map_err(|why| permanent(format!("Chart.yaml {why}")))?.pop();
             Revision(json!({ "chart": { "metadata": metadata } })).build_frozen_chart(documents.into_iter())
@@ -261,7 +263,7 @@ impl Deployment<'_> {
     async fn delete_immutable_objects(&self) -> Result<(), Failure> {
         for id in self.list_changed(ObjectAction::Replace) {
             if let Some(live) = self.read_live(id).await? {
-                replace(self.world, id, &live).await?;
+                delete_for_replacement(self.world, id, &live).await?;
             }
         }
         Ok(())
@@ -275,7 +277,7 @@ impl Deployment<'_> {
                 output = &mut helm => break output.map_err(|error| format!("helm: {error}"))?,
                 // This branch only reads.
                 why = async { self.world.sleep(POLL).await; self.explain_unready().await } => {
-                    why.inspect(|why| hold.is(why, self.world.ports.clock.now()));
+                    why.inspect(|why| hold.set_obstacle(why, self.world.ports.clock.now()));
                 }
             }
         };
@@ -295,8 +297,13 @@ impl Deployment<'_> {
                 .iter()
                 .any(|hook| hook.ends_with(&format!(" {} {}", id.kind.kind, id.name)))
         };
-        let hooks: Vec<_> =
-            self.release.hooks.iter().filter_map(|hook| ObjectId::of(hook).ok()).filter(is_running).collect();
+        let hooks: Vec<_> = self
+            .release
+            .hooks
+            .iter()
+            .filter_map(|hook| ObjectId::from_object(hook).ok())
+            .filter(is_running)
+            .collect();
         for id in &hooks {
             if let Ok(Some(live)) = self.read_live(id).await
                 && let Some(why) = explain_why_not_ready(self.world, id, &live).await
@@ -313,7 +320,8 @@ impl Deployment<'_> {
         for entry in &mut kept.objects {
             let Some(digest) = digests.get(&entry.id) else { continue };
             // Helm 3 neither repairs nor really adopts custom resources, so the next plan compares them again.
-            let is_custom = entry.id.kind.is_added() || entry.id.kind.group() == "gateway.networking.k8s.io";
+            let is_custom =
+                entry.id.kind.is_third_party() || entry.id.kind.group() == "gateway.networking.k8s.io";
             let live =
                 self.read_live(&entry.id).await?.filter(|_| !is_custom || self.helm.applies_server_side());
             entry.digests =

@@ -12,12 +12,12 @@ use nix8s_core::objects::ReleaseLog;
 use nix8s_core::tool::helm::release::extract_error;
 use serde_json::Value;
 
-use super::Apply;
+use super::SetApplier;
+use super::delete_for_replacement;
+use super::mark_settled;
 use super::ready;
 use super::ready::Unready;
-use super::replace;
 use super::save_inventory;
-use super::settle;
 use crate::execute::StepResult;
 use crate::execute::blocked::ObstacleReporter;
 use crate::execute::failure::from_kube;
@@ -32,13 +32,14 @@ use crate::objects::release::read_revisions;
 /// Records the release as settled once its objects are ready. If they do not become ready, the release is rolled back where
 /// possible.
 pub async fn settle_or_roll_back(
-    apply: &Apply<'_>,
+    apply: &SetApplier<'_>,
     wait: Option<Duration>,
     mut kept: Inventory,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
     if let Some(limit) = wait {
-        match ready::until_ready(apply.world, &ready::list_objects_with_status(apply.set), limit, hold).await
+        match ready::wait_until_ready(apply.world, &ready::list_objects_with_status(apply.set), limit, hold)
+            .await
         {
             Ok(()) => {}
             Err(Unready::Late(why)) => return Err(fail_release(apply, kept, why).await),
@@ -47,22 +48,26 @@ pub async fn settle_or_roll_back(
     }
     kept.release.iter_mut().for_each(|log| log.fallback = None);
     // Until now, a rollback could have brought back the objects that Helm has deleted.
-    let leftovers: Vec<_> =
-        kept.objects.iter().map(|entry| entry.id.clone()).filter(|id| !apply.wanted.has(id)).collect();
+    let leftovers: Vec<_> = kept
+        .objects
+        .iter()
+        .map(|entry| entry.id.clone())
+        .filter(|id| !apply.wanted.contains_object(id))
+        .collect();
     for id in leftovers {
         let live = read_object(apply.world, &id)
             .await
             .map_err(|error| from_kube(&format!("reading {id}"), &error))?;
-        if live.is_none_or(|live| Hook::is(&live) || live["metadata"]["deletionTimestamp"].is_string()) {
+        if live.is_none_or(|live| Hook::is_hook(&live) || live["metadata"]["deletionTimestamp"].is_string()) {
             kept.objects.retain(|entry| entry.id != id);
         }
     }
-    settle(&mut kept, apply);
+    mark_settled(&mut kept, apply);
     save_inventory(apply.world, &apply.set.name, &kept).await.map(|()| None)
 }
 
 /// Rolls back if that is possible, and returns the failure to report.
-pub async fn fail_release(apply: &Apply<'_>, kept: Inventory, why: String) -> Failure {
+pub async fn fail_release(apply: &SetApplier<'_>, kept: Inventory, why: String) -> Failure {
     match roll_back(apply, kept).await {
         Ok(Some(revision)) => permanent(format!("{why}. The release was rolled back to revision {revision}")),
         Ok(None) => transient(why),
@@ -76,7 +81,7 @@ fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<St
         permanent(format!("the manifest of revision {} is not YAML", stored.revision.number()))
     })?;
     let with_key = |object| {
-        let mut id = ObjectId::of(&object).ok()?;
+        let mut id = ObjectId::from_object(&object).ok()?;
         id.namespace.take_if(|own| own == namespace);
         Some((crate::wanted::format_unversioned_name(&id), object))
     };
@@ -84,8 +89,8 @@ fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<St
 }
 
 /// Rolls a release back. Returns the revision that was restored, or `None` if there is nothing to roll back.
-async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>, Failure> {
-    let Apply { world, set, settings, .. } = *apply;
+async fn roll_back(apply: &SetApplier<'_>, mut kept: Inventory) -> Result<Option<u32>, Failure> {
+    let SetApplier { world, set, settings, .. } = *apply;
     let explain = |error| from_kube("preparing the rollback", &error);
     let Some(ReleaseLog { id, fallback: Some(fallback), mut inputs, .. }) =
         kept.release.clone().filter(|_| settings.rollback)
@@ -109,7 +114,7 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
     let count = manifest.len();
     manifest.retain(|key, object| {
         upgraded.get(key).is_none_or(|new| new == object)
-            || !ObjectId::of(object).is_ok_and(|id| id.is_precious())
+            || !ObjectId::from_object(object).is_ok_and(|id| id.is_deletion_protected())
     });
     let is_whole = manifest.len() == count;
     if !is_whole {
@@ -117,7 +122,7 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
     }
     inputs.insert(failed.revision.number() + 1, inputs.get(&fallback.revision).cloned().unwrap_or_default());
     kept.release.iter_mut().for_each(|log| log.inputs.clone_from(&inputs));
-    kept.doubt(set.objects.iter().map(|wanted| &wanted.id));
+    kept.invalidate_digests(set.objects.iter().map(|wanted| &wanted.id));
     save_inventory(world, &set.name, &kept).await?;
     if !is_whole {
         target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
@@ -126,9 +131,9 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
     // target manifest.
     let mut deleted = Vec::new();
     for (key, object) in upgraded {
-        let new = ObjectId::of(&object)
-            .ok()
-            .filter(|id| fallback.created.contains(id) && !id.is_precious() && !manifest.contains_key(&key));
+        let new = ObjectId::from_object(&object).ok().filter(|id| {
+            fallback.created.contains(id) && !id.is_deletion_protected() && !manifest.contains_key(&key)
+        });
         if new.is_some() || manifest.contains_key(&key) {
             manifest.insert(key, object);
         }
@@ -142,7 +147,7 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
         .map_err(explain)?;
     for id in &fallback.replaced {
         if let Some(live) = read_object(world, id).await.map_err(explain)? {
-            replace(world, id, &live).await?;
+            delete_for_replacement(world, id, &live).await?;
         }
     }
     let output =

@@ -13,22 +13,22 @@ use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::extract_applied_fields;
 use nix8s_core::objects::is_immutable;
 
+use super::delete_for_replacement;
 use super::from_kube;
-use super::replace;
 use crate::execute::failure::permanent;
-use crate::objects::Live;
+use crate::objects::LiveObjects;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
+use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
 
 /// The size limit for the saved earlier objects, in bytes. They share a Secret with the inventory, and a Secret holds at most 1
 /// MiB.
-const EARLIER_MAX: usize = 512 * 1024;
+const EARLIER_BYTES_MAX: usize = 512 * 1024;
 
 /// Reads the objects that these changes affect, for a later rollback. Objects that an interrupted upgrade has already saved keep
-/// that saved state. Returns no objects if they exceed [`EARLIER_MAX`], and the upgrade then cannot be rolled back.
+/// that saved state. Returns no objects if they exceed [`EARLIER_BYTES_MAX`], and the upgrade then cannot be rolled back.
 pub async fn read_earlier_objects(
     world: &World,
     before: &Inventory,
@@ -36,14 +36,15 @@ pub async fn read_earlier_objects(
     changes: &[ObjectChange],
 ) -> Result<Vec<EarlierObject>, Failure> {
     let mut all = before.earlier.clone();
-    let wanted = set.by_key();
+    let wanted = set.index_by_key();
     let known: BTreeSet<_> = before.earlier.iter().map(|earlier| earlier.id.key()).collect();
     let lasts = |id: &&ObjectId| {
-        !id.is_precious() && wanted.get(&id.key()).is_some_and(|wanted| !Hook::is(&wanted.object))
+        !id.is_deletion_protected()
+            && wanted.get(&id.key()).is_some_and(|wanted| !Hook::is_hook(&wanted.object))
     };
     let ids = changes.iter().map(|change| &change.object).filter(|id| !known.contains(&id.key()));
     let ids: Vec<&ObjectId> = ids.filter(lasts).collect();
-    let listed = Live::of(world, ids.clone()).await;
+    let listed = LiveObjects::prefetch(world, ids.clone()).await;
     for id in ids {
         let live = listed.get(world, id).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
@@ -54,14 +55,14 @@ pub async fn read_earlier_objects(
         }
     }
     let size = serde_json::to_vec(&all).map_or(0, |text| text.len());
-    Ok(if size > EARLIER_MAX { Vec::new() } else { all })
+    Ok(if size > EARLIER_BYTES_MAX { Vec::new() } else { all })
 }
 
 /// Restores the earlier objects, updates `kept` to match, and returns the failure to report.
 pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failure {
     let earlier = std::mem::take(&mut kept.earlier);
     for (at, object) in earlier.iter().enumerate().rev() {
-        match one(world, object).await {
+        match restore_object(world, object).await {
             // The object was deleted, because it did not exist before the upgrade.
             Ok(None) => kept.objects.retain(|applied| !applied.id.is_same(&object.id)),
             Ok(Some(fields)) => {
@@ -83,25 +84,25 @@ pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failur
 
 /// Restores one object, or deletes it if it did not exist before. Returns the digest of the fields that nix8s then owns; `None`
 /// after a deletion.
-async fn one(world: &World, earlier: &EarlierObject) -> Result<Option<String>, Failure> {
+async fn restore_object(world: &World, earlier: &EarlierObject) -> Result<Option<String>, Failure> {
     let (objects, id) = (world.ports.kube.objects(), &earlier.id);
     let doing = |error: KubeError| from_kube(&format!("rolling back {id}"), &error);
-    let live = world.kube(REQUEST, objects.get(id)).await.map_err(doing)?;
+    let live = world.call_api(API_REQUEST_TIMEOUT, objects.get(id)).await.map_err(doing)?;
     let Some(object) = &earlier.object else {
         if let Some(live) = live {
             let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
-            world.kube(REQUEST, objects.delete(id, uid)).await.map_err(doing)?;
+            world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
         }
         return Ok(None);
     };
     let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
-    let mut applied = world.kube(REQUEST, objects.apply(object, how)).await;
+    let mut applied = world.call_api(API_REQUEST_TIMEOUT, objects.apply(object, how)).await;
     if let (Err(KubeError::Refused { message }), Some(live)) = (&applied, &live)
         && is_immutable(message)
     {
         // The upgrade had replaced the object, so the rollback has to replace it too.
-        replace(world, id, live).await?;
-        applied = world.kube(REQUEST, objects.apply(object, how)).await;
+        delete_for_replacement(world, id, live).await?;
+        applied = world.call_api(API_REQUEST_TIMEOUT, objects.apply(object, how)).await;
     }
     Ok(Some(digest_owned_fields(&applied.map_err(doing)?).unwrap_or_default()))
 }

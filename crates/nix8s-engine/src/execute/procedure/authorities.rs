@@ -11,15 +11,16 @@ use nix8s_core::tool::on_node;
 use super::run_step;
 use crate::execute::StepResult;
 use crate::execute::failure::permanent;
-use crate::execute::failure::run;
-use crate::execute::kubeconfig::fetched_kubeconfig;
+use crate::execute::failure::run_checked;
+use crate::execute::kubeconfig::read_admin_kubeconfig;
 use crate::state::layout::KUBECONFIG;
 use crate::world::World;
 
-pub async fn stage_next(world: &World, machine: &Machine, goal: Goal) -> StepResult {
+pub async fn stage_next_authorities(world: &World, machine: &Machine, goal: Goal) -> StepResult {
     let distribution = world.cluster.distribution;
     let created =
-        run(world, "creating the next CAs", &authority::create_next(machine, distribution, goal)).await?;
+        run_checked(world, "creating the next CAs", &authority::create_next(machine, distribution, goal))
+            .await?;
     let Some(file) = authority::staging_file(distribution) else { return Ok(None) };
     write_staged(world, machine, file, created.stdout).await
 }
@@ -27,7 +28,7 @@ pub async fn stage_next(world: &World, machine: &Machine, goal: Goal) -> StepRes
 pub async fn copy_staged(world: &World, source: &Machine, target: &Machine) -> StepResult {
     let Some(file) = authority::staging_file(world.cluster.distribution) else { return Ok(None) };
     let doing = format!("reading the next CAs on {}", source.name);
-    let staged = run(world, &doing, &authority::print_staged(source, file)).await?;
+    let staged = run_checked(world, &doing, &authority::print_staged(source, file)).await?;
     write_staged(world, target, file, staged.stdout).await
 }
 
@@ -56,7 +57,7 @@ pub async fn publish_in_cluster(world: &World, via: &Machine) -> StepResult {
 }
 
 pub async fn save_kubeconfig(world: &World, via: &Machine) -> StepResult {
-    let text = fetched_kubeconfig(world, &via.name).await?;
+    let text = read_admin_kubeconfig(world, &via.name).await?;
     let written = world.ports.store.write(KUBECONFIG, text.as_bytes());
     written
         .map(|()| None)

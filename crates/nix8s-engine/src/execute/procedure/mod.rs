@@ -68,7 +68,7 @@ async fn dispatch_action(
         }
         Action::WriteEncryptionKeys => restore::write_encryption_keys(world, machine).await,
         Action::FetchKubeconfig => authorities::save_kubeconfig(world, machine).await,
-        Action::StageAuthorities(goal) => authorities::stage_next(world, machine, *goal).await,
+        Action::StageAuthorities(goal) => authorities::stage_next_authorities(world, machine, *goal).await,
         Action::CopyAuthorities(source) => {
             authorities::copy_staged(world, access::find_machine(world, source)?, machine).await
         }
@@ -94,5 +94,5 @@ async fn dispatch_action(
 }
 
 async fn run_step(world: &World, doing: &str, command: Command) -> StepResult {
-    failure::run(world, doing, &command).await.map(|_| None)
+    failure::run_checked(world, doing, &command).await.map(|_| None)
 }

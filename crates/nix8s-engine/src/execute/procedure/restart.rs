@@ -11,7 +11,7 @@ use nix8s_core::tool::k3s;
 
 use crate::execute::StepResult;
 use crate::execute::failure::permanent;
-use crate::execute::failure::run;
+use crate::execute::failure::run_checked;
 use crate::execute::system;
 use crate::observe::survey::probe_machine;
 use crate::observe::survey::read_trust;
@@ -39,7 +39,8 @@ pub async fn renew_certificates(world: &World, machine: &Machine, leader: &Machi
 }
 
 pub async fn reload_tokens(world: &World, machine: &Machine) -> StepResult {
-    let answer = run(world, "checking which tokens k3s has read", &k3s::detect_stale_tokens(machine)).await?;
+    let answer =
+        run_checked(world, "checking which tokens k3s has read", &k3s::detect_stale_tokens(machine)).await?;
     if answer.stdout.trim() != "yes" {
         // An earlier run may have restarted k3s without success.
         if probe_machine(world, machine).await.map_err(permanent)?.datastore {
@@ -48,7 +49,7 @@ pub async fn reload_tokens(world: &World, machine: &Machine) -> StepResult {
         return Ok(Some("no restart was needed".to_owned()));
     }
     wait_for_spare_vote(world, machine).await?;
-    run(world, "restarting k3s", &k3s::restart(machine)).await?;
+    run_checked(world, "restarting k3s", &k3s::restart(machine)).await?;
     wait_until_working(world, machine).await.map(|()| None)
 }
 
@@ -58,7 +59,7 @@ async fn wait_for_spare_vote(world: &World, machine: &Machine) -> Result<Probe, 
         let probe = probe_machine(world, machine).await?;
         let members = match &probe.etcd {
             None if probe.datastore && !probe.sqlite => {
-                system::members_by_another(world, &machine.name).await
+                system::fetch_members_from_peer(world, &machine.name).await
             }
             own => own.clone(),
         };

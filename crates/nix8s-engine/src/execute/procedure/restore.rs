@@ -10,7 +10,7 @@ use nix8s_core::tool::backup;
 use super::run_step;
 use crate::execute::StepResult;
 use crate::execute::failure::permanent;
-use crate::execute::failure::run;
+use crate::execute::failure::run_checked;
 use crate::supplies::DecryptedBackup;
 use crate::world::World;
 
@@ -31,9 +31,12 @@ pub async fn send_backup(world: &World, machine: &Machine) -> StepResult {
 /// test, because the copy has the cluster's keys in clear text.
 pub async fn test_backup(world: &World, machine: &Machine) -> StepResult {
     send_backup(world, machine).await?;
-    let output =
-        run(world, "restoring the backup into a temporary directory", &backup::check_archive(machine))
-            .await?;
+    let output = run_checked(
+        world,
+        "restoring the backup into a temporary directory",
+        &backup::check_archive(machine),
+    )
+    .await?;
     let keys = backup::count_restored_keys(&output.stdout)
         .ok_or_else(|| permanent("the backup contains no etcd keys"))?;
     Ok(Some(format!("{keys} keys")))
@@ -41,7 +44,7 @@ pub async fn test_backup(world: &World, machine: &Machine) -> StepResult {
 
 pub async fn write_encryption_keys(world: &World, machine: &Machine) -> StepResult {
     let Some(keys) = &require_backup(world)?.keys else { return Ok(None) };
-    run_step(world, "writing the encryption keys", backup::put_keys(machine, keys.clone())).await
+    run_step(world, "writing the encryption keys", backup::write_missing_keys(machine, keys.clone())).await
 }
 
 /// Waits until the machine's Node reports the machine's IP address. Returns a note if that does not happen in time.

@@ -7,22 +7,22 @@ use std::time::Duration;
 use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::secret::Publics;
+use nix8s_core::secret::PublicKeys;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::File;
-use nix8s_core::secret::delivery::SECRETS;
+use nix8s_core::secret::delivery::SECRETS_DIR;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::SHORT;
+use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node;
 
 use super::run_step;
 use crate::execute::StepResult;
 use crate::execute::failure::permanent;
-use crate::execute::failure::run;
+use crate::execute::failure::run_checked;
 use crate::execute::failure::with_hint;
 use crate::observe::survey::has_saved_token;
 use crate::supplies::DecryptedSecrets;
@@ -48,17 +48,20 @@ pub async fn replace_server_token(world: &World, machine: &Machine) -> StepResul
     let token = require_token(world)?;
     let restored = world.supplies.backup.as_ref().and_then(|backup| backup.token.as_ref());
     let Some(previous) = restored.or(token.before.as_ref()) else { return Ok(None) };
-    ask_k3s_to_replace(world, machine, previous, &token.text).await?;
+    rotate_k3s_token(world, machine, previous, &token.text).await?;
     if restored.is_none() {
         // Earlier snapshots can only be restored with the previous token.
         let now = world.ports.clock.now();
         let now = now.round(jiff::Unit::Second).unwrap_or(now);
-        require_secrets(world)?.file.update(&|secrets| secrets.replaced_token(now)).map_err(permanent)?;
+        require_secrets(world)?
+            .file
+            .update(&|secrets| secrets.retire_previous_token(now))
+            .map_err(permanent)?;
     }
     Ok(None)
 }
 
-async fn ask_k3s_to_replace(
+async fn rotate_k3s_token(
     world: &World,
     machine: &Machine,
     previous: &Redacted,
@@ -66,14 +69,14 @@ async fn ask_k3s_to_replace(
 ) -> Result<(), Failure> {
     const DOING: &str = "changing the server token";
     let fail = |cause: &str| Err(permanent(format!("{DOING}: {cause}")));
-    let mut answer = match run(world, DOING, &k3s::rotate_token(machine, previous, new)).await {
+    let mut answer = match run_checked(world, DOING, &k3s::rotate_token(machine, previous, new)).await {
         Ok(answer) => answer,
         // An interrupted run has replaced the token, and k3s cannot start until the next step has written the token file.
         Err(_) if has_saved_token(world, machine, new).await => return Ok(()),
         Err(failure) => return Err(failure),
     };
     if k3s::is_accepted(&answer.stdout) == Some(false) {
-        answer = run(world, DOING, &k3s::test_token(machine, new)).await?;
+        answer = run_checked(world, DOING, &k3s::test_token(machine, new)).await?;
         match k3s::is_accepted(&answer.stdout) {
             Some(true) => return Ok(()),
             Some(false) => return fail("k3s accepts neither the new token nor the previous token"),
@@ -89,7 +92,7 @@ async fn ask_k3s_to_replace(
 
 pub async fn write_server_token(world: &World, machine: &Machine) -> StepResult {
     let files = BTreeMap::from([(
-        format!("{SECRETS}/{}", Secret::Token),
+        format!("{SECRETS_DIR}/{}", Secret::Token),
         File::private(require_token(world)?.text.clone()),
     )]);
     run_step(world, "writing the server token", on_node::deliver_secrets(machine, &files)).await
@@ -98,7 +101,7 @@ pub async fn write_server_token(world: &World, machine: &Machine) -> StepResult 
 fn render_files(
     world: &World,
     machine: &Machine,
-    publics: &Publics,
+    publics: &PublicKeys,
 ) -> Result<BTreeMap<String, File>, Failure> {
     delivery::collect_files(&world.cluster, machine, &require_secrets(world)?.values, publics)
         .map_err(|secret| explain_missing(&secret))
@@ -110,10 +113,10 @@ pub async fn write_secrets(world: &World, machine: &Machine) -> StepResult {
     // A token that was not rotated may differ from the cluster's token, for example after the secrets file was lost.
     for token in [Secret::Token, Secret::AgentToken] {
         if values.values.get(&token).is_none_or(|value| value.before.is_none()) {
-            files.remove(&format!("{SECRETS}/{token}"));
+            files.remove(&format!("{SECRETS_DIR}/{token}"));
         }
     }
-    run(world, "writing the secrets", &on_node::deliver_secrets(machine, &files)).await?;
+    run_checked(world, "writing the secrets", &on_node::deliver_secrets(machine, &files)).await?;
     match publics.get(&Secret::HostKey(machine.name.clone())).filter(|public| public.before.is_some()) {
         Some(public) => activate_host_key(world, machine, &public.now).await,
         None => Ok(None),
@@ -122,10 +125,10 @@ pub async fn write_secrets(world: &World, machine: &Machine) -> StepResult {
 
 async fn activate_host_key(world: &World, machine: &Machine, key: &str) -> StepResult {
     // Open sessions are not interrupted.
-    run(
+    run_checked(
         world,
         "reloading sshd",
-        &Command::on(machine, ["systemctl", "try-reload-or-restart", "sshd.service"], SHORT),
+        &Command::on_machine(machine, ["systemctl", "try-reload-or-restart", "sshd.service"], SHORT_TIMEOUT),
     )
     .await?;
     let mut pinned = machine.clone();
@@ -134,7 +137,7 @@ async fn activate_host_key(world: &World, machine: &Machine, key: &str) -> StepR
         run_step(
             world,
             "verifying the new host key",
-            Command::on(&pinned, ["true"], SHORT).over_new_connection(),
+            Command::on_machine(&pinned, ["true"], SHORT_TIMEOUT).over_new_connection(),
         )
     };
     for _ in 0..HOST_KEY_RETRIES {
@@ -158,7 +161,7 @@ pub fn forget_previous_values(world: &World, delivered: &BTreeSet<Secret>) -> St
     let updated = require_secrets(world)?.file.update(&|secrets| {
         for secret in delivered {
             // The user may have deleted the previous value meanwhile.
-            let _ = secrets.delivered(secret);
+            let _ = secrets.mark_delivered(secret);
         }
     });
     updated.map(|()| None).map_err(permanent)

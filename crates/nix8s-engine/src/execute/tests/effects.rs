@@ -71,7 +71,7 @@ fn drain() -> Effect {
 fn cordoned(fakes: &Fakes, pods: Vec<Pod>) {
     let mut seen = node("u1");
     seen.cordon = Cordon::Managed;
-    fakes.api.set("w1", seen);
+    fakes.api.set_node("w1", seen);
     fakes.api.pods.lock().unwrap().insert(name("w1"), pods);
 }
 
@@ -80,10 +80,10 @@ async fn a_cluster_is_not_initialised_over_a_datastore_that_has_appeared() {
     let fakes = Fakes::new();
     let mut found = probe("cp1");
     found.datastore = true;
-    fakes.exec.on("probe", [says(serde_json::to_string(&found).unwrap())]);
+    fakes.exec.on("probe", [succeed_with(serde_json::to_string(&found).unwrap())]);
     let failure = failure(run(&fakes, Distribution::K3s, Effect::Init { machine: name("cp1") }).await);
     assert!(failure.message.contains("datastore"), "{failure:?}");
-    assert!(fakes.exec.ran("on-node write").is_empty());
+    assert!(fakes.exec.list_commands_with("on-node write").is_empty());
 }
 
 /// The k3s of its new system waits for a role, as every k3s of nix8s does.
@@ -92,14 +92,14 @@ async fn a_k3s_that_is_taken_over_keeps_running_unless_its_cluster_has_another_t
     let taken_over = async |runs: bool, answer: &str| {
         let fakes = Fakes::new();
         let files = r#"{ "var/lib/nix8s/secrets/token": { "mode": 384, "text": "t" } }"#;
-        fakes.exec.on("secrets files", [says(files)]);
+        fakes.exec.on("secrets files", [succeed_with(files)]);
         let found = Probe { kubelet: runs, datastore: runs, ..probe("cp1") };
-        fakes.exec.on("on-node probe", [says(serde_json::to_string(&found).unwrap())]);
-        fakes.exec.on("curl", [says(answer)]);
+        fakes.exec.on("on-node probe", [succeed_with(serde_json::to_string(&found).unwrap())]);
+        fakes.exec.on("curl", [succeed_with(answer)]);
         let (machine, hardware) = (name("cp1"), hardware("cp1"));
         let adopt = Effect::Adopt { machine, installation: "cp1-1".to_owned(), hardware };
         let done = run(&fakes, Distribution::K3s, adopt).await;
-        let ran = |text: &str| fakes.exec.ran(text).len();
+        let ran = |text: &str| fakes.exec.list_commands_with(text).len();
         (
             done.map_err(|failure| failure.message),
             ran("on-node write /var/lib/nix8s/k3s.yaml"),
@@ -120,7 +120,7 @@ async fn a_join_waits_until_the_node_appears_and_then_gives_up() {
     let failure = failure(run(&fakes, Distribution::K3s, join.clone()).await);
     assert_eq!(failure.class, FailureClass::Transient);
     assert!(failure.message.contains("10 minutes"), "{failure:?}");
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     assert_eq!(run(&fakes, Distribution::K3s, join).await, Ok(None));
 }
 
@@ -128,15 +128,15 @@ async fn a_join_waits_until_the_node_appears_and_then_gives_up() {
 async fn join_tokens_are_created_for_every_join_and_are_in_no_argument() {
     let fakes = Fakes::new();
     let key = "a".repeat(64);
-    fakes.exec.on("upload-certs", [says(format!("[upload-certs]\n{key}\n"))]);
-    fakes.exec.on("token create", [says("kubeadm join 10.0.0.1:6443 --token secret.token\n")]);
-    fakes.exec.on("probe", [says(serde_json::to_string(&probe("cp1")).unwrap())]);
-    fakes.api.set("w1", node("u1"));
+    fakes.exec.on("upload-certs", [succeed_with(format!("[upload-certs]\n{key}\n"))]);
+    fakes.exec.on("token create", [succeed_with("kubeadm join 10.0.0.1:6443 --token secret.token\n")]);
+    fakes.exec.on("probe", [succeed_with(serde_json::to_string(&probe("cp1")).unwrap())]);
+    fakes.api.set_node("w1", node("u1"));
     let join = Effect::Join { machine: name("w1"), role: Role::ControlPlane, via: name("cp1") };
     assert_eq!(run(&fakes, Distribution::Kubeadm, join.clone()).await, Ok(None));
     assert_eq!(run(&fakes, Distribution::Kubeadm, join).await, Ok(None));
-    assert_eq!(fakes.exec.ran("token create").len(), 2);
-    assert!(fakes.exec.ran("secret.token").is_empty());
+    assert_eq!(fakes.exec.list_commands_with("token create").len(), 2);
+    assert!(fakes.exec.list_commands_with("secret.token").is_empty());
     let files = format!("{:?}", fakes.store.list("k8s").unwrap());
     assert!(!files.contains("token"), "{files}");
 }
@@ -212,25 +212,33 @@ async fn a_switch_that_cuts_the_connection_is_confirmed_when_the_machine_is_back
     let fakes = Fakes::new();
     fakes.exec.on("on-node switch", [Reply::Error(ExecError::Lost)]);
     let away = [ExecError::Refused, ExecError::TimedOut].map(Reply::Error);
-    fakes.exec.on("confirm-switch", away.into_iter().chain([says("")]));
+    fakes.exec.on("confirm-switch", away.into_iter().chain([succeed_with("")]));
     assert_eq!(run(&fakes, Distribution::K3s, switch()).await, Ok(None));
-    let nonces: Vec<String> =
-        fakes.exec.ran("confirm-switch").iter().map(|l| l[l.len() - 16..].to_owned()).collect();
+    let nonces: Vec<String> = fakes
+        .exec
+        .list_commands_with("confirm-switch")
+        .iter()
+        .map(|l| l[l.len() - 16..].to_owned())
+        .collect();
     assert_eq!(nonces.len(), 3);
-    assert!(fakes.exec.ran("on-node switch")[0].contains(&nonces[0]), "the nonce is the switch's own");
+    assert!(
+        fakes.exec.list_commands_with("on-node switch")[0].contains(&nonces[0]),
+        "the nonce is the switch's own"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_switch_that_never_reached_its_machine_is_not_waited_for() {
     let fakes = Fakes::new();
     fakes.exec.on("on-node switch", [Reply::Error(ExecError::Lost)]);
-    fakes
-        .exec
-        .on("confirm-switch", [fails(on_node::NO_SUCH_SWITCH, "no switch is waiting for this confirmation")]);
+    fakes.exec.on(
+        "confirm-switch",
+        [fail_with(on_node::NO_SUCH_SWITCH, "no switch is waiting for this confirmation")],
+    );
     let failure = failure(run(&fakes, Distribution::K3s, switch()).await);
     assert_eq!((failure.class, failure.bad_system), (FailureClass::Transient, None));
     assert!(failure.message.contains("no switch is waiting for this confirmation"), "{}", failure.message);
-    assert_eq!(fakes.exec.ran("confirm-switch").len(), 1);
+    assert_eq!(fakes.exec.list_commands_with("confirm-switch").len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -238,7 +246,7 @@ async fn a_rollback_marks_the_system_as_failed() {
     let fakes = Fakes::new();
     // The reason for the failure, without the messages of the rollback.
     let stderr = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
-    fakes.exec.on("confirm-switch", [fails(on_node::ROLLED_BACK, stderr)]);
+    fakes.exec.on("confirm-switch", [fail_with(on_node::ROLLED_BACK, stderr)]);
     let failure = failure(run(&fakes, Distribution::K3s, switch()).await);
     assert_eq!(failure.bad_system, Some(system("b")));
     assert_eq!(failure.message, "the machine rolled back to the previous system: k3s.service failed");
@@ -255,10 +263,10 @@ async fn a_machine_that_does_not_return_after_a_switch_does_not_mark_its_system_
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_not_ready_fails_its_health_checks_and_so_does_its_system() {
     let fakes = Fakes::new();
-    fakes.exec.on("gates", [says("{}")]);
+    fakes.exec.on("gates", [succeed_with("{}")]);
     let mut seen = node("u1");
     seen.ready = false;
-    fakes.api.set("w1", seen);
+    fakes.api.set_node("w1", seen);
     let check = Effect::CheckGates { machine: name("w1"), system: system("b") };
     let failure = failure(run(&fakes, Distribution::K3s, check).await);
     assert_eq!(failure.bad_system, Some(system("b")));
@@ -272,7 +280,7 @@ async fn health_checks_that_cannot_run_do_not_mark_the_system_as_failed() {
         match away {
             "machine" => fakes.exec.on("gates", [Reply::Error(ExecError::TimedOut)]),
             _ => {
-                fakes.exec.on("gates", [says("{}")]);
+                fakes.exec.on("gates", [succeed_with("{}")]);
                 *fakes.api.is_away.lock().unwrap() = true;
             }
         }
@@ -285,18 +293,18 @@ async fn health_checks_that_cannot_run_do_not_mark_the_system_as_failed() {
 #[tokio::test(start_paused = true)]
 async fn health_checks_must_still_pass_after_the_soak() {
     let fakes = Fakes::new();
-    let bad = || says(r#"{"unit k3s.service":"failed"}"#);
-    fakes.exec.on("gates", [says("{}"), bad(), says("{}"), says("{}")]);
-    fakes.api.set("w1", node("u1"));
+    let bad = || succeed_with(r#"{"unit k3s.service":"failed"}"#);
+    fakes.exec.on("gates", [succeed_with("{}"), bad(), succeed_with("{}"), succeed_with("{}")]);
+    fakes.api.set_node("w1", node("u1"));
     let check = Effect::CheckGates { machine: name("w1"), system: system("b") };
     assert_eq!(run(&fakes, Distribution::K3s, check).await, Ok(None));
-    assert_eq!(fakes.exec.ran("gates").len(), 4);
+    assert_eq!(fakes.exec.list_commands_with("gates").len(), 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_build_that_is_not_what_was_evaluated_is_a_permanent_failure() {
     let fakes = Fakes::new();
-    fakes.exec.on("nix build", [says("/nix/store/other\n")]);
+    fakes.exec.on("nix build", [succeed_with("/nix/store/other\n")]);
     let build = Effect::Build {
         remote: false,
         machine: name("w1"),
@@ -329,7 +337,7 @@ async fn the_kubeconfig_is_kept_with_an_address_that_works_from_here() {
     let fakes = Fakes::new();
     let kubeconfig = "current-context: a\ncontexts: [{ name: a, context: { cluster: a, user: a } }]\n\
         clusters: [{ name: a, cluster: { server: 'https://127.0.0.1:6443' } }]\nusers: [{ name: a, user: { token: b } }]\n";
-    fakes.exec.on("on-node read", [says(kubeconfig)]);
+    fakes.exec.on("on-node read", [succeed_with(kubeconfig)]);
     let done = run(&fakes, Distribution::K3s, Effect::FetchKubeconfig { via: name("cp1") }).await;
     assert_eq!(done, Ok(None));
     let kept = fakes.store.read("k8s/kubeconfig").unwrap().unwrap();
@@ -349,18 +357,18 @@ async fn nothing_runs_for_an_unknown_machine() {
 async fn a_deleted_node_is_waited_for_until_its_finalizers_are_gone() {
     let fakes = Fakes::new();
     let delete = || Effect::DeleteNode { machine: name("w1"), uid: "1".to_owned() };
-    fakes.api.set("w1", node("1"));
+    fakes.api.set_node("w1", node("1"));
     fakes.api.finalizers.lock().unwrap().insert(name("w1"), 5);
     run(&fakes, Distribution::K3s, delete()).await.unwrap();
     assert!(fakes.api.seen.lock().unwrap().nodes.is_empty());
 
-    fakes.api.set("w1", node("1"));
+    fakes.api.set_node("w1", node("1"));
     fakes.api.finalizers.lock().unwrap().insert(name("w1"), 1000);
     let why = failure(run(&fakes, Distribution::K3s, delete()).await);
     assert!(why.message.contains("finalizer") && why.class == FailureClass::Transient, "{why:?}");
 
     // Another node with its name is not waited for.
-    fakes.api.set("w1", node("2"));
+    fakes.api.set_node("w1", node("2"));
     run(&fakes, Distribution::K3s, delete()).await.unwrap();
 }
 
@@ -370,10 +378,10 @@ async fn a_kubelet_that_was_off_for_too_long_gets_a_certificate_of_a_control_pla
     let run_with = async |kubelet_end: &str| {
         let fakes = Fakes::new();
         let found = Probe { kubelet_end: Some(kubelet_end.parse().unwrap()), ..probe("w1") };
-        fakes.exec.on("on-node probe", [says(serde_json::to_string(&found).unwrap())]);
-        fakes.exec.on("kubeconfig user", [says("a certificate and its key")]);
+        fakes.exec.on("on-node probe", [succeed_with(serde_json::to_string(&found).unwrap())]);
+        fakes.exec.on("kubeconfig user", [succeed_with("a certificate and its key")]);
         let note = run(&fakes, Distribution::Kubeadm, restart()).await.unwrap();
-        (note, fakes.exec.ran(""))
+        (note, fakes.exec.list_commands_with(""))
     };
     let (note, ran) = run_with("2999-01-01T00:00:00Z").await;
     assert_eq!((note, ran.len()), (None, 2), "a running kubelet renews its own");

@@ -13,7 +13,7 @@ use crate::testing::*;
 
 /// What a machine with an etcd datastore reports.
 fn asked(machine: &str, etcd: Option<Vec<EtcdMember>>) -> Reply {
-    says(serde_json::to_string(&Probe { datastore: true, etcd, ..probe(machine) }).unwrap())
+    succeed_with(serde_json::to_string(&Probe { datastore: true, etcd, ..probe(machine) }).unwrap())
 }
 
 #[tokio::test(start_paused = true)]
@@ -27,9 +27,9 @@ async fn a_control_plane_passes_its_health_checks_when_it_votes_whatever_its_nod
         (Some(member("cp1", true)), true),
     ] {
         let fakes = Fakes::new();
-        fakes.exec.on("gates", [says("{}")]);
+        fakes.exec.on("gates", [succeed_with("{}")]);
         fakes.exec.on("probe", [asked("cp1", etcd.map(|own| vec![own]))]);
-        fakes.api.set("cp1", node("u1"));
+        fakes.api.set_node("cp1", node("u1"));
         let result = run(&fakes, Distribution::K3s, check()).await;
         let outcome = result.map_err(|failure| (failure.bad_system, failure.message));
         let no = "its health checks fail after 3 tries: its etcd is not a healthy voting member".to_owned();
@@ -43,7 +43,10 @@ async fn a_kubeadm_member_is_removed_from_etcd_by_its_id() {
     fakes.exec.on("probe", [asked("cp1", Some(vec![member("cp1", true), member("w1", true)]))]);
     let leave = Effect::LeaveEtcd { machine: name("w1"), via: name("cp1"), there: true };
     assert_eq!(run(&fakes, Distribution::Kubeadm, leave).await, Ok(None));
-    assert_eq!(fakes.exec.ran("member remove"), ["cp1: nix8s on-node etcdctl member remove id-w1"]);
+    assert_eq!(
+        fakes.exec.list_commands_with("member remove"),
+        ["cp1: nix8s on-node etcdctl member remove id-w1"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,8 +55,12 @@ async fn k3s_is_kept_from_joining_again_when_it_leaves_etcd_unless_it_is_lost() 
         let fakes = Fakes::new();
         let leave = Effect::LeaveEtcd { machine: name("cp1"), via: name("w1"), there };
         assert_eq!(run(&fakes, Distribution::K3s, leave).await, Ok(None));
-        assert_eq!(fakes.exec.ran("stay-out").len(), usize::from(there));
-        assert_eq!(fakes.exec.ran("cp1: ").len(), usize::from(there), "nothing on a lost machine is touched");
+        assert_eq!(fakes.exec.list_commands_with("stay-out").len(), usize::from(there));
+        assert_eq!(
+            fakes.exec.list_commands_with("cp1: ").len(),
+            usize::from(there),
+            "nothing on a lost machine is touched"
+        );
     }
 }
 
@@ -61,12 +68,12 @@ async fn k3s_is_kept_from_joining_again_when_it_leaves_etcd_unless_it_is_lost() 
 #[tokio::test(start_paused = true)]
 async fn membership_data_is_written_with_the_server_for_joining_again() {
     let fakes = Fakes::new();
-    let digest = nix8s_core::membership::render(&cluster(Distribution::K3s, &["w1"]), None).digest;
+    let digest = nix8s_core::membership::render_membership(&cluster(Distribution::K3s, &["w1"]), None).digest;
     let write = Effect::WriteMembership { machine: name("w1"), digest, server: Some(name("cp1")) };
     assert_eq!(run(&fakes, Distribution::K3s, write).await, Ok(None));
     let written =
         ["membership.json", "k3s.yaml"].map(|file| format!("w1: nix8s on-node write /var/lib/nix8s/{file}"));
-    assert_eq!(fakes.exec.ran("write"), written);
+    assert_eq!(fakes.exec.list_commands_with("write"), written);
 }
 
 /// The result of restarting w1, one of three etcd members, whose health is given by w1 itself (`own`) or by cp1
@@ -80,7 +87,7 @@ async fn restarted(voted: bool, own: Option<[bool; 3]>, other: Option<[bool; 3]>
     fakes.exec.on("cp1: nix8s on-node probe", [asked("cp1", other.map(members))]);
     let done =
         run(&fakes, Distribution::K3s, Effect::Restart { machine: name("w1"), voted, renew: false }).await;
-    (done, fakes.exec.ran("systemctl restart").len())
+    (done, fakes.exec.list_commands_with("systemctl restart").len())
 }
 
 fn left_alone(why: &str) -> (StepResult, usize) {
@@ -120,16 +127,20 @@ async fn a_token_of_k0s_is_made_for_a_join_and_in_no_argument() {
     let fakes = Fakes::new();
     let left = EtcdMember { name: String::new(), ..member("left", false) };
     fakes.exec.on("on-node probe", [asked("cp1", Some(vec![member("cp1", true), left]))]);
-    fakes.exec.on("token create", [says("H4sIsecret\n"), says("Error: not now")]);
-    fakes.api.set("w1", node("u1"));
+    fakes.exec.on("token create", [succeed_with("H4sIsecret\n"), succeed_with("Error: not now")]);
+    fakes.api.set_node("w1", node("u1"));
     let join = |role| Effect::Join { machine: name("w1"), role, via: name("cp1") };
     assert_eq!(run(&fakes, Distribution::K0s, join(Role::ControlPlane)).await, Ok(None));
-    assert_eq!(fakes.exec.ran("--role controller --expiry 10m").len(), 1);
-    assert_eq!(fakes.exec.ran("etcdctl member remove id-left").len(), 1, "it would keep the new one out");
-    assert_eq!(fakes.exec.ran("on-node k0s join").len(), 1);
-    assert!(fakes.exec.ran("H4sI").is_empty());
+    assert_eq!(fakes.exec.list_commands_with("--role controller --expiry 10m").len(), 1);
+    assert_eq!(
+        fakes.exec.list_commands_with("etcdctl member remove id-left").len(),
+        1,
+        "it would keep the new one out"
+    );
+    assert_eq!(fakes.exec.list_commands_with("on-node k0s join").len(), 1);
+    assert!(fakes.exec.list_commands_with("H4sI").is_empty());
 
     let failure = failure(run(&fakes, Distribution::K0s, join(Role::Worker)).await);
     assert!(!failure.message.contains("not now"), "what it is instead may be secret: {failure:?}");
-    assert_eq!(fakes.exec.ran("--role worker").len(), 1);
+    assert_eq!(fakes.exec.list_commands_with("--role worker").len(), 1);
 }

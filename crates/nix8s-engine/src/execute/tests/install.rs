@@ -41,19 +41,22 @@ fn install_over(kexec: bool) -> Effect {
 
 /// The system to install is in the local store.
 fn builds(fakes: &Fakes) {
-    fakes.exec.on("nix build", [says("/nix/store/disko".to_owned()), says(system("a").to_string())]);
-    fakes.exec.on("on-node probe", [says(serde_json::to_string(&probe("w1")).unwrap())]);
+    fakes.exec.on(
+        "nix build",
+        [succeed_with("/nix/store/disko".to_owned()), succeed_with(system("a").to_string())],
+    );
+    fakes.exec.on("on-node probe", [succeed_with(serde_json::to_string(&probe("w1")).unwrap())]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_denies_being_the_planned_one_is_not_installed() {
     let fakes = Fakes::new();
     builds(&fakes);
-    fakes.exec.on("confirm", [fails(on_node::NOT_CONFIRMED, "disk QM00001 is not there")]);
+    fakes.exec.on("confirm", [fail_with(on_node::NOT_CONFIRMED, "disk QM00001 is not there")]);
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert_eq!(failure.class, FailureClass::Permanent);
     assert!(failure.message.contains("QM00001"), "{failure:?}");
-    assert!(fakes.exec.ran("nixos-anywhere").is_empty());
+    assert!(fakes.exec.list_commands_with("nixos-anywhere").is_empty());
 }
 
 /// The host key that the machine passes on to an installer.
@@ -65,7 +68,7 @@ async fn an_installer_is_identified_by_the_host_key_that_the_machine_reports() {
     let installed = async |confirmation: &str| {
         let fakes = Fakes::new();
         builds(&fakes);
-        fakes.exec.on("confirm", [says(confirmation)]);
+        fakes.exec.on("confirm", [succeed_with(confirmation)]);
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         let machine = cluster.machines.get_mut(&name("w1")).unwrap();
         Arc::get_mut(machine).unwrap().ssh.port = 2222;
@@ -74,7 +77,7 @@ async fn an_installer_is_identified_by_the_host_key_that_the_machine_reports() {
             run_effect(&fakes.world(cluster), &install_over(true), &mut ObstacleReporter::new(0, says)).await;
         let reached =
             fakes.exec.reached.lock().unwrap().iter().map(|ssh| (ssh.port, ssh.host_key.clone())).collect();
-        (done, reached, fakes.exec.ran("sshd"))
+        (done, reached, fakes.exec.list_commands_with("sshd"))
     };
     let (done, reached, answers): (_, Vec<_>, _) = installed(HOST_KEY).await;
     assert_eq!(done, Ok(None));
@@ -94,20 +97,20 @@ async fn rule_15_disks_are_confirmed_once_more_by_the_installer_that_erases_them
     let fakes = Fakes::new();
     builds(&fakes);
     let denial = "/dev/sda is the disk \"S2\", not \"S1\"";
-    fakes.exec.on("confirm", [says(HOST_KEY), fails(on_node::NOT_CONFIRMED, denial)]);
+    fakes.exec.on("confirm", [succeed_with(HOST_KEY), fail_with(on_node::NOT_CONFIRMED, denial)]);
     let failure = failure(run(&fakes, Distribution::K3s, install_over(true)).await);
     assert!(failure.message.contains(denial), "{failure:?}");
-    let ran = fakes.exec.ran("nixos-anywhere");
+    let ran = fakes.exec.list_commands_with("nixos-anywhere");
     assert_eq!(ran.len(), 1);
     assert!(ran[0].ends_with("--phases kexec"), "{ran:?}");
 
     let fakes = Fakes::new();
     builds(&fakes);
-    fakes.exec.on("confirm", [says(HOST_KEY)]);
-    fakes.exec.on("secrets files", [says("{}".to_owned())]);
+    fakes.exec.on("confirm", [succeed_with(HOST_KEY)]);
+    fakes.exec.on("secrets files", [succeed_with("{}".to_owned())]);
     run(&fakes, Distribution::K3s, install_over(true)).await.unwrap();
-    assert_eq!(fakes.exec.ran("confirm").len(), 2);
-    let ran = fakes.exec.ran("nixos-anywhere");
+    assert_eq!(fakes.exec.list_commands_with("confirm").len(), 2);
+    let ran = fakes.exec.list_commands_with("nixos-anywhere");
     assert_eq!(ran.len(), 2);
     assert!(ran[1].contains("root@") && ran[1].ends_with("--phases disko,install,reboot"), "{ran:?}");
 }
@@ -119,17 +122,20 @@ async fn a_machine_that_cannot_be_asked_is_not_installed() {
     fakes.exec.on("confirm", [Reply::Error(ExecError::Lost)]);
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert_eq!(failure.class, FailureClass::Transient);
-    assert!(fakes.exec.ran("nixos-anywhere").is_empty());
+    assert!(fakes.exec.list_commands_with("nixos-anywhere").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_system_that_is_not_the_planned_one_is_not_installed() {
     let fakes = Fakes::new();
-    fakes.exec.on("nix build", [says("/nix/store/disko".to_owned()), says(system("b").to_string())]);
+    fakes.exec.on(
+        "nix build",
+        [succeed_with("/nix/store/disko".to_owned()), succeed_with(system("b").to_string())],
+    );
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert_eq!(failure.class, FailureClass::Permanent);
     assert!(failure.message.contains("the build produced /nix/store/b"), "{failure:?}");
-    assert!(fakes.exec.ran("confirm").is_empty());
+    assert!(fakes.exec.list_commands_with("confirm").is_empty());
 }
 
 /// The installed machine has another host key than the installer. If the installer's key stays accepted, the
@@ -138,21 +144,21 @@ async fn a_system_that_is_not_the_planned_one_is_not_installed() {
 async fn the_installers_host_key_is_recorded_and_forgotten_after_the_installation() {
     let fakes = Fakes::new();
     builds(&fakes);
-    fakes.exec.on("confirm", [says("ssh-ed25519 c2ltdWxhdGVk root@nixos\n")]);
-    fakes.exec.on("secrets files", [says("{}".to_owned())]);
-    fakes.exec.on("secrets settled", [fails(1, "error: no room")]);
+    fakes.exec.on("confirm", [succeed_with("ssh-ed25519 c2ltdWxhdGVk root@nixos\n")]);
+    fakes.exec.on("secrets files", [succeed_with("{}".to_owned())]);
+    fakes.exec.on("secrets settled", [fail_with(1, "error: no room")]);
     let note = run(&fakes, Distribution::K3s, install()).await.unwrap();
     assert!(note.unwrap().contains("no room"));
-    assert_eq!(fakes.exec.ran("--installer-key ssh-ed25519 c2ltdWxhdGVk").len(), 1);
-    assert_eq!(fakes.exec.ran("secrets settled").len(), 1);
+    assert_eq!(fakes.exec.list_commands_with("--installer-key ssh-ed25519 c2ltdWxhdGVk").len(), 1);
+    assert_eq!(fakes.exec.list_commands_with("secrets settled").len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_installation_that_failed_names_its_log() {
     let fakes = Fakes::new();
     builds(&fakes);
-    fakes.exec.on("secrets files", [says("{}".to_owned())]);
-    fakes.exec.on("nixos-anywhere", [fails(1, "error: disko broke off")]);
+    fakes.exec.on("secrets files", [succeed_with("{}".to_owned())]);
+    fakes.exec.on("nixos-anywhere", [fail_with(1, "error: disko broke off")]);
     fakes.store.write("nodes/w1/install.log", b"all of it").unwrap();
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert!(

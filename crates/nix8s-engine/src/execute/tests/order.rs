@@ -14,7 +14,7 @@ use crate::execute::Limits;
 use crate::execute::execute;
 use crate::port::Store;
 use crate::state::journal::Journal;
-use crate::state::memory::Fate;
+use crate::state::memory::WriteOutcome;
 use crate::stop;
 use crate::stop::Stop;
 use crate::testing::*;
@@ -31,7 +31,7 @@ async fn carry_out(
 ) -> (ExecutionResult, Vec<String>) {
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
-    let mut heard = Heard::default();
+    let mut heard = RecordingObserver::default();
     let carried = execute(world, &mut journal, plan, limits, stop, &mut heard).await.unwrap();
     (carried, heard.0)
 }
@@ -50,12 +50,12 @@ fn copy(machine: &str) -> Effect {
 }
 
 fn built(fakes: &Fakes) {
-    fakes.exec.on("nix build", [says("/nix/store/a\n")]);
+    fakes.exec.on("nix build", [succeed_with("/nix/store/a\n")]);
 }
 
 fn kinds(fakes: &Fakes) -> Vec<String> {
     let name = |effect: &Effect, word: &str| format!("{word} {}", effect.id());
-    let events = fakes.store.events().unwrap();
+    let events = fakes.store.read_events().unwrap();
     let kinds = events.iter().map(|event| match &event.what {
         What::Started { effect } => name(effect, "started"),
         What::Done { effect, .. } => name(effect, "done"),
@@ -79,7 +79,7 @@ async fn a_step_starts_when_its_predecessors_are_done_and_recorded() {
 #[tokio::test(start_paused = true)]
 async fn a_failure_skips_only_the_steps_that_depend_on_it() {
     let fakes = Fakes::new();
-    fakes.exec.on(".#nix8sBuilds.c.\"v1.34.1\".w1", [fails(1, "boom")]);
+    fakes.exec.on(".#nix8sBuilds.c.\"v1.34.1\".w1", [fail_with(1, "boom")]);
     built(&fakes);
     let world = fakes.world(cluster(Distribution::K3s, &["w1", "w2"]));
     let cordon = Effect::Cordon { machine: name("w1") };
@@ -94,7 +94,7 @@ async fn a_failure_skips_only_the_steps_that_depend_on_it() {
     assert_eq!((carried.done, carried.failed, carried.skipped), (2, 1, 2));
     assert!(heard.contains(&"skipped cordon:w1: build:w1 failed".to_owned()), "{heard:?}");
     assert!(heard.contains(&"done copy:w2".to_owned()), "{heard:?}");
-    assert!(fakes.exec.ran("--to ssh-ng://root@w1.test").is_empty());
+    assert!(fakes.exec.list_commands_with("--to ssh-ng://root@w1.test").is_empty());
 }
 
 fn copy_from(peer: &str, machine: &str) -> Effect {
@@ -124,12 +124,12 @@ async fn a_copy_waits_for_its_peer_but_not_for_later_builds() {
 #[tokio::test(start_paused = true)]
 async fn this_computer_copies_the_system_if_the_peer_has_none() {
     let fakes = Fakes::new();
-    fakes.exec.on("nix build", [fails(1, "boom")]);
+    fakes.exec.on("nix build", [fail_with(1, "boom")]);
     let world = fakes.world(cluster(Distribution::K3s, &["w1", "w2"]));
     let plan = plan(&[(build("w1"), &[]), (copy("w1"), &[0]), (copy_from("w1", "w2"), &[])]);
     let (carried, _) = carry_out(&world, &plan, ANYTHING, &mut Stop::never()).await;
     assert_eq!((carried.done, carried.failed, carried.skipped), (1, 1, 1));
-    assert_eq!(fakes.exec.ran("--to ssh-ng://root@w2.test").len(), 1);
+    assert_eq!(fakes.exec.list_commands_with("--to ssh-ng://root@w2.test").len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -151,7 +151,7 @@ async fn a_lane_takes_no_more_steps_at_once_than_configured() {
 async fn no_step_above_the_approved_risk_starts() {
     let fakes = Fakes::new();
     let world = fakes.world(cluster(Distribution::K3s, &["w1", "w2"]));
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     let mut plan = plan(&[
         (Effect::Cordon { machine: name("w1") }, &[]),
         (Effect::Uncordon { machine: name("w1") }, &[0]),
@@ -170,12 +170,12 @@ async fn the_first_request_to_stop_lets_running_steps_finish() {
     let fakes = Fakes::new();
     fakes.exec.on("nix copy", [Reply::Takes(Duration::from_secs(15))]);
     let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     let plan = plan(&[(copy("w1"), &[]), (Effect::Cordon { machine: name("w1") }, &[0])]);
     let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let ((carried, _), ()) = tokio::join!(carry_out(&world, &plan, ANYTHING, &mut stop), ask);
     assert_eq!((carried.done, carried.skipped), (1, 1));
@@ -190,7 +190,7 @@ async fn a_step_that_hangs_is_reported_every_minute_and_abandoned_soon_after_a_s
     let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(130)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let plan = plan(&[(copy("w1"), &[])]);
     let ((_, heard), ()) = tokio::join!(carry_out(&world, &plan, ANYTHING, &mut stop), ask);
@@ -208,9 +208,9 @@ async fn the_second_request_to_stop_drops_running_steps() {
     let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        stopper.ask();
+        stopper.request_stop();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        stopper.ask();
+        stopper.request_stop();
     };
     let ((carried, _), ()) = tokio::join!(carry_out(&world, &plan, ANYTHING, &mut stop), ask);
     assert_eq!((carried.done, carried.failed), (0, 0));
@@ -241,7 +241,7 @@ async fn after_the_window_only_work_that_has_begun_on_a_machine_continues() {
     let mut cluster = cluster(Distribution::K3s, &["w1", "w2"]);
     cluster.reconciler.concurrency.copy = 1;
     let world = fakes.world(cluster);
-    fakes.api.set("w1", node("u1"));
+    fakes.api.set_node("w1", node("u1"));
     let plan = plan(&[(copy("w1"), &[]), (Effect::Cordon { machine: name("w1") }, &[0]), (copy("w2"), &[])]);
     let limits = Limits { window: Duration::from_secs(30), ..ANYTHING };
     let (carried, heard) = carry_out(&world, &plan, limits, &mut Stop::never()).await;
@@ -256,9 +256,10 @@ async fn a_step_whose_start_cannot_be_recorded_does_not_run() {
     let plan = plan(&[(copy("w1"), &[])]);
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
-    fakes.store.set_faults(Some(Box::new(|_| Fate::Fails)));
+    fakes.store.set_faults(Some(Box::new(|_| WriteOutcome::Fails)));
     let result =
-        execute(&world, &mut journal, &plan, ANYTHING, &mut Stop::never(), &mut Heard::default()).await;
+        execute(&world, &mut journal, &plan, ANYTHING, &mut Stop::never(), &mut RecordingObserver::default())
+            .await;
     assert!(result.is_err());
     assert!(fakes.exec.ran.lock().unwrap().is_empty());
 }

@@ -21,12 +21,12 @@ use crate::testing::*;
 fn script(name: &str) -> Script {
     Script {
         name: name.to_owned(),
-        when: Moment::Before(Transition::Join),
+        when: ScriptTrigger::Before(Transition::Join),
         scope: Scope::Cluster,
         nodes: None,
         on: None,
         place: RunsOn::Local,
-        body: Body::Text("log hello".to_owned()),
+        body: ScriptBody::Text("log hello".to_owned()),
         deps: BTreeSet::new(),
         condition: None,
         timeout: Duration::from_secs(300),
@@ -57,7 +57,7 @@ async fn run(fakes: &Fakes, script: Script, machine: Option<&str>) -> (Execution
     let world = fakes.world(cluster);
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
-    let mut heard = Heard::default();
+    let mut heard = RecordingObserver::default();
     let copy = Effect::Copy { machine: name("w1"), system: system("a"), peer: None };
     let plan = plan(&[(effect, &[]), (copy, &[0])]);
     let limits =
@@ -71,7 +71,7 @@ async fn an_inline_script_runs_in_bash_with_the_documented_environment() {
     let fakes = Fakes::new();
     run(&fakes, Script { scope: Scope::Node, ..script("s") }, Some("w1")).await;
     assert_eq!(
-        fakes.exec.ran("NIX8S_SCRIPT=s"),
+        fakes.exec.list_commands_with("NIX8S_SCRIPT=s"),
         ["here: env NIX8S_SCRIPT=s NIX8S_WHEN=pre-join STATE_DIR= CLUSTER=c NODE=w1 NODE_IP=10.0.0.1 \
           KUBECONFIG=/k8s/kubeconfig DRY_RUN=0 bash {files}/script"]
     );
@@ -80,20 +80,20 @@ async fn an_inline_script_runs_in_bash_with_the_documented_environment() {
 #[tokio::test(start_paused = true)]
 async fn the_settings_of_a_provisioner_are_resolved_and_in_no_argument() {
     let fakes = Fakes::new();
-    fakes.exec.on("secrets values", [says(r#"[{ "bmc": "hunter2-of-the-bmc" }, "salt"]"#)]);
+    fakes.exec.on("secrets values", [succeed_with(r#"[{ "bmc": "hunter2-of-the-bmc" }, "salt"]"#)]);
     let settings = Some(serde_json::json!({ "password": "${secret:bmc}" }));
     let (carried, _) = run(&fakes, Script { settings, ..script("s") }, None).await;
-    assert_eq!((carried.failed, fakes.exec.ran("secrets values").len()), (0, 1));
-    assert!(fakes.exec.ran("password").is_empty());
+    assert_eq!((carried.failed, fakes.exec.list_commands_with("secrets values").len()), (0, 1));
+    assert!(fakes.exec.list_commands_with("password").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_command_runs_on_the_machine_if_configured() {
     let fakes = Fakes::new();
-    let body = Body::Run(vec!["./check".to_owned(), "a b".to_owned()]);
+    let body = ScriptBody::Run(vec!["./check".to_owned(), "a b".to_owned()]);
     let there = Script { scope: Scope::Node, place: RunsOn::Node, body, ..script("s") };
     run(&fakes, there, Some("w1")).await;
-    let ran = fakes.exec.ran("NIX8S_SCRIPT=s");
+    let ran = fakes.exec.list_commands_with("NIX8S_SCRIPT=s");
     assert!(ran[0].starts_with("w1: env ") && ran[0].ends_with(" DRY_RUN=0 ./check a b"), "{ran:?}");
     assert!(ran[0].contains(" STATE_DIR=/var/lib/nix8s ") && ran[0].contains(" KUBECONFIG= "), "{ran:?}");
 }
@@ -103,7 +103,7 @@ async fn a_local_script_runs_even_if_its_machine_is_unknown() {
     let fakes = Fakes::new();
     let (carried, _) = run(&fakes, Script { scope: Scope::Node, ..script("s") }, Some("gone")).await;
     assert_eq!(carried.failed, 0);
-    let ran = fakes.exec.ran("NIX8S_SCRIPT=s");
+    let ran = fakes.exec.list_commands_with("NIX8S_SCRIPT=s");
     assert!(ran[0].contains(" NODE=gone NODE_IP= "), "{ran:?}");
     let there = Script { scope: Scope::Node, place: RunsOn::Node, ..script("s") };
     let (_, heard) = run(&fakes, there, Some("gone")).await;
@@ -113,18 +113,18 @@ async fn a_local_script_runs_even_if_its_machine_is_unknown() {
 #[tokio::test(start_paused = true)]
 async fn a_script_whose_condition_is_false_is_not_needed() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_CONDITION_OF=s", [fails(1, "")]);
-    let condition = Some(Body::Run(vec!["test".to_owned(), "-e".to_owned(), "/x".to_owned()]));
+    fakes.exec.on("NIX8S_CONDITION_OF=s", [fail_with(1, "")]);
+    let condition = Some(ScriptBody::Run(vec!["test".to_owned(), "-e".to_owned(), "/x".to_owned()]));
     let (carried, heard) = run(&fakes, Script { condition, ..script("s") }, None).await;
     assert_eq!(carried.done, 2);
     assert!(heard.contains(&"done script:s: not needed: its condition exits with 1".to_owned()), "{heard:?}");
-    assert!(fakes.exec.ran("NIX8S_SCRIPT=s").is_empty());
+    assert!(fakes.exec.list_commands_with("NIX8S_SCRIPT=s").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_script_blocks_the_next_steps_and_is_not_retried() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_SCRIPT=s", [fails(3, "first\nno disk\n")]);
+    fakes.exec.on("NIX8S_SCRIPT=s", [fail_with(3, "first\nno disk\n")]);
     let (carried, heard) = run(&fakes, script("s"), None).await;
     assert_eq!((carried.failed, carried.skipped), (1, 1));
     let expected = "failed script:s (Permanent): the script: exit code 3: first; no disk".to_owned();
@@ -134,14 +134,14 @@ async fn a_failed_script_blocks_the_next_steps_and_is_not_retried() {
 #[tokio::test(start_paused = true)]
 async fn a_failure_that_is_allowed_is_recorded_and_blocks_nothing() {
     let fakes = Fakes::new();
-    fakes.exec.on("NIX8S_SCRIPT=s", [fails(3, "no")]);
+    fakes.exec.on("NIX8S_SCRIPT=s", [fail_with(3, "no")]);
     let (carried, _) = run(&fakes, Script { on_failure: OnFailure::Continue, ..script("s") }, None).await;
     assert_eq!((carried.done, carried.failed, carried.skipped), (1, 1, 0));
     let failed = |event: &nix8s_core::event::Event| match &event.what {
         What::Failed { failure, .. } => Some(failure.class),
         _ => None,
     };
-    assert_eq!(fakes.store.events().unwrap().iter().find_map(failed), Some(FailureClass::Permanent));
+    assert_eq!(fakes.store.read_events().unwrap().iter().find_map(failed), Some(FailureClass::Permanent));
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,5 +160,5 @@ async fn a_script_that_has_changed_since_the_plan_does_not_run() {
     changed.digest = "2".to_owned();
     let (_, heard) = run(&fakes, changed, None).await;
     assert!(heard.iter().any(|line| line.contains("has changed since the plan was made")), "{heard:?}");
-    assert!(fakes.exec.ran("NIX8S_SCRIPT=s").is_empty());
+    assert!(fakes.exec.list_commands_with("NIX8S_SCRIPT=s").is_empty());
 }

@@ -12,11 +12,11 @@ use nix8s_core::model::MachineName;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Evaluates;
+use nix8s_core::tool::nix::SystemEvaluation;
 use nix8s_core::tool::nix::Trace;
 use serde_json::Value;
 
-use super::Failed;
+use super::EvaluationError;
 use super::run_nix;
 use crate::port::ExecError;
 use crate::real::process::Processes;
@@ -26,16 +26,16 @@ use crate::real::process::Processes;
 const MACHINES_MIN: usize = 4;
 
 /// The most machines for an evaluator of a user's flake, where each system stays in memory with a fifth of a gigabyte.
-const RETAINED_MAX: usize = 6;
+const UNTRACKED_MACHINES_MAX: usize = 6;
 
 /// The most machines for an evaluator that frees each system. Its heap still grows, and collecting garbage gets slower.
-const TRACKED_MAX: usize = 14;
+const TRACKED_MACHINES_MAX: usize = 14;
 
 /// The memory that an evaluator may need, in bytes.
-const MEMORY: u64 = 3 << 29;
+const EVALUATOR_MEMORY_BYTES: u64 = 3 << 29;
 
 /// Ensures that clusters are evaluated one after the other, each with all available memory.
-static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+static EVALUATION_LOCK: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// The result for one machine.
 pub struct Evaluated {
@@ -50,12 +50,12 @@ pub struct Evaluated {
 /// Evaluates machines of a generated flake with this digest, and passes on each result as soon as it arrives.
 pub async fn evaluate_tracked(
     here: &Processes,
-    what: &Evaluates,
+    what: &SystemEvaluation,
     digest: &str,
     machines: &[MachineName],
     accept: &(dyn Fn(Evaluated) + Sync),
-) -> Result<(), Failed> {
-    run_evaluators(machines, TRACKED_MAX, |group| async move {
+) -> Result<(), EvaluationError> {
+    run_evaluators(machines, TRACKED_MACHINES_MAX, |group| async move {
         let reports = Mutex::new(Reports::default());
         let read_line = |line: &str| {
             let evaluated = reports.lock().unwrap_or_else(PoisonError::into_inner).read_line(line, digest);
@@ -70,9 +70,9 @@ pub async fn evaluate_tracked(
             0 if finished == group.len() => Ok(()),
             0 => {
                 let stderr = "error: the configuration was changed during the evaluation, or another program wrote into the output of Nix".to_owned();
-                Err(Failed::Refused(Output { status: 1, stdout: String::new(), stderr }))
+                Err(EvaluationError::Refused(Output { status: 1, stdout: String::new(), stderr }))
             }
-            _ => Err(Failed::Refused(output)),
+            _ => Err(EvaluationError::Refused(output)),
         }
     })
     .await
@@ -110,15 +110,15 @@ impl Reports {
 /// Evaluates machines of any flake, and passes on the results of each evaluator when the evaluator ends.
 pub async fn evaluate_untracked<F: Future<Output = ()>>(
     here: &Processes,
-    what: &Evaluates,
+    what: &SystemEvaluation,
     machines: &[MachineName],
     accept: &(impl Fn(Vec<Evaluated>) -> F + Sync),
-) -> Result<(), Failed> {
-    run_evaluators(machines, RETAINED_MAX, |group| async move {
-        let stdout = run_nix(here, &size_heap(what.of(group))).await?;
+) -> Result<(), EvaluationError> {
+    run_evaluators(machines, UNTRACKED_MACHINES_MAX, |group| async move {
+        let stdout = run_nix(here, &size_heap(what.evaluate_machines(group))).await?;
         let Ok(systems) = serde_json::from_str::<BTreeMap<MachineName, Value>>(&stdout) else {
             // The caller parses the output again, and reports the error.
-            return Err(Failed::Refused(Output { status: 0, stdout, stderr: String::new() }));
+            return Err(EvaluationError::Refused(Output { status: 0, stdout, stderr: String::new() }));
         };
         let evaluated = systems.into_iter().map(|(machine, system)| Evaluated {
             machine,
@@ -132,12 +132,12 @@ pub async fn evaluate_untracked<F: Future<Output = ()>>(
 }
 
 /// Divides the machines into groups of at most `most`, and evaluates them. The first failure ends the other evaluators.
-async fn run_evaluators<'m, F: Future<Output = Result<(), Failed>>>(
+async fn run_evaluators<'m, F: Future<Output = Result<(), EvaluationError>>>(
     machines: &'m [MachineName],
     most: usize,
     evaluate: impl Fn(&'m [MachineName]) -> F,
-) -> Result<(), Failed> {
-    let _turn = TURN.lock().await;
+) -> Result<(), EvaluationError> {
+    let _turn = EVALUATION_LOCK.lock().await;
     let at_once = count_evaluators();
     let runs: Vec<F> = divide_machines(machines, at_once, most).into_iter().map(evaluate).collect();
     let mut results = stream::iter(runs).buffer_unordered(at_once);
@@ -151,8 +151,10 @@ async fn run_evaluators<'m, F: Future<Output = Result<(), Failed>>>(
 /// spends much of its time collecting.
 fn size_heap(mut command: Command) -> Command {
     const VARIABLE: &str = "GC_INITIAL_HEAP_SIZE";
-    if std::env::var_os(VARIABLE).is_none() && read_available_memory().is_some_and(|bytes| bytes >= MEMORY) {
-        command.environment.insert(VARIABLE.to_owned(), (MEMORY / 6 * 5).to_string());
+    if std::env::var_os(VARIABLE).is_none()
+        && read_available_memory().is_some_and(|bytes| bytes >= EVALUATOR_MEMORY_BYTES)
+    {
+        command.environment.insert(VARIABLE.to_owned(), (EVALUATOR_MEMORY_BYTES / 6 * 5).to_string());
     }
     command
 }
@@ -167,7 +169,7 @@ fn divide_machines(machines: &[MachineName], evaluators: usize, most: usize) -> 
 /// One evaluator for each processor, as far as the memory suffices.
 fn count_evaluators() -> usize {
     let processors = available_parallelism().map_or(1, usize::from);
-    let fit = read_available_memory().and_then(|bytes| usize::try_from(bytes / MEMORY).ok());
+    let fit = read_available_memory().and_then(|bytes| usize::try_from(bytes / EVALUATOR_MEMORY_BYTES).ok());
     processors.min(fit.unwrap_or(processors)).max(1)
 }
 
@@ -190,7 +192,10 @@ mod tests {
     fn list_group_sizes(machines: usize, evaluators: usize) -> Vec<usize> {
         let names: Vec<MachineName> =
             (0..machines).map(|number| format!("m{number}").parse().unwrap()).collect();
-        divide_machines(&names, evaluators, RETAINED_MAX).into_iter().map(<[MachineName]>::len).collect()
+        divide_machines(&names, evaluators, UNTRACKED_MACHINES_MAX)
+            .into_iter()
+            .map(<[MachineName]>::len)
+            .collect()
     }
 
     #[test]

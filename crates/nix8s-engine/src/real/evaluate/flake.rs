@@ -8,10 +8,10 @@ use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::evaluation::sources::SOURCES_FILE;
 use nix8s_core::evaluation::sources::Sources;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Evaluates;
 use nix8s_core::tool::nix::ResolvedFleet;
+use nix8s_core::tool::nix::SystemEvaluation;
 
-use super::Failed;
+use super::EvaluationError;
 use super::run_nix;
 use crate::real::process::Processes;
 use crate::state::layout;
@@ -28,7 +28,11 @@ pub struct LockedFlake {
 
 impl LockedFlake {
     /// Identifies a flake. `None` if the flake has an input without a hash, so that nothing can be cached.
-    pub async fn identify(here: &Processes, state: &Path, flake: &str) -> Result<Option<Self>, Failed> {
+    pub async fn identify(
+        here: &Processes,
+        state: &Path,
+        flake: &str,
+    ) -> Result<Option<Self>, EvaluationError> {
         let directory = std::path::absolute(state.join(layout::FLAKE)).unwrap_or_default();
         let is_generated = nix::format_directory_url(&directory.display().to_string()) == flake;
         if is_generated && let Some(generated) = Self::read_generated(&directory) {
@@ -36,7 +40,7 @@ impl LockedFlake {
         }
         let metadata = run_nix(here, &nix::print_flake_metadata(flake)).await?;
         // The files of a generated flake have the time at which this computer wrote them, and nothing reads that time.
-        Ok(Origin::of_metadata(&metadata, !is_generated).map(|origin| {
+        Ok(Origin::from_metadata(&metadata, !is_generated).map(|origin| {
             let digest = digest::sha256(&serde_json::to_vec(&origin).expect("an origin is plain data"));
             Self { digest, origin, sources: None }
         }))
@@ -49,7 +53,7 @@ impl LockedFlake {
         // A wrapper has no inputs: its flake.nix has the hash of the user's flake.
         let is_wrapper = sources.machines.is_empty();
         let lock = read("flake.lock").or_else(|| is_wrapper.then(|| r#"{"nodes":{}}"#.to_owned()))?;
-        let origin = Origin::of_flake(&serde_json::from_str(&lock).ok()?, sources.all.clone())?;
+        let origin = Origin::from_lock(&serde_json::from_str(&lock).ok()?, sources.all.clone())?;
         Some(Self {
             // `nix8sTracked.state` is the same digest.
             digest: digest::sha256(format!("{text}{lock}").as_bytes()),
@@ -59,20 +63,20 @@ impl LockedFlake {
     }
 
     /// Finds the current inputs of the systems. For a generated flake, Nix resolves the configuration.
-    pub async fn find_inputs(&self, here: &Processes, what: &Evaluates) -> CurrentInputs {
+    pub async fn find_inputs(&self, here: &Processes, what: &SystemEvaluation) -> CurrentInputs {
         // If this step fails, the evaluation of the systems reports the error.
         if let Some(sources) = &self.sources
             && let Ok(stdout) = run_nix(here, &what.resolve_fleet()).await
             && let Ok(ResolvedFleet { state, fleet }) = serde_json::from_str(&stdout)
             && state == self.digest
         {
-            return CurrentInputs::of_tracked_flake(
+            return CurrentInputs::for_tracked_flake(
                 &self.origin,
                 sources.clone(),
                 what.cluster.clone(),
                 fleet,
             );
         }
-        CurrentInputs::of_whole_flake(&self.origin, &what.format_output())
+        CurrentInputs::for_whole_flake(&self.origin, &what.format_output())
     }
 }

@@ -18,7 +18,7 @@ use nix8s_core::model::StorePath;
 use nix8s_core::observed::System;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::nix::Evaluates;
+use nix8s_core::tool::nix::SystemEvaluation;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -29,7 +29,7 @@ use crate::port::systems::MachineState;
 use crate::port::systems::SystemsRequest;
 use crate::state::evaluations::Evaluation;
 use crate::state::evaluations::Index;
-use crate::state::evaluations::Indexed;
+use crate::state::evaluations::IndexEntry;
 use crate::state::evaluations::add_evaluation;
 use crate::state::evaluations::read_evaluations;
 use evaluators::Evaluated;
@@ -37,14 +37,14 @@ use flake::LockedFlake;
 
 /// Why the evaluation returned no systems.
 #[derive(Debug)]
-enum Failed {
+enum EvaluationError {
     /// Nix has answered with an error, which the caller explains.
     Refused(Output),
     /// Nix has not answered.
     Unanswered(ExecError),
 }
 
-impl From<ExecError> for Failed {
+impl From<ExecError> for EvaluationError {
     fn from(error: ExecError) -> Self {
         Self::Unanswered(error)
     }
@@ -62,8 +62,8 @@ pub async fn answer_request(
             let stdout = serde_json::to_string(&systems).expect("the systems were JSON");
             Ok(Output { status: 0, stdout, stderr: String::new() })
         }
-        Err(Failed::Refused(output)) => Ok(output),
-        Err(Failed::Unanswered(error)) => Err(error),
+        Err(EvaluationError::Refused(output)) => Ok(output),
+        Err(EvaluationError::Unanswered(error)) => Err(error),
     }
 }
 
@@ -72,7 +72,7 @@ async fn find_systems(
     here: &Processes,
     state: &Path,
     request: &SystemsRequest<'_>,
-) -> Result<BTreeMap<MachineName, Value>, Failed> {
+) -> Result<BTreeMap<MachineName, Value>, EvaluationError> {
     let what = request.what;
     let Some(flake) = LockedFlake::identify(here, state, &what.flake).await? else {
         let states = request.wait_for_machines().await;
@@ -124,7 +124,7 @@ async fn find_systems(
 }
 
 /// The systems that were found, each with its entry for the index if the system may be cached.
-type Found = BTreeMap<MachineName, (Value, Option<Indexed>)>;
+type FoundSystems = BTreeMap<MachineName, (Value, Option<IndexEntry>)>;
 
 /// The search for the systems that the index does not have.
 struct Search<'a> {
@@ -132,15 +132,15 @@ struct Search<'a> {
     state: &'a Path,
     request: &'a SystemsRequest<'a>,
     states: &'a BTreeMap<MachineName, MachineState>,
-    found: Mutex<Found>,
+    found: Mutex<FoundSystems>,
 }
 
 impl Search<'_> {
-    fn lock_found(&self) -> std::sync::MutexGuard<'_, Found> {
+    fn lock_found(&self) -> std::sync::MutexGuard<'_, FoundSystems> {
         self.found.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn into_found(self) -> Found {
+    fn into_found(self) -> FoundSystems {
         self.found.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -163,7 +163,8 @@ impl Search<'_> {
     }
 
     fn accept(&self, name: &MachineName, evaluation: &Evaluation) {
-        self.lock_found().insert(name.clone(), (evaluation.system.clone(), Some(Indexed::of(evaluation))));
+        self.lock_found()
+            .insert(name.clone(), (evaluation.system.clone(), Some(IndexEntry::from_evaluation(evaluation))));
     }
 
     /// Looks for an earlier evaluation with the same inputs, and returns whether there is one.
@@ -193,11 +194,11 @@ impl Search<'_> {
         &self,
         machines: &[MachineName],
         cache: Option<(&LockedFlake, Mutex<CurrentInputs>)>,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), EvaluationError> {
         if machines.is_empty() {
             return Ok(());
         }
-        let (what, reused): (&Evaluates, _) = (self.request.what, self.lock_found().len());
+        let (what, reused): (&SystemEvaluation, _) = (self.request.what, self.lock_found().len());
         (self.request.report)(0, machines.len());
         let save = |evaluated: Evaluated, inputs: Option<&Mutex<CurrentInputs>>| {
             let Evaluated { machine, system, reads } = evaluated;
@@ -233,8 +234,8 @@ impl Search<'_> {
 }
 
 /// Runs Nix within its time limit, and returns its output.
-async fn run_nix(here: &Processes, command: &Command) -> Result<String, Failed> {
+async fn run_nix(here: &Processes, command: &Command) -> Result<String, EvaluationError> {
     let output =
         tokio::time::timeout(command.timeout, here.run(command)).await.map_err(|_| ExecError::TimedOut)??;
-    if output.status == 0 { Ok(output.stdout) } else { Err(Failed::Refused(output)) }
+    if output.status == 0 { Ok(output.stdout) } else { Err(EvaluationError::Refused(output)) }
 }

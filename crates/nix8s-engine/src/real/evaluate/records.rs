@@ -22,7 +22,7 @@ use crate::port::systems::RunningSystem;
 use crate::port::systems::SystemsRequest;
 use crate::state::evaluations::Evaluation;
 use crate::state::evaluations::Index;
-use crate::state::evaluations::Indexed;
+use crate::state::evaluations::IndexEntry;
 use crate::state::evaluations::find_evaluation;
 
 /// Records of other versions are ignored.
@@ -68,7 +68,7 @@ pub async fn publish_records(
     index: &mut Index,
 ) {
     let recorded = std::mem::take(&mut index.recorded);
-    let prepare = |(name, wanted): (&MachineName, &Indexed)| {
+    let prepare = |(name, wanted): (&MachineName, &IndexEntry)| {
         let running =
             states.get(name)?.running().filter(|running| wanted.system["path"] == running.path.as_str())?;
         // A reinstalled machine has lost its record.

@@ -25,7 +25,7 @@ const NOT_VERIFIED: &str = "invalid peer certificate";
 /// When the API server does not answer, so that nothing is known.
 pub async fn check_kubeconfig(kept: Option<&[u8]>, cluster: &Cluster) -> Result<KubeconfigSeen, KubeError> {
     let Some(kept) = kept else { return Ok(KubeconfigSeen::Missing) };
-    let server = std::str::from_utf8(kept).ok().and_then(|text| kubeconfig::server_in(text).ok());
+    let server = std::str::from_utf8(kept).ok().and_then(|text| kubeconfig::read_server_url(text).ok());
     let names =
         |machine: &&Machine| server.is_some() && kubeconfig::choose_server_url(cluster, machine) == server;
     let Some(named) = cluster.managed_control_planes().find(names) else {

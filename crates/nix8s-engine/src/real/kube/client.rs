@@ -10,14 +10,14 @@ use kube::config::KubeConfigOptions;
 use kube::config::Kubeconfig;
 
 /// How long connecting may take: machines that are off do not answer at all.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an answer, or its next part, may take. Less than the limit of every call ([`crate::world::REQUEST`]).
-const ANSWER: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why no client can be created from a kubeconfig.
 #[derive(Debug, thiserror::Error)]
-pub enum NoClient {
+pub enum ClientError {
     /// The text is not YAML, or not a kubeconfig.
     #[error("it is not a kubeconfig: {0}")]
     NotAKubeconfig(String),
@@ -34,26 +34,35 @@ pub enum NoClient {
 ///
 /// # Errors
 /// When the kubeconfig cannot be read, or refers to other files, to programs, or to an unverified connection.
-pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Client, NoClient> {
+pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Client, ClientError> {
     let wrong =
-        |why: &dyn std::error::Error| NoClient::NotAKubeconfig(super::failure::format_error_chain(why));
+        |why: &dyn std::error::Error| ClientError::NotAKubeconfig(super::failure::format_error_chain(why));
     let text = std::str::from_utf8(text).map_err(|why| wrong(&why))?;
     let kubeconfig = Kubeconfig::from_yaml(text).map_err(|why| wrong(&why))?;
-    let context = kubeconfig.current_context.as_ref().ok_or(NoClient::Lacks("current-context"))?;
+    let context = kubeconfig.current_context.as_ref().ok_or(ClientError::Lacks("current-context"))?;
     let context = kubeconfig.contexts.iter().find(|named| named.name == *context);
-    let context = context.and_then(|named| named.context.as_ref()).ok_or(NoClient::Lacks("entry for its current context"))?;
+    let context = context
+        .and_then(|named| named.context.as_ref())
+        .ok_or(ClientError::Lacks("entry for its current context"))?;
     let cluster = kubeconfig.clusters.iter().find(|named| named.name == context.cluster);
     let user = kubeconfig.auth_infos.iter().find(|named| Some(&named.name) == context.user.as_ref());
-    check_cluster(cluster.and_then(|named| named.cluster.as_ref()).ok_or(NoClient::Lacks("cluster for its current context"))?)?;
-    check_user(user.and_then(|named| named.auth_info.as_ref()).ok_or(NoClient::Lacks("user for its current context"))?)?;
+    check_cluster(
+        cluster
+            .and_then(|named| named.cluster.as_ref())
+            .ok_or(ClientError::Lacks("cluster for its current context"))?,
+    )?;
+    check_user(
+        user.and_then(|named| named.auth_info.as_ref())
+            .ok_or(ClientError::Lacks("user for its current context"))?,
+    )?;
 
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await;
     let mut config = config.map_err(|why| wrong(&why))?;
     if let Some(server) = elsewhere {
         config.cluster_url = server.parse().map_err(|why| wrong(&why))?;
     }
-    config.connect_timeout = Some(CONNECT);
-    config.read_timeout = Some(ANSWER);
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.read_timeout = Some(READ_TIMEOUT);
     // $HTTPS_PROXY is for the internet; machines are contacted directly, as over SSH.
     config.proxy_url = None;
     // Otherwise the client would immediately retry an eviction that a budget refuses.
@@ -61,24 +70,24 @@ pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Cli
     Client::try_from(config).map_err(|why| wrong(&why))
 }
 
-fn check_cluster(cluster: &Cluster) -> Result<(), NoClient> {
-    let server = cluster.server.as_deref().ok_or(NoClient::Lacks("server"))?;
+fn check_cluster(cluster: &Cluster) -> Result<(), ClientError> {
+    let server = cluster.server.as_deref().ok_or(ClientError::Lacks("server"))?;
     if !server.starts_with("https://") {
-        return Err(NoClient::Unused("a server without https"));
+        return Err(ClientError::Unused("a server without https"));
     }
     if cluster.insecure_skip_tls_verify == Some(true) {
-        return Err(NoClient::Unused("insecure-skip-tls-verify"));
+        return Err(ClientError::Unused("insecure-skip-tls-verify"));
     }
     if cluster.proxy_url.is_some() {
-        return Err(NoClient::Unused("proxy-url"));
+        return Err(ClientError::Unused("proxy-url"));
     }
     match cluster.certificate_authority_data {
         Some(_) => Ok(()),
-        None => Err(NoClient::Lacks("certificate-authority-data")),
+        None => Err(ClientError::Lacks("certificate-authority-data")),
     }
 }
 
-fn check_user(user: &AuthInfo) -> Result<(), NoClient> {
+fn check_user(user: &AuthInfo) -> Result<(), ClientError> {
     let unused = [
         (user.exec.is_some(), "exec"),
         (user.auth_provider.is_some(), "auth-provider"),
@@ -88,8 +97,12 @@ fn check_user(user: &AuthInfo) -> Result<(), NoClient> {
         (user.impersonate.is_some(), "as"),
     ];
     if let Some((_, what)) = unused.iter().find(|(is_there, _)| *is_there) {
-        return Err(NoClient::Unused(what));
+        return Err(ClientError::Unused(what));
     }
     let has_certificate = user.client_certificate_data.is_some() && user.client_key_data.is_some();
-    if has_certificate || user.token.is_some() { Ok(()) } else { Err(NoClient::Lacks("client certificate")) }
+    if has_certificate || user.token.is_some() {
+        Ok(())
+    } else {
+        Err(ClientError::Lacks("client certificate"))
+    }
 }

@@ -14,11 +14,11 @@ use super::node;
 use crate::port::KubeError;
 
 /// The annotation that requests the removal.
-const REMOVE: &str = "etcd.k3s.cattle.io/remove";
+const REMOVE_ANNOTATION: &str = "etcd.k3s.cattle.io/remove";
 /// The annotation in which k3s names the member that it has removed.
-const REMOVED: &str = "etcd.k3s.cattle.io/removed-node-name";
+const REMOVED_ANNOTATION: &str = "etcd.k3s.cattle.io/removed-node-name";
 /// The annotation with the name of the current or last member on this node.
-const MEMBER: &str = "etcd.k3s.cattle.io/node-name";
+const MEMBER_ANNOTATION: &str = "etcd.k3s.cattle.io/node-name";
 
 /// How often the node is checked: k3s reacts to the annotation, and etcd answers within a second.
 const POLL: Duration = Duration::from_secs(2);
@@ -47,7 +47,7 @@ pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), Ku
             Removal::Asked => {}
             Removal::NotAsked => {
                 // If the answer about an earlier member stayed, k3s would withdraw this request once.
-                let ask = json!({ "metadata": { "annotations": { REMOVE: "true", REMOVED: null } } });
+                let ask = json!({ "metadata": { "annotations": { REMOVE_ANNOTATION: "true", REMOVED_ANNOTATION: null } } });
                 node::update_node(client, name, |_| Some(ask.clone())).await?;
             }
         }
@@ -58,9 +58,11 @@ pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), Ku
 /// Reads the state of a removal. Only k3s's answer shows that the removal is done: earlier k3s releases keep the request
 /// annotation after answering, and newer releases (v1.35.1) remove it (`sync` in pkg/etcd/member_controller.go).
 fn read_removal_state(annotations: &BTreeMap<String, String>) -> Removal {
-    let asked = annotations.get(REMOVE).is_some_and(|value| value == "true");
-    match annotations.get(REMOVED).filter(|member| !member.is_empty()) {
-        Some(removed) if annotations.get(MEMBER).is_none_or(|member| member == removed) => Removal::Done,
+    let asked = annotations.get(REMOVE_ANNOTATION).is_some_and(|value| value == "true");
+    match annotations.get(REMOVED_ANNOTATION).filter(|member| !member.is_empty()) {
+        Some(removed) if annotations.get(MEMBER_ANNOTATION).is_none_or(|member| member == removed) => {
+            Removal::Done
+        }
         None if asked => Removal::Asked,
         Some(_) | None => Removal::NotAsked,
     }
@@ -73,15 +75,32 @@ mod tests {
     #[test]
     fn a_removal_is_done_when_k3s_confirms_it_for_the_current_member() {
         for (annotations, expected) in [
-            (vec![(MEMBER, "cp1-aaaa")], Removal::NotAsked),
-            (vec![(MEMBER, "cp1-aaaa"), (REMOVE, "true")], Removal::Asked),
-            (vec![(MEMBER, "cp1-aaaa"), (REMOVE, "true"), (REMOVED, "")], Removal::Asked),
-            (vec![(MEMBER, "cp1-aaaa"), (REMOVE, "true"), (REMOVED, "cp1-aaaa")], Removal::Done),
-            (vec![(REMOVE, "true"), (REMOVED, "cp1-aaaa")], Removal::Done),
-            (vec![(REMOVED, "cp1-aaaa")], Removal::Done),
+            (vec![(MEMBER_ANNOTATION, "cp1-aaaa")], Removal::NotAsked),
+            (vec![(MEMBER_ANNOTATION, "cp1-aaaa"), (REMOVE_ANNOTATION, "true")], Removal::Asked),
+            (
+                vec![(MEMBER_ANNOTATION, "cp1-aaaa"), (REMOVE_ANNOTATION, "true"), (REMOVED_ANNOTATION, "")],
+                Removal::Asked,
+            ),
+            (
+                vec![
+                    (MEMBER_ANNOTATION, "cp1-aaaa"),
+                    (REMOVE_ANNOTATION, "true"),
+                    (REMOVED_ANNOTATION, "cp1-aaaa"),
+                ],
+                Removal::Done,
+            ),
+            (vec![(REMOVE_ANNOTATION, "true"), (REMOVED_ANNOTATION, "cp1-aaaa")], Removal::Done),
+            (vec![(REMOVED_ANNOTATION, "cp1-aaaa")], Removal::Done),
             // It was removed before, and has joined again as another member.
-            (vec![(MEMBER, "cp1-bbbb"), (REMOVE, "true"), (REMOVED, "cp1-aaaa")], Removal::NotAsked),
-            (vec![(MEMBER, "cp1-bbbb"), (REMOVED, "cp1-aaaa")], Removal::NotAsked),
+            (
+                vec![
+                    (MEMBER_ANNOTATION, "cp1-bbbb"),
+                    (REMOVE_ANNOTATION, "true"),
+                    (REMOVED_ANNOTATION, "cp1-aaaa"),
+                ],
+                Removal::NotAsked,
+            ),
+            (vec![(MEMBER_ANNOTATION, "cp1-bbbb"), (REMOVED_ANNOTATION, "cp1-aaaa")], Removal::NotAsked),
         ] {
             let annotations =
                 annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();

@@ -10,24 +10,24 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::failure;
-use crate::port::Evicted;
+use crate::port::EvictionOutcome;
 use crate::port::KubeError;
 use crate::port::Pod;
 
 /// The cause in the API server's answer when a budget blocks an eviction.
-const BUDGET: &str = "DisruptionBudget";
+const BUDGET_CAUSE: &str = "DisruptionBudget";
 
 /// The cause in the API server's answer for any object in a terminating namespace, including pods.
-const NAMESPACE_ENDS: &str = "NamespaceTerminating";
+const NAMESPACE_TERMINATING_CAUSE: &str = "NamespaceTerminating";
 
 /// The API server's messages for a pod with another uid: before the deletion starts, and during the deletion.
 const OTHER_UID: &[&str] = &["the UID in the precondition", "UID in precondition"];
 
 /// Requests a pod's eviction once.
-pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<Evicted, KubeError> {
+pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<EvictionOutcome, KubeError> {
     if pod.ending {
         // Evicting a terminating pod would count as a second disruption for its budget.
-        return Ok(Evicted::Gone);
+        return Ok(EvictionOutcome::Gone);
     }
     let api: Api<v1::Pod> = Api::namespaced(client.clone(), &pod.namespace);
     let asked =
@@ -45,9 +45,9 @@ fn build_eviction(pod: &Pod) -> Value {
     })
 }
 
-fn classify_answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError> {
+fn classify_answer(pod: &Pod, asked: Result<Status, Error>) -> Result<EvictionOutcome, KubeError> {
     let status = match asked {
-        Ok(_) => return Ok(Evicted::Going),
+        Ok(_) => return Ok(EvictionOutcome::Going),
         Err(Error::Api(status)) => status,
         Err(why) => return Err(failure::classify_error("pod", &why)),
     };
@@ -56,13 +56,13 @@ fn classify_answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, K
         causes.into_iter().find(|cause| cause.reason == wanted).map(|cause| cause.message.clone())
     };
     match status.code {
-        404 => Ok(Evicted::Gone),
+        404 => Ok(EvictionOutcome::Gone),
         // Another pod has this name now, so the requested one is gone.
-        409 if OTHER_UID.iter().any(|words| status.message.contains(words)) => Ok(Evicted::Gone),
-        403 if cause(NAMESPACE_ENDS).is_some() => Ok(Evicted::Gone),
+        409 if OTHER_UID.iter().any(|words| status.message.contains(words)) => Ok(EvictionOutcome::Gone),
+        403 if cause(NAMESPACE_TERMINATING_CAUSE).is_some() => Ok(EvictionOutcome::Gone),
         // Any other 429 means that the API server is overloaded.
-        429 => match cause(BUDGET) {
-            Some(message) => Ok(Evicted::Held { budget: extract_budget_name(&message) }),
+        429 => match cause(BUDGET_CAUSE) {
+            Some(message) => Ok(EvictionOutcome::Held { budget: extract_budget_name(&message) }),
             None => Err(classify_refusal(pod, &status)),
         },
         _ => Err(classify_refusal(pod, &status)),

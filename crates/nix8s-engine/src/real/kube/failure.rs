@@ -8,7 +8,7 @@ use crate::port::KubeError;
 /// Converts the error of a request into a [`KubeError`]. `what` names the requested object.
 pub fn classify_error(what: &str, error: &Error) -> KubeError {
     match error {
-        Error::Api(status) => refused(what, status),
+        Error::Api(status) => classify_status(what, status),
         // Without credentials, the request is not sent.
         Error::Auth(why) => KubeError::NotReached { why: format_error_chain(why) },
         other if was_connected(other) => KubeError::Unreachable,
@@ -16,7 +16,7 @@ pub fn classify_error(what: &str, error: &Error) -> KubeError {
     }
 }
 
-fn refused(what: &str, status: &Status) -> KubeError {
+fn classify_status(what: &str, status: &Status) -> KubeError {
     // A proxy in between may answer without any text.
     let message = match status.message.trim() {
         "" => format!("HTTP status {}", status.code),

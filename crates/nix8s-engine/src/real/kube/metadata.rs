@@ -13,7 +13,7 @@ use kube::core::Status;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::MANAGED_ANNOTATION;
-use nix8s_core::observed::Managed;
+use nix8s_core::observed::ManagedMetadata;
 use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
@@ -42,7 +42,7 @@ pub async fn patch_node_metadata(
     let parameters = PatchParams::apply(FIELD_MANAGER);
     match api.patch(name.as_str(), &parameters, &applied).await {
         Ok(_) => Ok(()),
-        Err(Error::Api(status)) if status.code == 409 && are_managed(&status, &node) => {
+        Err(Error::Api(status)) if status.code == 409 && are_conflicts_managed(&status, &node) => {
             let forced = api.patch(name.as_str(), &parameters.force(), &applied).await;
             forced.map(|_| ()).map_err(|why| failed(&why))
         }
@@ -61,7 +61,7 @@ fn build_removal_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     };
     let labels = gone(node.metadata.labels.as_ref(), &patch.labels);
     let annotations = gone(node.metadata.annotations.as_ref(), &patch.annotations);
-    let taints = taints(node, patch);
+    let taints = compute_taints(node, patch);
     if labels.is_empty() && annotations.is_empty() && taints.is_none() {
         return None;
     }
@@ -73,7 +73,7 @@ fn build_removal_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
 }
 
 /// All taints of a node after a change; `None` if they do not change.
-fn taints(node: &Node, patch: &MetadataPatch) -> Option<Vec<Value>> {
+fn compute_taints(node: &Node, patch: &MetadataPatch) -> Option<Vec<Value>> {
     let there: BTreeSet<String> = node::read_taints(node).iter().map(node::format_taint).collect();
     let added: Vec<&String> = patch.add_taints.iter().filter(|taint| !there.contains(*taint)).collect();
     if added.is_empty() && patch.remove_taints.is_disjoint(&there) {
@@ -106,12 +106,12 @@ fn build_apply_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     if let Some(Some(note)) = patch.annotations.get(MANAGED_ANNOTATION) {
         notes.insert(MANAGED_ANNOTATION.to_owned(), note.clone());
     }
-    let managed = Managed::of(&notes);
+    let managed = ManagedMetadata::from_annotations(&notes);
     let labels = node.metadata.labels.clone().unwrap_or_default();
-    let labels = values(managed.labels, &labels, &patch.labels);
+    let labels = merge_managed_values(managed.labels, &labels, &patch.labels);
     let mut annotations = managed.annotations;
     annotations.insert(MANAGED_ANNOTATION.to_owned());
-    let annotations = values(annotations, &notes, &patch.annotations);
+    let annotations = merge_managed_values(annotations, &notes, &patch.annotations);
     Some(json!({
         "apiVersion": "v1",
         "kind": "Node",
@@ -125,7 +125,7 @@ fn build_apply_patch(node: &Node, patch: &MetadataPatch) -> Option<Value> {
 }
 
 /// The values of all managed and newly set keys: the new value, or else the current one.
-fn values(
+fn merge_managed_values(
     managed: BTreeSet<String>,
     there: &BTreeMap<String, String>,
     changes: &BTreeMap<String, Option<String>>,
@@ -138,8 +138,8 @@ fn values(
 
 /// Whether a conflict is only about values that nix8s set before and a user has changed by hand, or about roles, which kubeadm
 /// labels with empty values.
-fn are_managed(status: &Status, node: &Node) -> bool {
-    let managed = Managed::of(&node::read_annotations(node));
+fn are_conflicts_managed(status: &Status, node: &Node) -> bool {
+    let managed = ManagedMetadata::from_annotations(&node::read_annotations(node));
     let labels = managed.labels.iter().map(|key| format!(".metadata.labels.{key}"));
     let annotations = managed.annotations.iter().map(|key| format!(".metadata.annotations.{key}"));
     let note = format!(".metadata.annotations.{MANAGED_ANNOTATION}");
@@ -220,9 +220,15 @@ mod tests {
             let causes: Vec<Value> = causes.collect();
             serde_json::from_value(json!({ "code": 409, "details": { "causes": causes } })).unwrap()
         };
-        assert!(are_managed(&conflict(&[".metadata.labels.tier"]), &node()));
-        assert!(!are_managed(&conflict(&[".metadata.labels.tier", ".metadata.labels.theirs"]), &node()));
-        assert!(are_managed(&conflict(&[".metadata.labels.node-role.kubernetes.io/control-plane"]), &node()));
-        assert!(!are_managed(&conflict(&[]), &node()));
+        assert!(are_conflicts_managed(&conflict(&[".metadata.labels.tier"]), &node()));
+        assert!(!are_conflicts_managed(
+            &conflict(&[".metadata.labels.tier", ".metadata.labels.theirs"]),
+            &node()
+        ));
+        assert!(are_conflicts_managed(
+            &conflict(&[".metadata.labels.node-role.kubernetes.io/control-plane"]),
+            &node()
+        ));
+        assert!(!are_conflicts_managed(&conflict(&[]), &node()));
     }
 }

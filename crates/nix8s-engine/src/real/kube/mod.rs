@@ -31,14 +31,14 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
 use nix8s_core::objects::FIELD_MANAGER;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::observed::ApiSeen;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::ObservedApi;
+use nix8s_core::observed::ObservedNode;
 use tokio::sync::Semaphore;
 
-use crate::port::Claimed;
-use crate::port::Evicted;
+use crate::port::EvictionOutcome;
 use crate::port::Kube;
 use crate::port::KubeError;
+use crate::port::LeaseOutcome;
 use crate::port::Objects;
 use crate::port::Pod;
 use crate::port::Store;
@@ -46,7 +46,7 @@ use crate::state::layout::KUBECONFIG;
 pub use check::check_kubeconfig;
 
 /// The number of objects in one page of a list, as in kubectl. A node with its images takes about ten kilobytes.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// How often a change is retried when another client has changed the object since it was read. Kubelets write every few
 /// seconds, so two conflicts in a row are rare.
@@ -54,7 +54,7 @@ const CONFLICTS_MAX: usize = 5;
 
 /// Evictions that run at the same time, over all drains. By default, an API server handles 200 changes at once and
 /// refuses more from any client (`--max-mutating-requests-inflight`).
-const EVICTIONS: usize = 32;
+const EVICTIONS_AT_ONCE: usize = 32;
 
 /// The API server of one cluster.
 pub struct Api {
@@ -62,7 +62,7 @@ pub struct Api {
     store: Arc<dyn Store>,
     kept: Mutex<Option<KeptClient>>,
     /// The API resources of the kinds that were requested.
-    kinds: Mutex<BTreeMap<ObjectKind, objects::Served>>,
+    kinds: Mutex<BTreeMap<ObjectKind, objects::ServedKind>>,
     /// The cluster's other API servers: each control plane has one.
     servers: BTreeSet<String>,
 }
@@ -80,14 +80,14 @@ impl Api {
         Self {
             store,
             kept: Mutex::new(None),
-            evictions: Semaphore::new(EVICTIONS),
+            evictions: Semaphore::new(EVICTIONS_AT_ONCE),
             kinds: Mutex::default(),
             servers: BTreeSet::new(),
         }
     }
 
     /// Sets fallback servers, which are tried when the server in the kubeconfig does not answer.
-    pub fn or_at(self, servers: BTreeSet<String>) -> Self {
+    pub fn with_fallback_servers(self, servers: BTreeSet<String>) -> Self {
         Self { servers, ..self }
     }
 
@@ -119,19 +119,19 @@ impl Api {
         Ok(client)
     }
 
-    fn kinds(&self) -> MutexGuard<'_, BTreeMap<ObjectKind, objects::Served>> {
+    fn lock_kinds(&self) -> MutexGuard<'_, BTreeMap<ObjectKind, objects::ServedKind>> {
         self.kinds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether there are fallback servers besides the kubeconfig's server, which may belong to a removed control plane.
-    fn is_served_elsewhere(&self) -> bool {
+    fn has_fallback_servers(&self) -> bool {
         let text = self.store.read(KUBECONFIG).ok().flatten().unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         self.servers.iter().any(|server| !text.contains(server.as_str()))
     }
 
     /// Lists the nodes through the first fallback server that answers. Later requests go to that server.
-    async fn list_nodes_via_fallback(&self) -> Option<BTreeMap<MachineName, NodeSeen>> {
+    async fn list_nodes_via_fallback(&self) -> Option<BTreeMap<MachineName, ObservedNode>> {
         let text = self.store.read(KUBECONFIG).ok()??;
         let ask = async |server: &String| {
             let client = client::from_kubeconfig(&text, Some(server)).await.ok()?;
@@ -147,10 +147,10 @@ impl Api {
 
 #[async_trait]
 impl Kube for Api {
-    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ObservedApi, KubeError> {
         let nodes = match node::list_nodes(&self.client().await?).await {
             // An error can also come from an API server that has lost its etcd, so the others are tried as well.
-            Err(why) if self.is_served_elsewhere() => self.list_nodes_via_fallback().await.ok_or(why)?,
+            Err(why) if self.has_fallback_servers() => self.list_nodes_via_fallback().await.ok_or(why)?,
             answer => answer?,
         };
         // The versions of k3s and k0s have a build suffix, and kubeadm's versions have none.
@@ -161,15 +161,15 @@ impl Kube for Api {
         } else {
             (None, None)
         };
-        Ok(ApiSeen { nodes, kubeadm, endpoint, ..ApiSeen::default() })
+        Ok(ObservedApi { nodes, kubeadm, endpoint, ..ObservedApi::default() })
     }
 
-    async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
+    async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {
         node::find_node(&self.client().await?, node).await
     }
 
-    async fn volumes_in_use(&self, node: &MachineName) -> Result<usize, KubeError> {
-        node::volumes_in_use(&self.client().await?, node).await
+    async fn count_volumes_in_use(&self, node: &MachineName) -> Result<usize, KubeError> {
+        node::count_volumes_in_use(&self.client().await?, node).await
     }
 
     async fn cordon(&self, node: &MachineName, owner: &str) -> Result<(), KubeError> {
@@ -184,11 +184,11 @@ impl Kube for Api {
         node::set_paused(&self.client().await?, node, paused).await
     }
 
-    async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
+    async fn list_pods_to_evict(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
         pod::list_pods_to_evict(&self.client().await?, node).await
     }
 
-    async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError> {
+    async fn evict(&self, pod: &Pod) -> Result<EvictionOutcome, KubeError> {
         let _turn = self.evictions.acquire().await.expect("it is never closed");
         evict::evict_pod(&self.client().await?, pod).await
     }
@@ -205,11 +205,11 @@ impl Kube for Api {
         etcd::remove_member(&self.client().await?, node).await
     }
 
-    async fn claim(&self, me: &str, outlived: Option<&str>) -> Result<Claimed, KubeError> {
+    async fn acquire_lease(&self, me: &str, outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
         match claim::take_lease(&self.client().await?, me, outlived).await {
             // Without a fallback, other runs would take the Lease over while one control plane restarts.
             Err(why @ (KubeError::Unreachable | KubeError::NotReached { .. }))
-                if self.is_served_elsewhere() =>
+                if self.has_fallback_servers() =>
             {
                 self.list_nodes_via_fallback().await.ok_or(why)?;
                 claim::take_lease(&self.client().await?, me, outlived).await
@@ -218,7 +218,7 @@ impl Kube for Api {
         }
     }
 
-    async fn release(&self, me: &str) -> Result<(), KubeError> {
+    async fn release_lease(&self, me: &str) -> Result<(), KubeError> {
         claim::release_lease(&self.client().await?, me).await
     }
 

@@ -16,14 +16,14 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
 use nix8s_core::observed::CORDON_ANNOTATION;
 use nix8s_core::observed::Cordon;
-use nix8s_core::observed::NodeSeen;
+use nix8s_core::observed::ObservedNode;
 use nix8s_core::observed::PAUSED_ANNOTATION;
 use serde_json::Value;
 use serde_json::json;
 
 use super::CONFLICTS_MAX;
 use super::FIELD_MANAGER;
-use super::PAGE;
+use super::PAGE_SIZE;
 use super::failure;
 use crate::port::KubeError;
 
@@ -48,10 +48,10 @@ const TAINTS_OF_KUBERNETES: &[&str] = &[
 
 /// Every node whose name could be a machine's. The API server must not answer from its cache (`resourceVersion=0`),
 /// because the next observation has to include the changes of a run.
-pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, NodeSeen>, KubeError> {
+pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, ObservedNode>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     let mut seen = BTreeMap::new();
-    let mut page = ListParams::default().limit(PAGE);
+    let mut page = ListParams::default().limit(PAGE_SIZE);
     loop {
         let list = api.list(&page).await.map_err(|why| failure::classify_error("list of nodes", &why))?;
         for node in &list.items {
@@ -67,24 +67,24 @@ pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, NodeSee
 }
 
 /// The node with this name, if it exists.
-pub async fn find_node(client: &Client, name: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
-    get(client, name).await?.as_ref().map(parse_node_status).transpose()
+pub async fn find_node(client: &Client, name: &MachineName) -> Result<Option<ObservedNode>, KubeError> {
+    get_node(client, name).await?.as_ref().map(parse_node_status).transpose()
 }
 
 /// How many attached volumes the kubelet of a node reports as mounted.
-pub async fn volumes_in_use(client: &Client, name: &MachineName) -> Result<usize, KubeError> {
-    let status = get(client, name).await?.and_then(|node| node.status);
+pub async fn count_volumes_in_use(client: &Client, name: &MachineName) -> Result<usize, KubeError> {
+    let status = get_node(client, name).await?.and_then(|node| node.status);
     Ok(status.and_then(|status| status.volumes_in_use).map_or(0, |volumes| volumes.len()))
 }
 
-async fn get(client: &Client, name: &MachineName) -> Result<Option<Node>, KubeError> {
+async fn get_node(client: &Client, name: &MachineName) -> Result<Option<Node>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     api.get_opt(name.as_str()).await.map_err(|why| failure::classify_error(&describe_node(name), &why))
 }
 
 /// Marks a node as unschedulable and as cordoned by `owner`, unless another user cordoned it.
 pub async fn cordon(client: &Client, name: &MachineName, owner: &str) -> Result<(), KubeError> {
-    update_node(client, name, |node| match cordoned(node) {
+    update_node(client, name, |node| match read_cordon(node) {
         Cordon::Foreign => None,
         Cordon::None | Cordon::Managed => Some(json!({
             "metadata": { "annotations": { CORDON_ANNOTATION: owner } },
@@ -98,7 +98,7 @@ pub async fn cordon(client: &Client, name: &MachineName, owner: &str) -> Result<
 pub async fn uncordon(client: &Client, name: &MachineName) -> Result<(), KubeError> {
     update_node(client, name, |node| {
         let noted = read_annotations(node).contains_key(CORDON_ANNOTATION);
-        match cordoned(node) {
+        match read_cordon(node) {
             Cordon::Foreign => None,
             Cordon::None if !noted => None,
             Cordon::None | Cordon::Managed => Some(json!({
@@ -177,13 +177,13 @@ pub fn read_annotations(node: &Node) -> BTreeMap<String, String> {
 ///
 /// # Errors
 /// When its kubelet has not reported its version yet: such a node must not count as missing.
-pub fn parse_node_status(node: &Node) -> Result<NodeSeen, KubeError> {
+pub fn parse_node_status(node: &Node) -> Result<ObservedNode, KubeError> {
     let labels = node.metadata.labels.clone().unwrap_or_default();
     let status = node.status.as_ref();
     let kubelet =
         status.and_then(|status| status.node_info.as_ref()).map(|info| info.kubelet_version.as_str());
     let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-    Ok(NodeSeen {
+    Ok(ObservedNode {
         uid: node.metadata.uid.clone().unwrap_or_default(),
         ready: conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True"),
         ip: status.and_then(|status| {
@@ -195,8 +195,8 @@ pub fn parse_node_status(node: &Node) -> Result<NodeSeen, KubeError> {
                 && condition.status == "False"
                 && condition.message.as_deref().is_some_and(|message| message.contains(NO_NETWORK))
         }),
-        cordon: cordoned(node),
-        version: kubelet.filter(|text| !text.is_empty()).map(version).ok_or_else(|| {
+        cordon: read_cordon(node),
+        version: kubelet.filter(|text| !text.is_empty()).map(parse_kubelet_version).ok_or_else(|| {
             let name = node.metadata.name.as_deref().unwrap_or_default();
             KubeError::Refused {
                 message: format!("the kubelet of node {name} has not reported its version yet"),
@@ -209,7 +209,7 @@ pub fn parse_node_status(node: &Node) -> Result<NodeSeen, KubeError> {
     })
 }
 
-fn cordoned(node: &Node) -> Cordon {
+fn read_cordon(node: &Node) -> Cordon {
     let unschedulable = node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or_default();
     match (unschedulable, read_annotations(node).contains_key(CORDON_ANNOTATION)) {
         (false, _) => Cordon::None,
@@ -220,7 +220,7 @@ fn cordoned(node: &Node) -> Cordon {
 
 /// Parses a kubelet's version, without the suffix that cloud providers add (`v1.31.4-eks-aeac579`). An unreadable version becomes
 /// [`Version::NONE`], which never happens on machines that nix8s installs.
-fn version(text: &str) -> Version {
+fn parse_kubelet_version(text: &str) -> Version {
     let numbers = text.strip_prefix('v').unwrap_or(text);
     let end = numbers.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(numbers.len());
     text.parse().or_else(|_| numbers[..end].parse()).unwrap_or(Version::NONE)

@@ -24,19 +24,19 @@ use nix8s_core::objects::Scope;
 use serde_json::Value;
 use serde_json::json;
 
-use super::PAGE;
+use super::PAGE_SIZE;
 use super::failure;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::port::Objects;
 
 /// The API resource of a kind, and whether it has namespaces.
-pub type Served = (ApiResource, Scope);
+pub type ServedKind = (ApiResource, Scope);
 
 impl super::Api {
     /// The API resource of a kind; cached until a list shows that the kind is gone.
-    async fn discover_kind(&self, kind: &ObjectKind) -> Result<Option<Served>, KubeError> {
-        if let Some(served) = self.kinds().get(kind) {
+    async fn discover_kind(&self, kind: &ObjectKind) -> Result<Option<ServedKind>, KubeError> {
+        if let Some(served) = self.lock_kinds().get(kind) {
             return Ok(Some(served.clone()));
         }
         let client = self.client().await?;
@@ -50,7 +50,7 @@ impl super::Api {
             Err(Error::Api(status)) if status.code == 404 => return Ok(None),
             Err(why) => return Err(failure::classify_error(&describe_kind(kind), &why)),
         };
-        self.kinds().insert(kind.clone(), served.clone());
+        self.lock_kinds().insert(kind.clone(), served.clone());
         Ok(Some(served))
     }
 
@@ -76,12 +76,12 @@ impl super::Api {
         ask: impl Fn(ListParams) -> Page,
         mut each: impl FnMut(T),
     ) -> Result<(), KubeError> {
-        let mut page = ListParams::default().limit(PAGE).labels(labels);
+        let mut page = ListParams::default().limit(PAGE_SIZE).labels(labels);
         loop {
             let list =
                 ask(page.clone()).await.map_err(|why| failure::classify_error(&describe_kind(kind), &why));
             if let Err(KubeError::NotFound { .. }) = list {
-                self.kinds().remove(kind);
+                self.lock_kinds().remove(kind);
             }
             let list = list?;
             list.items.into_iter().for_each(&mut each);
@@ -103,7 +103,7 @@ fn as_json(object: &DynamicObject) -> Value {
 
 #[async_trait]
 impl Objects for super::Api {
-    async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
+    async fn find_scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
         Ok(self.discover_kind(kind).await?.map(|(_, scope)| scope))
     }
 
@@ -152,7 +152,8 @@ impl Objects for super::Api {
     }
 
     async fn apply(&self, object: &Value, how: ApplyOptions) -> Result<Value, KubeError> {
-        let id = ObjectId::of(object).map_err(|why| KubeError::Refused { message: why.to_string() })?;
+        let id =
+            ObjectId::from_object(object).map_err(|why| KubeError::Refused { message: why.to_string() })?;
         let api = self.build_api(&id.kind, id.namespace.as_deref()).await?;
         let parameters = PatchParams {
             dry_run: how.is_dry_run,

@@ -11,22 +11,22 @@ use kube::Client;
 use kube::api::ListParams;
 use nix8s_core::model::MachineName;
 
-use super::PAGE;
+use super::PAGE_SIZE;
 use super::failure;
 use crate::port;
 use crate::port::KubeError;
 
 /// The annotation of a static pod: the kubelet runs it from a file, and its object is only a mirror.
-const MIRROR: &str = "kubernetes.io/config.mirror";
+const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
 
 /// The taint of a cordoned node, with the effect `NoSchedule`.
-const CORDONED: &str = "node.kubernetes.io/unschedulable";
+const CORDON_TAINT: &str = "node.kubernetes.io/unschedulable";
 
 /// The pods on a node that a drain has to evict.
 pub async fn list_pods_to_evict(client: &Client, node: &MachineName) -> Result<Vec<port::Pod>, KubeError> {
     let api: Api<Pod> = Api::all(client.clone());
     let mut pods = Vec::new();
-    let mut page = ListParams::default().fields(&format!("spec.nodeName={node}")).limit(PAGE);
+    let mut page = ListParams::default().fields(&format!("spec.nodeName={node}")).limit(PAGE_SIZE);
     loop {
         let list = api.list(&page).await.map_err(|why| failure::classify_error("list of pods", &why))?;
         pods.extend(list.items);
@@ -35,7 +35,7 @@ pub async fn list_pods_to_evict(client: &Client, node: &MachineName) -> Result<V
             None => break,
         }
     }
-    let owners: BTreeSet<Owner> = pods.iter().filter_map(daemon_set).collect();
+    let owners: BTreeSet<Owner> = pods.iter().filter_map(find_daemon_set).collect();
     let mut there = BTreeSet::new();
     for owner in owners {
         let api: Api<DaemonSet> = Api::namespaced(client.clone(), &owner.namespace);
@@ -45,7 +45,7 @@ pub async fn list_pods_to_evict(client: &Client, node: &MachineName) -> Result<V
             there.insert(owner);
         }
     }
-    Ok(pods.iter().filter_map(|pod| to_drain(pod, &there)).collect())
+    Ok(pods.iter().filter_map(|pod| select_for_eviction(pod, &there)).collect())
 }
 
 /// The DaemonSet that a pod names as its owner.
@@ -56,23 +56,23 @@ struct Owner {
     uid: String,
 }
 
-fn controller(pod: &Pod) -> Option<&OwnerReference> {
+fn find_controller(pod: &Pod) -> Option<&OwnerReference> {
     pod.metadata.owner_references.iter().flatten().find(|owner| owner.controller == Some(true))
 }
 
-fn daemon_set(pod: &Pod) -> Option<Owner> {
-    let owner = controller(pod).filter(|owner| owner.kind == "DaemonSet")?;
+fn find_daemon_set(pod: &Pod) -> Option<Owner> {
+    let owner = find_controller(pod).filter(|owner| owner.kind == "DaemonSet")?;
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
     Some(Owner { namespace, name: owner.name.clone(), uid: owner.uid.clone() })
 }
 
 /// The data that a drain needs about a pod; `None` if the drain ignores it.
-fn to_drain(pod: &Pod, daemon_sets: &BTreeSet<Owner>) -> Option<port::Pod> {
+fn select_for_eviction(pod: &Pod, daemon_sets: &BTreeSet<Owner>) -> Option<port::Pod> {
     let metadata = &pod.metadata;
-    let is_mirror = metadata.annotations.as_ref().is_some_and(|all| all.contains_key(MIRROR));
+    let is_mirror = metadata.annotations.as_ref().is_some_and(|all| all.contains_key(MIRROR_ANNOTATION));
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     let has_ended = matches!(phase, Some("Succeeded" | "Failed"));
-    let set = daemon_set(pod);
+    let set = find_daemon_set(pod);
     // A DaemonSet would recreate its pod at once, even on a cordoned node.
     if is_mirror || has_ended || set.as_ref().is_some_and(|set| daemon_sets.contains(set)) {
         return None;
@@ -85,7 +85,7 @@ fn to_drain(pod: &Pod, daemon_sets: &BTreeSet<Owner>) -> Option<port::Pod> {
         uid: metadata.uid.clone().unwrap_or_default(),
         ending: metadata.deletion_timestamp.is_some(),
         // A pod whose DaemonSet was deleted is not recreated.
-        bare: controller(pod).is_none() || set.is_some(),
+        bare: find_controller(pod).is_none() || set.is_some(),
         empty_dir: volumes.into_iter().any(|volume| volume.empty_dir.is_some()),
         tolerates_cordon: tolerations.any(tolerates_cordon),
     })
@@ -96,7 +96,7 @@ fn tolerates_cordon(toleration: &Toleration) -> bool {
     let Toleration { key, operator, effect, value, .. } = toleration;
     let empty = |text: &Option<String>| text.as_deref().unwrap_or_default().is_empty();
     let exists = operator.as_deref() == Some("Exists");
-    let of_key = key.as_deref() == Some(CORDONED) && (exists || empty(value)) || exists && empty(key);
+    let of_key = key.as_deref() == Some(CORDON_TAINT) && (exists || empty(value)) || exists && empty(key);
     of_key && (empty(effect) || effect.as_deref() == Some("NoSchedule"))
 }
 
@@ -111,7 +111,7 @@ mod tests {
         let there = Owner { namespace: "web".to_owned(), name: "agent".to_owned(), uid: "7".to_owned() };
         let mut pod: Pod = serde_json::from_value(pod).unwrap();
         pod.metadata.namespace = Some("web".to_owned());
-        to_drain(&pod, &BTreeSet::from([there])).map(|pod| (pod.bare, pod.empty_dir, pod.ending))
+        select_for_eviction(&pod, &BTreeSet::from([there])).map(|pod| (pod.bare, pod.empty_dir, pod.ending))
     }
 
     fn owned(kind: &str, name: &str, uid: &str) -> Value {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn mirror_pods_daemon_set_pods_and_finished_pods_are_not_drained() {
-        let mirror = json!({ "metadata": { "annotations": { MIRROR: "1" }, "ownerReferences": owned("Node", "w1", "1") } });
+        let mirror = json!({ "metadata": { "annotations": { MIRROR_ANNOTATION: "1" }, "ownerReferences": owned("Node", "w1", "1") } });
         assert_eq!(drained(mirror), None);
         let daemon = json!({ "metadata": { "ownerReferences": owned("DaemonSet", "agent", "7") } });
         assert_eq!(drained(daemon), None);
@@ -162,15 +162,15 @@ mod tests {
         for matching in [
             json!({ "operator": "Exists" }),
             json!({ "operator": "Exists", "effect": "NoSchedule" }),
-            json!({ "key": CORDONED }),
-            json!({ "key": CORDONED, "operator": "Exists", "effect": "NoSchedule" }),
+            json!({ "key": CORDON_TAINT }),
+            json!({ "key": CORDON_TAINT, "operator": "Exists", "effect": "NoSchedule" }),
         ] {
             assert!(tolerates(matching.clone()), "{matching}");
         }
         for other in [
             json!({ "operator": "Exists", "effect": "NoExecute" }),
             json!({ "key": "node-role.kubernetes.io/control-plane", "operator": "Exists" }),
-            json!({ "key": CORDONED, "operator": "Equal", "value": "true" }),
+            json!({ "key": CORDON_TAINT, "operator": "Equal", "value": "true" }),
         ] {
             assert!(!tolerates(other.clone()), "{other}");
         }

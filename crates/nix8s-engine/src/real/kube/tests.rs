@@ -19,7 +19,7 @@ use super::kubeadm;
 use super::metadata;
 use super::node;
 use super::pod;
-use crate::port::Evicted;
+use crate::port::EvictionOutcome;
 use crate::port::Kube;
 use crate::port::KubeError;
 use crate::port::Pod;
@@ -101,7 +101,7 @@ fn a_node(version: &str, unschedulable: bool, annotations: &Value) -> Value {
 #[tokio::test]
 async fn an_eviction_names_the_pod_it_is_for() {
     let (client, asked) = server(vec![(201, json!({ "kind": "Status", "status": "Success", "code": 201 }))]);
-    assert_eq!(evict::evict_pod(&client, &web()).await, Ok(Evicted::Going));
+    assert_eq!(evict::evict_pod(&client, &web()).await, Ok(EvictionOutcome::Going));
     let (method, path, _, body) = asked.lock().unwrap().remove(0);
     assert_eq!(
         (&*method, path.trim_end_matches(['?', '&'])),
@@ -117,7 +117,7 @@ async fn an_eviction_names_the_pod_it_is_for() {
 #[tokio::test]
 async fn a_pod_that_is_ending_is_not_evicted_again() {
     let (client, asked) = server(Vec::new());
-    assert_eq!(evict::evict_pod(&client, &Pod { ending: true, ..web() }).await, Ok(Evicted::Gone));
+    assert_eq!(evict::evict_pod(&client, &Pod { ending: true, ..web() }).await, Ok(EvictionOutcome::Gone));
     assert_eq!(asked.lock().unwrap().len(), 0);
 }
 
@@ -127,10 +127,10 @@ async fn answers_to_evictions_are_interpreted() {
     let budget = "The disruption budget web needs 2 healthy pods and has 2 currently";
     let refused = |message: &str| Err(KubeError::Refused { message: message.to_owned() });
     for (answer, expected) in [
-        (status(404, "pods \"web-1\" not found", None), Ok(Evicted::Gone)),
+        (status(404, "pods \"web-1\" not found", None), Ok(EvictionOutcome::Gone)),
         (
             status(429, held, Some(("DisruptionBudget", budget))),
-            Ok(Evicted::Held { budget: "web".to_owned() }),
+            Ok(EvictionOutcome::Held { budget: "web".to_owned() }),
         ),
         (
             status(
@@ -141,7 +141,7 @@ async fn answers_to_evictions_are_interpreted() {
                     "The disruption budget web is still being processed by the server.",
                 )),
             ),
-            Ok(Evicted::Held { budget: "web".to_owned() }),
+            Ok(EvictionOutcome::Held { budget: "web".to_owned() }),
         ),
         (
             status(429, "the server has received too many requests", None),
@@ -153,12 +153,12 @@ async fn answers_to_evictions_are_interpreted() {
                 "Operation cannot be fulfilled on Pod \"web-1\": the UID in the precondition (u1) does not match the UID in record (u2).",
                 None,
             ),
-            Ok(Evicted::Gone),
+            Ok(EvictionOutcome::Gone),
         ),
         (status(409, "the object has been modified", None), refused("the object has been modified")),
         (
             status(403, "namespace shop is being terminated", Some(("NamespaceTerminating", ""))),
-            Ok(Evicted::Gone),
+            Ok(EvictionOutcome::Gone),
         ),
         (status(403, "no", None), Err(KubeError::Forbidden { message: "no".to_owned() })),
         (
@@ -396,7 +396,9 @@ async fn a_failed_connection_is_distinguished_from_a_lost_answer() {
 fn the_only_control_plane_that_is_left_is_asked_too() {
     let store = Arc::new(Memory::new());
     store.write(KUBECONFIG, kubeconfig("https://10.0.0.1:6443").as_bytes()).unwrap();
-    let asks = |server: &str| Api::new(store.clone()).or_at([server.to_owned()].into()).is_served_elsewhere();
+    let asks = |server: &str| {
+        Api::new(store.clone()).with_fallback_servers([server.to_owned()].into()).has_fallback_servers()
+    };
     assert!(!asks("https://10.0.0.1:6443"));
     assert!(asks("https://10.0.0.3:6443"));
 }

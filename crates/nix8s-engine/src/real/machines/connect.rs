@@ -18,13 +18,13 @@ use nix8s_core::model::Ssh;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::SHORT;
+use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::ssh;
-use nix8s_core::tool::ssh::Asks;
 use nix8s_core::tool::ssh::CONNECT_TIMEOUT;
+use nix8s_core::tool::ssh::ConnectionFailure;
+use nix8s_core::tool::ssh::ConnectionFailureCause;
 use nix8s_core::tool::ssh::PERSIST;
-use nix8s_core::tool::ssh::Unreached;
-use nix8s_core::tool::ssh::Why;
+use nix8s_core::tool::ssh::Prompting;
 use tokio::sync::Semaphore;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
@@ -34,11 +34,11 @@ use super::Target;
 use super::build_start_failure;
 use crate::port::ExecError;
 use crate::real::input::Input;
-use crate::real::process::Ended;
+use crate::real::process::FinishedProcess;
 
 /// How many connections to one SSH server are opened at the same time: by default, sshd starts to refuse connections at
 /// random when ten have not logged in yet (`MaxStartups 10:30:100`, `sshd_config`(5)).
-const AT_ONCE: usize = 8;
+const CONNECTIONS_AT_ONCE: usize = 8;
 
 /// How often a connection that is closed immediately is tried: for about 15 seconds.
 const TRIES: u32 = 6;
@@ -73,7 +73,7 @@ impl Drop for Connections {
         let links = self.links.get_mut().unwrap_or_else(PoisonError::into_inner);
         let doubtful = links.values().filter(|link| link.is_doubtful.load(Ordering::Relaxed));
         let doubtful: Vec<_> = doubtful.collect();
-        for some in doubtful.chunks(AT_ONCE) {
+        for some in doubtful.chunks(CONNECTIONS_AT_ONCE) {
             let closing: Vec<_> = some.iter().filter_map(|link| link.close()).collect();
             for mut exit in closing {
                 // There may be nothing to close.
@@ -84,7 +84,7 @@ impl Drop for Connections {
 }
 
 /// The arguments that make ssh close the shared connection to a machine.
-const CLOSE: [&str; 2] = ["-O", "exit"];
+const CLOSE_ARGUMENTS: [&str; 2] = ["-O", "exit"];
 
 /// The known state of the connection to a machine.
 #[derive(Debug, Default)]
@@ -110,34 +110,38 @@ impl Link {
         let line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
         let (ssh, others) = line.split_first()?;
         let mut exit = std::process::Command::new(ssh);
-        exit.args(CLOSE).args(others).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        exit.args(CLOSE_ARGUMENTS)
+            .args(others)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
         exit.spawn().ok()
     }
 
-    fn set(&self, answered: Option<Instant>) {
+    fn set_answered(&self, answered: Option<Instant>) {
         *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = answered;
     }
 }
 
-/// Marks a link as doubtful unless [`Self::trust`] is called: if a command is dropped halfway, its connection
+/// Marks a link as doubtful unless [`Self::disarm`] is called: if a command is dropped halfway, its connection
 /// may be broken.
-pub(super) struct Watched(Option<Arc<Link>>);
+pub(super) struct LinkGuard(Option<Arc<Link>>);
 
-impl Watched {
+impl LinkGuard {
     pub(super) fn new(link: Arc<Link>) -> Self {
         Self(Some(link))
     }
 
     /// Disarms the guard, because the command has finished.
-    pub(super) fn trust(mut self) {
+    pub(super) fn disarm(mut self) {
         self.0 = None;
     }
 }
 
-impl Drop for Watched {
+impl Drop for LinkGuard {
     fn drop(&mut self) {
         if let Some(link) = &self.0 {
-            link.set(None);
+            link.set_answered(None);
             link.is_doubtful.store(true, Ordering::Relaxed);
         }
     }
@@ -152,7 +156,7 @@ struct Server {
 
 impl Default for Server {
     fn default() -> Self {
-        Self { turns: Semaphore::new(AT_ONCE), room: AtomicUsize::new(AT_ONCE) }
+        Self { turns: Semaphore::new(CONNECTIONS_AT_ONCE), room: AtomicUsize::new(CONNECTIONS_AT_ONCE) }
     }
 }
 
@@ -168,7 +172,7 @@ impl Server {
 }
 
 /// One run of ssh.
-pub(super) struct Errand<'a, Make> {
+pub(super) struct SshInvocation<'a, Make> {
     /// The connection to use.
     pub(super) connection: Connection,
     /// Builds the command from ssh's arguments, which end with the destination.
@@ -182,19 +186,19 @@ pub(super) struct Errand<'a, Make> {
 impl Machines {
     /// Runs ssh. If the connection is closed before ssh has read any input, the remote command cannot have run, and is retried
     /// with exponential backoff. An `Output` means that the command ran, or that its result is unknown.
-    pub(super) async fn reach(
+    pub(super) async fn run_ssh(
         &self,
         target: &Target<'_>,
-        errand: Errand<'_, impl Fn(Vec<String>) -> Command + Send + Sync>,
+        errand: SshInvocation<'_, impl Fn(Vec<String>) -> Command + Send + Sync>,
         stop: &mut BoxFuture<'_, ()>,
     ) -> Option<Result<Output, ExecError>> {
-        let Errand { mut connection, make, input, logs_in } = errand;
+        let SshInvocation { mut connection, make, input, logs_in } = errand;
         let link = self.connections.link(target.name);
         let server = self.connections.server(target.name, target.ssh);
         let mut tries = 1;
         loop {
-            let key = if logs_in { self.deploy_key(&link).await } else { None };
-            let argv = match self.line(target, connection, key) {
+            let key = if logs_in { self.find_deploy_key_socket(&link).await } else { None };
+            let argv = match self.build_ssh_argv(target, connection, key) {
                 Ok(argv) => argv,
                 Err(error) => return Some(Ok(build_start_failure("write known_hosts", &error))),
             };
@@ -206,11 +210,11 @@ impl Machines {
             }
             let mut turn = if link.is_open() { None } else { server.turns.acquire().await.ok() };
             let mut command = make(argv);
-            match self.passwords.environment(target.name, target.ssh) {
+            match self.passwords.prepare_environment(target.name, target.ssh) {
                 Ok(variables) => command.environment.extend(variables),
                 Err(error) => return Some(Ok(build_start_failure("pass the password to OpenSSH", &error))),
             }
-            let mut running = std::pin::pin!(self.here.feed(&command, input, &mut *stop));
+            let mut running = std::pin::pin!(self.here.run_with_input(&command, input, &mut *stop));
             let ended = match tokio::time::timeout(CONNECT_TIMEOUT, &mut running).await {
                 Ok(ended) => ended,
                 // By now ssh has connected or is giving up, so the slot is released.
@@ -220,25 +224,34 @@ impl Machines {
                 }
             };
             let output = match ended? {
-                Ok(Ended { output, has_read_nothing }) if output.status == 255 && has_read_nothing => output,
-                Ok(Ended { output, .. }) => {
+                Ok(FinishedProcess { output, has_read_nothing })
+                    if output.status == 255 && has_read_nothing =>
+                {
+                    output
+                }
+                Ok(FinishedProcess { output, .. }) => {
                     if connection == Connection::Shared {
-                        link.set(Some(Instant::now()));
+                        link.set_answered(Some(Instant::now()));
                     }
                     return Some(Ok(output));
                 }
                 Err(error) => return Some(Err(error)),
             };
-            let Unreached { why, message } = ssh::classify_failure(&output);
-            if matches!(why, Why::Refused | Why::TimedOut | Why::NoAddress) {
+            let ConnectionFailure { why, message } = ssh::classify_failure(&output);
+            if matches!(
+                why,
+                ConnectionFailureCause::Refused
+                    | ConnectionFailureCause::TimedOut
+                    | ConnectionFailureCause::NoAddress
+            ) {
                 // ssh would have used a shared connection: there is none to close.
                 link.line.lock().unwrap_or_else(PoisonError::into_inner).clear();
             }
             match why {
-                Why::Closed | Why::ClosedUnseen if tries < TRIES => {}
+                ConnectionFailureCause::Closed | ConnectionFailureCause::ClosedUnseen if tries < TRIES => {}
                 _ => return Some(Err(convert_connection_error(why, message, &output))),
             }
-            if why == Why::ClosedUnseen {
+            if why == ConnectionFailureCause::ClosedUnseen {
                 // ssh shows the whole error only if the connection is not shared.
                 connection = Connection::New;
             } else if let Some(turn) = turn {
@@ -253,13 +266,14 @@ impl Machines {
 
     /// Builds the ssh command line without the remote command. `key` is the socket of the agent with the deploy key, if there is
     /// one.
-    fn line(
+    fn build_ssh_argv(
         &self,
         target: &Target<'_>,
         connection: Connection,
         key: Option<String>,
     ) -> io::Result<Vec<String>> {
-        let mut argv = self.ways.line(target.name, target.ssh, target.host, Asks::Never, connection)?;
+        let mut argv =
+            self.ways.build_argv(target.name, target.ssh, target.host, Prompting::Never, connection)?;
         if let Some(socket) = key {
             // Keys that OpenSSH finds as files are still tried; the first value of an option wins.
             argv.splice(1..1, ["-o".to_owned(), ssh::format_agent_option(&socket)]);
@@ -268,31 +282,33 @@ impl Machines {
     }
 
     /// The socket of the agent with the deploy key, unless the machine is known to refuse that key.
-    async fn deploy_key(&self, link: &Link) -> Option<String> {
-        if link.is_theirs.load(Ordering::Relaxed) { None } else { self.socket().await }
+    async fn find_deploy_key_socket(&self, link: &Link) -> Option<String> {
+        if link.is_theirs.load(Ordering::Relaxed) { None } else { self.ensure_agent_socket().await }
     }
 
     /// Closes the shared connection: the next command opens a new one.
     async fn close_connection(&self, argv: &[String]) {
         let mut argv = argv.to_vec();
-        argv.splice(1..1, CLOSE.map(str::to_owned));
-        let exit = Command::here(argv, SHORT);
+        argv.splice(1..1, CLOSE_ARGUMENTS.map(str::to_owned));
+        let exit = Command::local(argv, SHORT_TIMEOUT);
         let never = Box::pin(std::future::pending());
         // It is no error if there is nothing to close.
-        let _ = self.here.feed(&exit, Input::None, never).await;
+        let _ = self.here.run_with_input(&exit, Input::None, never).await;
     }
 }
 
 /// The reason for a failed connection.
-fn convert_connection_error(why: Why, message: String, output: &Output) -> ExecError {
+fn convert_connection_error(why: ConnectionFailureCause, message: String, output: &Output) -> ExecError {
     let fingerprint = || ssh::known_hosts::find_fingerprint(output).unwrap_or_else(|| "another".to_owned());
     match why {
-        Why::Refused => ExecError::Refused,
-        Why::TimedOut => ExecError::TimedOut,
-        Why::NoAddress => ExecError::NoAddress,
-        Why::WrongKey => ExecError::WrongKey { fingerprint: fingerprint() },
-        Why::UnknownKey => ExecError::UnknownKey { fingerprint: String::new() },
-        Why::Denied => ExecError::Denied { message },
-        Why::Closed | Why::ClosedUnseen | Why::Other => ExecError::NotConnected { message },
+        ConnectionFailureCause::Refused => ExecError::Refused,
+        ConnectionFailureCause::TimedOut => ExecError::TimedOut,
+        ConnectionFailureCause::NoAddress => ExecError::NoAddress,
+        ConnectionFailureCause::WrongKey => ExecError::WrongKey { fingerprint: fingerprint() },
+        ConnectionFailureCause::UnknownKey => ExecError::UnknownKey { fingerprint: String::new() },
+        ConnectionFailureCause::Denied => ExecError::Denied { message },
+        ConnectionFailureCause::Closed
+        | ConnectionFailureCause::ClosedUnseen
+        | ConnectionFailureCause::Other => ExecError::NotConnected { message },
     }
 }

@@ -13,17 +13,17 @@ use nix8s_core::tool::ssh::known_hosts;
 
 use super::Machines;
 use super::Target;
-use super::connect::Errand;
+use super::connect::SshInvocation;
 use crate::port::Exec;
 use crate::port::ExecError;
 use crate::real::input::Input;
-use crate::real::private::Private;
+use crate::real::private::PrivateDir;
 use crate::state::file;
 
 impl Machines {
     /// Fetches the fingerprint of the host key that a machine presents.
-    pub(super) async fn shown(&self, target: &Target<'_>) -> Option<String> {
-        let file = Private::new().ok()?;
+    pub(super) async fn fetch_fingerprint(&self, target: &Target<'_>) -> Option<String> {
+        let file = PrivateDir::new().ok()?;
         let found = self.fetch_host_key(target, known_hosts::KINDS[0], &file.path().join("keys")).await;
         found.map(|(fingerprint, _)| fingerprint)
     }
@@ -31,7 +31,7 @@ impl Machines {
     /// A machine's host key of one kind: its fingerprint, and its lines for `known_hosts`.
     async fn fetch_host_key(&self, target: &Target<'_>, kind: &str, file: &Path) -> Option<(String, String)> {
         let at = file.display().to_string();
-        let errand = Errand {
+        let errand = SshInvocation {
             connection: Connection::New,
             make: |argv| known_hosts::fetch_host_key(argv, kind, &at),
             input: Input::None,
@@ -39,7 +39,7 @@ impl Machines {
         };
         let never: BoxFuture<'_, ()> = Box::pin(std::future::pending());
         // The command does not log in, so it always fails.
-        let _ = self.reach(target, errand, &mut { never }).await;
+        let _ = self.run_ssh(target, errand, &mut { never }).await;
         let lines = std::fs::read_to_string(file).ok()?;
         let output = self.here.run(&known_hosts::print_fingerprints(&at)).await.ok()?;
         Some((known_hosts::find_fingerprint(&output)?, lines))
@@ -49,15 +49,20 @@ impl Machines {
     ///
     /// # Errors
     /// When the key cannot be fetched or saved, is pinned in the configuration, or has another fingerprint.
-    pub async fn accept(&self, name: &MachineName, ssh: &Ssh, fingerprint: &str) -> Result<(), NotAccepted> {
-        let host = ssh.host.as_deref().ok_or(NotAccepted::Exec(ExecError::NoAddress))?;
+    pub async fn accept_host_key(
+        &self,
+        name: &MachineName,
+        ssh: &Ssh,
+        fingerprint: &str,
+    ) -> Result<(), HostKeyError> {
+        let host = ssh.host.as_deref().ok_or(HostKeyError::Exec(ExecError::NoAddress))?;
         if ssh.host_key.is_some() {
-            return Err(NotAccepted::Configured);
+            return Err(HostKeyError::Configured);
         }
         let target = Target { name, ssh, host };
         let mut shows = None;
         for kind in known_hosts::KINDS {
-            let file = Private::new()?;
+            let file = PrivateDir::new()?;
             let Some((found, lines)) = self.fetch_host_key(&target, kind, &file.path().join("keys")).await
             else {
                 continue;
@@ -67,23 +72,23 @@ impl Machines {
             }
             shows.get_or_insert(found);
         }
-        Err(shows.map_or(NotAccepted::Silent, |fingerprint| NotAccepted::Other { fingerprint }))
+        Err(shows.map_or(HostKeyError::Silent, |fingerprint| HostKeyError::Other { fingerprint }))
     }
 
-    async fn record_host_key(&self, target: &Target<'_>, lines: &str) -> Result<(), NotAccepted> {
-        let path = self.ways.known_hosts()?;
+    async fn record_host_key(&self, target: &Target<'_>, lines: &str) -> Result<(), HostKeyError> {
+        let path = self.ways.prepare_known_hosts_path()?;
         let _held = path.parent().map(file::lock_directory).transpose()?;
         if path.exists() {
             let pattern = known_hosts::format_host_pattern(target.ssh, target.host);
             let forget = known_hosts::remove_host(&pattern, &path.display().to_string());
-            self.here.run(&forget).await.map_err(NotAccepted::Exec)?;
+            self.here.run(&forget).await.map_err(HostKeyError::Exec)?;
         }
-        Ok(append(&path, lines)?)
+        Ok(append_lines(&path, lines)?)
     }
 }
 
 /// Adds lines to a file whose last line may have no newline, because a user wrote it.
-fn append(path: &Path, lines: &str) -> io::Result<()> {
+fn append_lines(path: &Path, lines: &str) -> io::Result<()> {
     let mut options = std::fs::OpenOptions::new();
     let mut file = options.create(true).read(true).append(true).open(path)?;
     let mut text = Vec::new();
@@ -97,7 +102,7 @@ fn append(path: &Path, lines: &str) -> io::Result<()> {
 
 /// Why a host key was not accepted.
 #[derive(Debug, thiserror::Error)]
-pub enum NotAccepted {
+pub enum HostKeyError {
     /// The machine could not be asked.
     #[error("{0}")]
     Exec(ExecError),
@@ -126,9 +131,9 @@ mod tests {
     fn a_line_is_appended_to_a_file_without_a_final_newline() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("known_hosts");
-        append(&path, "a ssh-ed25519 AAAA\n").expect("a new file");
+        append_lines(&path, "a ssh-ed25519 AAAA\n").expect("a new file");
         std::fs::write(&path, "b ssh-ed25519 BBBB").expect("it can be written");
-        append(&path, "a ssh-ed25519 AAAA\n").expect("it can be written");
+        append_lines(&path, "a ssh-ed25519 AAAA\n").expect("it can be written");
         let text = std::fs::read_to_string(&path).expect("it can be read");
         assert_eq!(text, "b ssh-ed25519 BBBB\na ssh-ed25519 AAAA\n");
     }

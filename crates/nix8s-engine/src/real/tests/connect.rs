@@ -244,8 +244,9 @@ async fn unread_input_of_a_program_is_detected() {
         for (line, has_read_nothing) in
             [("exit 255", true), ("head -c 1; exit 255", false), ("cat; exit 255", false)]
         {
-            let command = Command::here(["sh", "-c", line], Duration::from_secs(60));
-            let ended = here.feed(&command, Input::Whole(&text), Box::pin(std::future::pending())).await;
+            let command = Command::local(["sh", "-c", line], Duration::from_secs(60));
+            let ended =
+                here.run_with_input(&command, Input::Whole(&text), Box::pin(std::future::pending())).await;
             assert_eq!(ended.unwrap().unwrap().has_read_nothing, has_read_nothing, "{line}");
         }
     }

@@ -14,8 +14,8 @@ use nix8s_core::tool::ssh::SUDO_REFUSES;
 use nix8s_core::tool::ssh::choose_denied_hint;
 use nix8s_core::tool::ssh::passphrase;
 
+use super::super::HostKeyError;
 use super::super::LoginCredentials;
-use super::super::NotAccepted;
 use super::super::agent::Agent;
 use super::server::Running;
 use super::server::Server;
@@ -52,9 +52,9 @@ async fn what_is_sent_arrives_as_it_is() {
 
     // Standard input, which may be long, and files.
     let long = "secret \u{2713}\n".repeat(50_000);
-    let output = machines.run(&on(&ssh, &["cat"]).reading(long.clone())).await.unwrap();
+    let output = machines.run(&on(&ssh, &["cat"]).with_stdin(long.clone())).await.unwrap();
     assert!(output.stdout == long, "{} bytes of {}", output.stdout.len(), long.len());
-    let mut script = on(&ssh, &["bash", "{files}/a directory/script", "it's"]).reading("in".to_owned());
+    let mut script = on(&ssh, &["bash", "{files}/a directory/script", "it's"]).with_stdin("in".to_owned());
     let text = "stat -c %a \"$0\"; cat; echo \" $1\"; echo no >&2; exit 255\n".to_owned();
     script.files.insert("a directory/script".to_owned(), File::private(text));
     let output = machines.run(&script).await.unwrap();
@@ -77,12 +77,12 @@ async fn a_host_key_counts_only_when_it_is_known_or_a_person_accepts_it() {
     let unknown = ExecError::UnknownKey { fingerprint: fingerprint.clone() };
     assert_eq!(machines.run(&hello).await, Err(unknown));
 
-    let other = machines.accept(&name(), &ssh, "SHA256:another").await.unwrap_err();
+    let other = machines.accept_host_key(&name(), &ssh, "SHA256:another").await.unwrap_err();
     assert!(
-        matches!(&other, NotAccepted::Other { fingerprint: shown } if *shown == fingerprint),
+        matches!(&other, HostKeyError::Other { fingerprint: shown } if *shown == fingerprint),
         "{other:?}"
     );
-    machines.accept(&name(), &ssh, &fingerprint).await.unwrap();
+    machines.accept_host_key(&name(), &ssh, &fingerprint).await.unwrap();
     assert_eq!(machines.run(&hello).await.unwrap().stdout, "hello\n");
 
     // Another host key means another machine, until the user accepts it.
@@ -91,11 +91,11 @@ async fn a_host_key_counts_only_when_it_is_known_or_a_person_accepts_it() {
     let wrong = ExecError::WrongKey { fingerprint: changed.clone() };
     let fresh = hello.clone().over_new_connection();
     assert_eq!(machines.run(&fresh).await, Err(wrong));
-    machines.accept(&name(), &ssh, &changed).await.unwrap();
+    machines.accept_host_key(&name(), &ssh, &changed).await.unwrap();
     assert_eq!(machines.run(&fresh).await.unwrap().stdout, "hello\n");
 
-    let configured = machines.accept(&name(), &server.ssh(true), &changed).await.unwrap_err();
-    assert!(matches!(configured, NotAccepted::Configured), "{configured:?}");
+    let configured = machines.accept_host_key(&name(), &server.ssh(true), &changed).await.unwrap_err();
+    assert!(matches!(configured, HostKeyError::Configured), "{configured:?}");
 }
 
 #[tokio::test]
@@ -193,14 +193,14 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     with_sudo(&server);
     let ssh = Ssh { sudo: Sudo::Password, ..server.ssh(true) };
     let machines = |password: Option<&str>| {
-        server.machines().logging_in(LoginCredentials {
+        server.machines().with_credentials(LoginCredentials {
             accept_host_key: None,
             keys: None,
             password: password.map(Into::into),
         })
     };
     let calls = || std::fs::read_to_string(server.at("programs/called")).unwrap_or_default();
-    let hello = on(&ssh, &["cat"]).reading("hello");
+    let hello = on(&ssh, &["cat"]).with_stdin("hello");
 
     let denied = machines(None).run(&hello).await.unwrap_err();
     assert_eq!(denied, ExecError::Denied { message: SUDO_ASKS.to_owned() });
@@ -230,10 +230,10 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
 fn keys(server: &Server, names: &[&str]) -> LoginCredentials {
     let keys: Vec<Redacted> =
         names.iter().map(|name| std::fs::read_to_string(server.at(name)).unwrap().into()).collect();
-    std::fs::write(server.at("keys.json"), secrets::print_logins(&keys).expose()).unwrap();
+    std::fs::write(server.at("keys.json"), secrets::render_login_keys(&keys).expose()).unwrap();
     LoginCredentials {
         accept_host_key: None,
-        keys: Some(Command::here(["cat".to_owned(), server.at("keys.json")], Duration::from_secs(60))),
+        keys: Some(Command::local(["cat".to_owned(), server.at("keys.json")], Duration::from_secs(60))),
         password: None,
     }
 }
@@ -244,26 +244,26 @@ async fn the_deploy_key_is_accepted_and_so_are_the_users_own_keys() {
     let without = Ssh { key_file: None, ..server.ssh(true) };
     let denied = server.machines().run(&on(&without, &["true"])).await;
     assert!(matches!(denied, Err(ExecError::Denied { .. })), "{denied:?}");
-    let machines = server.machines().logging_in(keys(&server, &["id"]));
+    let machines = server.machines().with_credentials(keys(&server, &["id"]));
     assert_eq!(machines.run(&on(&without, &["echo", "in"])).await.unwrap().stdout, "in\n");
     // A local program that connects to the machine itself finds the agent.
-    let command = Command::here(["ssh-add", "-l"], Duration::from_secs(60));
+    let command = Command::local(["ssh-add", "-l"], Duration::from_secs(60));
     let command = Command { reaches: Some((name(), without.clone())), ..command };
     assert!(machines.run(&command).await.unwrap().stdout.contains("ED25519"));
 
     // A machine that does not accept the deploy key yet is still reached with the user's own keys.
     key(&server.directory.path().join("other"));
-    let machines = server.machines().logging_in(keys(&server, &["other"]));
+    let machines = server.machines().with_credentials(keys(&server, &["other"]));
     assert_eq!(machines.run(&on(&server.ssh(true), &["echo", "in"])).await.unwrap().stdout, "in\n");
     let broken = LoginCredentials {
         accept_host_key: None,
-        keys: Some(Command::here(["false"], Duration::from_secs(60))),
+        keys: Some(Command::local(["false"], Duration::from_secs(60))),
         password: None,
     };
     std::fs::write(server.at("keys.json"), "no keys, and maybe a secret").unwrap();
     for given in [broken, LoginCredentials { accept_host_key: None, password: None, keys: keys_of(&server) }]
     {
-        let machines = server.machines().logging_in(given);
+        let machines = server.machines().with_credentials(given);
         let denied = machines.run(&on(&without, &["true"]).over_new_connection()).await.unwrap_err();
         assert!(denied.to_string().contains("the deploy key could not be used"), "{denied}");
         assert!(!denied.to_string().contains("maybe a secret"), "{denied}");
@@ -271,7 +271,7 @@ async fn the_deploy_key_is_accepted_and_so_are_the_users_own_keys() {
 }
 
 fn keys_of(server: &Server) -> Option<Command> {
-    Some(Command::here(["cat".to_owned(), server.at("keys.json")], Duration::from_secs(60)))
+    Some(Command::local(["cat".to_owned(), server.at("keys.json")], Duration::from_secs(60)))
 }
 
 /// A program that checks no host key, with the options of nixos-anywhere, and is made to check it.
@@ -280,7 +280,7 @@ fn careless(server: &Server, ssh: &Ssh, port: u16) -> Command {
     let options = ["-o", "UserKnownHostsFile=/dev/null", "-o", "StrictHostKeyChecking=no"];
     let target = ["-p", &port, "-i", &id, "root@127.0.0.1", "echo", "in"];
     let argv = ["ssh"].into_iter().chain(options).chain(target);
-    let mut command = Command::here(argv, Duration::from_secs(60));
+    let mut command = Command::local(argv, Duration::from_secs(60));
     command.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(ssh));
     Command { reaches: Some((name(), ssh.clone())), ..command }
 }
@@ -318,7 +318,7 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let Some(server) = Server::start() else { return };
     let (ssh, machines, id) = (server.ssh(true), server.machines(), server.at("id"));
     let agent = Agent::start(vec![std::fs::read_to_string(&id).unwrap().into()]).await.unwrap();
-    let lock = Command::here(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", &id], Duration::from_secs(60));
+    let lock = Command::local(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", &id], Duration::from_secs(60));
     assert_eq!(machines.run(&lock).await.unwrap().status, 0);
 
     let Err(ExecError::Denied { message }) = machines.run(&on(&ssh, &["true"])).await else {
@@ -334,7 +334,7 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     key(own.as_ref());
     let argv = ["ssh", "-o", "IdentitiesOnly=yes", "-i", &own, "-p", &port, "root@127.0.0.1", "true"];
     let mut login =
-        Command { reaches: Some((name(), ssh.clone())), ..Command::here(argv, Duration::from_secs(60)) };
+        Command { reaches: Some((name(), ssh.clone())), ..Command::local(argv, Duration::from_secs(60)) };
     login.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(&ssh));
     for (mut command, status) in [(login, 0), (passphrase::test_locked(&id), 1)] {
         command.environment.insert("SSH_AUTH_SOCK".to_owned(), agent.socket().display().to_string());

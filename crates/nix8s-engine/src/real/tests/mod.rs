@@ -23,7 +23,7 @@ use crate::state::lock::Holder;
 use crate::state::memory::Memory;
 
 fn bash(text: &str) -> Command {
-    let mut command = Command::here(["bash", "{files}/script"], Duration::from_secs(60));
+    let mut command = Command::local(["bash", "{files}/script"], Duration::from_secs(60));
     command.files.insert("script".to_owned(), File::private(text));
     command
 }
@@ -64,9 +64,9 @@ async fn a_program_answers_with_status_and_both_its_outputs() {
     let there = directory.path().canonicalize().unwrap();
     assert_eq!(output.status, 7);
     assert_eq!((output.stdout.trim(), output.stderr.trim()), (there.to_str().unwrap(), "no"));
-    let read = Command::here(["cat"], Duration::from_secs(60)).reading("secret".to_owned());
+    let read = Command::local(["cat"], Duration::from_secs(60)).with_stdin("secret".to_owned());
     assert_eq!(here(directory.path()).run(&read).await.unwrap().stdout, "secret");
-    let missing = Command::here(["no-such-program"], Duration::from_secs(60));
+    let missing = Command::local(["no-such-program"], Duration::from_secs(60));
     let error = here(directory.path()).run(&missing).await.unwrap_err();
     assert_eq!(error.to_string(), "no-such-program is not installed");
 }
@@ -85,15 +85,15 @@ async fn files_of_a_program_are_private_and_removed_afterwards() {
 async fn an_installation_writes_its_whole_output_to_a_private_log() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = "prod".parse().unwrap();
-    let holder = Holder::this("test", jiff::Timestamp::UNIX_EPOCH);
+    let holder = Holder::for_this_process("test", jiff::Timestamp::UNIX_EPOCH);
     let state = StateDir::open(directory.path(), &cluster, StateKind::Real, Access::Plan(holder)).unwrap();
     let state: Arc<dyn Store> = Arc::new(state);
-    let processes = Processes::on_record(directory.path().to_owned(), Arc::clone(&state));
+    let processes = Processes::with_process_records(directory.path().to_owned(), Arc::clone(&state));
     let machine = "prod-w1".parse().unwrap();
     let logged_command = |text: &str| Command { log: Some("prod-w1".parse().unwrap()), ..bash(text) };
     processes.run(&logged_command("echo once")).await.unwrap();
     processes.run(&logged_command("seq 100000; echo wrong >&2; exit 1")).await.unwrap();
-    let path = state.root().unwrap().join(layout::install_log(&machine));
+    let path = state.root().unwrap().join(layout::install_log_path(&machine));
     let log = std::fs::read_to_string(&path).unwrap();
     assert!(
         log.starts_with("1\n2\n3\n") && log.contains("\n100000\n") && log.contains("wrong\n"),
@@ -167,7 +167,7 @@ async fn the_end_of_a_programs_error_output_is_kept() {
 async fn a_program_that_has_to_finish_something_outlives_a_killed_nix8s() {
     let directory = tempfile::tempdir().unwrap();
     let store: Arc<dyn Store> = Arc::new(Memory::new());
-    let processes = Processes::on_record(directory.path().to_owned(), Arc::clone(&store));
+    let processes = Processes::with_process_records(directory.path().to_owned(), Arc::clone(&store));
     let script = "trap 'echo recorded; echo bye >&2; exit 0' INT; [ -f /dev/stdout ] && echo to a file; touch ready; \
                   while :; do sleep 0.01; done";
     let mut command = Command {
@@ -195,7 +195,7 @@ async fn a_program_that_has_to_finish_something_outlives_a_killed_nix8s() {
 async fn the_next_nix8s_ends_programs_that_a_killed_one_left() {
     let directory = tempfile::tempdir().unwrap();
     let store: Arc<dyn Store> = Arc::new(Memory::new());
-    let processes = Processes::on_record(directory.path().to_owned(), Arc::clone(&store));
+    let processes = Processes::with_process_records(directory.path().to_owned(), Arc::clone(&store));
     let mut script =
         bash("trap 'touch tidied; exit 7' TERM; echo $$ > pid.new; mv pid.new pid; sleep 1000 & wait");
     script.argv.splice(0..0, ["env".to_owned(), "NIX8S_SCRIPT=s".to_owned()]);

@@ -59,7 +59,7 @@ impl Server {
     /// Starts a server with more settings (`sshd_config`(5)), if [`Self::start`] could start one.
     pub(super) fn with(settings: &str) -> Option<Self> {
         if !Path::new(SSHD).exists() || !rustix::process::getuid().is_root() {
-            nix8s_lab::skipped(&format!("{SSHD} as root is needed (Debian: openssh-server)"));
+            nix8s_lab::report_skipped(&format!("{SSHD} as root is needed (Debian: openssh-server)"));
             return None;
         }
         let directory = tempfile::tempdir().unwrap();
@@ -93,7 +93,7 @@ impl Server {
             port: self.port,
             key_file: Some(self.at("id")),
             host_key,
-            ..Ssh::root_at(Some("127.0.0.1".to_owned()))
+            ..Ssh::for_root(Some("127.0.0.1".to_owned()))
         }
     }
 
@@ -150,5 +150,5 @@ pub(super) fn name() -> MachineName {
 
 pub(super) fn on(ssh: &Ssh, argv: &[&str]) -> Command {
     let on = Host::Machine { name: name(), ssh: ssh.clone() };
-    Command { on, ..Command::here(argv.iter().copied(), Duration::from_secs(60)) }
+    Command { on, ..Command::local(argv.iter().copied(), Duration::from_secs(60)) }
 }

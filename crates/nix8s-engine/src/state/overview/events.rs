@@ -27,18 +27,18 @@ use super::stage::stage_during;
 
 impl Overview {
     /// Updates the overview with a later event, if the event changes a machine's stage.
-    pub(super) fn take_in(&mut self, event: &Event) {
+    pub(super) fn apply_event(&mut self, event: &Event) {
         self.at = self.at.max(event.at);
         if let What::Started { effect } | What::Done { effect, .. } | What::Failed { effect, .. } =
             &event.what
-            && let Some(machine) = self.machine(effect)
+            && let Some(machine) = self.find_machine_mut(effect)
         {
             machine.held = None;
         }
         match &event.what {
             What::Held { effect, why } => {
                 let held = HeldOverview { step: effect.kind(), since: event.at, why: why.clone() };
-                if let Some(machine) = self.machine(effect) {
+                if let Some(machine) = self.find_machine_mut(effect) {
                     machine.held = Some(held);
                 }
             }
@@ -47,24 +47,24 @@ impl Overview {
                 let leaves = |machine: &mut MachineOverview| {
                     machine.role.is_none() || machine.leaves || machine.stage == Stage::Draining
                 };
-                let leaves = self.machine(effect).is_some_and(leaves);
-                self.moves(effect, stage_during(effect, leaves), event.at);
+                let leaves = self.find_machine_mut(effect).is_some_and(leaves);
+                self.set_stage_for_effect(effect, stage_during(effect, leaves), event.at);
                 // The machine no longer waits for its turn.
                 let is_over =
                     |wait: &Wait| wait.machine.is_some() && wait.machine.as_ref() == effect.machine();
-                self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == ResolvedBy::Time));
+                self.waits.retain(|wait| !(is_over(wait) && wait.cause.resolved_by() == ResolvedBy::Time));
             }
             What::Done { effect, .. } => {
-                self.moves(effect, stage_after(effect), event.at);
+                self.set_stage_for_effect(effect, stage_after(effect), event.at);
                 match effect {
-                    Effect::BeginShutdown => self.note_shutdown(),
+                    Effect::BeginShutdown => self.add_shutdown_wait(),
                     Effect::EndShutdown => self.waits.retain(|wait| wait.cause != Cause::ShutDown),
                     _ => {}
                 }
                 if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
-                    self.take_in_record(record);
+                    self.apply_procedure_record(record);
                 }
-                if let Some(machine) = self.machine(effect) {
+                if let Some(machine) = self.find_machine_mut(effect) {
                     machine.errors.retain(|error| error.step != effect.kind());
                     match effect {
                         Effect::Cordon { .. } => machine.cordoned = true,
@@ -86,7 +86,7 @@ impl Overview {
             }
             What::Failed { effect, failure } => {
                 let step = effect.kind();
-                let Some(machine) = self.machine(effect) else { return };
+                let Some(machine) = self.find_machine_mut(effect) else { return };
                 let count =
                     machine.errors.iter().find(|error| error.step == step).map_or(0, |error| error.count);
                 machine.errors.retain(|error| error.step != step);
@@ -100,7 +100,8 @@ impl Overview {
                     None,
                 );
                 let is_outdated = |wait: &Wait| {
-                    wait.text == request.text || batch.is_none() && wait.cause.ends() == ResolvedBy::Time
+                    wait.text == request.text
+                        || batch.is_none() && wait.cause.resolved_by() == ResolvedBy::Time
                 };
                 self.waits.retain(|wait| wait.machine != request.machine || !is_outdated(wait));
                 self.waits.extend(batch.is_some().then_some(request));
@@ -108,8 +109,8 @@ impl Overview {
             What::HoldEnded => self.waits.retain(|wait| !wait.text.ends_with("--release`")),
             What::MarkedDelete { machine, .. } => self.set_leaves(machine, true),
             What::Undeleted { machine } => self.set_leaves(machine, false),
-            What::Ready { machine } => self.stage(machine, Stage::Ready, event.at),
-            What::NotReady { machine } => self.stage(machine, Stage::Joined, event.at),
+            What::Ready { machine } => self.set_stage(machine, Stage::Ready, event.at),
+            What::NotReady { machine } => self.set_stage(machine, Stage::Joined, event.at),
             What::RunStarted { .. }
             | What::RunEnded { .. }
             | What::Recognised { .. }
@@ -134,7 +135,7 @@ impl Overview {
     }
 
     /// Adds the wait which says that the cluster is shut down. The plans of `nix8s shutdown` itself do not contain that wait.
-    pub(super) fn note_shutdown(&mut self) {
+    pub(super) fn add_shutdown_wait(&mut self) {
         if !self.waits.iter().any(|wait| wait.cause == Cause::ShutDown && wait.machine.is_none()) {
             self.waits.push(Wait::new(
                 None,
@@ -146,7 +147,7 @@ impl Overview {
 
     /// Replaces all waits according to a procedure's record, but keeps the reminder that the former CA is still trusted: no
     /// observation follows a CA rotation that skips a worker.
-    fn take_in_record(&mut self, record: &ProcedureRecord) {
+    fn apply_procedure_record(&mut self, record: &ProcedureRecord) {
         let reason = Reason::FormerAuthorityIsTrusted { cluster: self.cluster.to_string() };
         let reminder = Wait::new(None, reason, None);
         let is_trusted = match (record.rotates, record.stage) {
@@ -167,17 +168,17 @@ impl Overview {
         self.waits.retain(|wait| wait.machine.as_ref() != Some(name));
     }
 
-    fn machine(&mut self, effect: &Effect) -> Option<&mut MachineOverview> {
+    fn find_machine_mut(&mut self, effect: &Effect) -> Option<&mut MachineOverview> {
         self.machines.get_mut(effect.machine()?)
     }
 
-    fn moves(&mut self, effect: &Effect, stage: Option<Stage>, at: Timestamp) {
+    fn set_stage_for_effect(&mut self, effect: &Effect, stage: Option<Stage>, at: Timestamp) {
         if let (Some(name), Some(stage)) = (effect.machine(), stage) {
-            self.stage(name, stage, at);
+            self.set_stage(name, stage, at);
         }
     }
 
-    fn stage(&mut self, name: &MachineName, stage: Stage, at: Timestamp) {
+    fn set_stage(&mut self, name: &MachineName, stage: Stage, at: Timestamp) {
         if let Some(machine) = self.machines.get_mut(name).filter(|machine| machine.stage != stage) {
             machine.stage = stage;
             machine.since = at;

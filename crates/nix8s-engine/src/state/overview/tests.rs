@@ -57,7 +57,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
     };
     for of in ["w1", "w3"] {
         let what = What::Started { effect: Effect::Cordon { machine: name(of) } };
-        overview.take_in(&Event { v: 1, seq: 1, at: Timestamp::UNIX_EPOCH, run: String::new(), what });
+        overview.apply_event(&Event { v: 1, seq: 1, at: Timestamp::UNIX_EPOCH, run: String::new(), what });
     }
     assert_eq!(overview.waits, [wait("w1", Cause::AsAsked), wait("w2", Cause::Earlier)]);
     let stages: Vec<Stage> = overview.machines.values().map(|machine| machine.stage).collect();

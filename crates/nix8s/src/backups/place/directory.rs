@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use nix8s_core::backup::retention::format_upload_name;
 use nix8s_engine::state::file::make_directory;
 
-use super::Stored;
+use super::StoredFile;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -105,7 +105,7 @@ impl Directory {
     }
 
     /// Lists the files, and the links to files. A directory that the first backup will create is empty.
-    pub fn list(&self) -> Result<Vec<Stored>, CliError> {
+    pub fn list(&self) -> Result<Vec<StoredFile>, CliError> {
         self.ensure_mounted()?;
         let explain = |error| self.explain_failure("list the backups in", error);
         let entries = match fs::read_dir(&self.path) {
@@ -117,7 +117,7 @@ impl Directory {
             let entry = entry.map_err(explain)?;
             match fs::metadata(entry.path()) {
                 Ok(file) if file.is_file() => {
-                    stored.push(Stored {
+                    stored.push(StoredFile {
                         name: entry.file_name().to_string_lossy().into_owned(),
                         size: file.len(),
                     });
@@ -199,6 +199,6 @@ mod tests {
         std::os::unix::fs::symlink(&file, root.path().join("linked")).unwrap();
         std::os::unix::fs::symlink("nowhere", root.path().join("broken")).unwrap();
         let directory = Directory { path: root.path().to_owned(), creation: Creation::Never };
-        assert_eq!(directory.list().unwrap(), [Stored { name: "linked".to_owned(), size: 6 }]);
+        assert_eq!(directory.list().unwrap(), [StoredFile { name: "linked".to_owned(), size: 6 }]);
     }
 }

@@ -32,11 +32,11 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Enough for several gigabytes over a slow line.
-const LONG: Duration = Duration::from_secs(3600);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A stored file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stored {
+pub struct StoredFile {
     pub name: String,
     /// The size of the file, in bytes.
     pub size: u64,
@@ -124,7 +124,7 @@ impl BackupPlace<'_> {
             // The policy of a bucket may allow a service to write backups, but not to read them.
             Err(error) if error.message.contains("AccessDenied") => {
                 let size = std::fs::metadata(file).map_err(explain)?.len();
-                self.list()?.contains(&Stored { name: name.to_owned(), size })
+                self.list()?.contains(&StoredFile { name: name.to_owned(), size })
             }
             Err(error) => {
                 // Pruning would count the unverified file as a complete backup.
@@ -162,7 +162,7 @@ impl BackupPlace<'_> {
     }
 
     /// Lists the files that are not empty.
-    pub fn list(&self) -> Result<Vec<Stored>, CliError> {
+    pub fn list(&self) -> Result<Vec<StoredFile>, CliError> {
         let mut files = match self {
             Self::Directory(directory) => directory.list(),
             Self::Sftp(sftp) => sftp.list(),
@@ -193,7 +193,7 @@ impl BackupPlace<'_> {
 
 /// Runs a program with this input.
 fn run_with_input(doing: &str, argv: &[String], input: String) -> Result<Output, CliError> {
-    let command = Command::here(argv.iter().cloned(), LONG).reading(input);
+    let command = Command::local(argv.iter().cloned(), TRANSFER_TIMEOUT).with_stdin(input);
     let failed = |why: String| CliError::new(ErrorKind::ProgramFailed, format!("could not {doing}: {why}"));
     match real_time::block_on(real_time::open_local_exec().run(&command))? {
         Ok(output) => Ok(output),

@@ -17,18 +17,18 @@ use rusty_s3::S3Action;
 use rusty_s3::UrlStyle;
 use rusty_s3::actions::ListObjectsV2;
 
-use super::Stored;
+use super::StoredFile;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The largest upload in one request (Amazon S3, "Uploading objects"): 5 GiB.
-const WHOLE: u64 = 5 << 30;
+const SINGLE_UPLOAD_MAX_BYTES: u64 = 5 << 30;
 
 /// The part size of a multipart upload, which may have 10,000 parts. Each part is copied before it is sent.
-const PART: u64 = 1 << 30;
+const PART_BYTES: u64 = 1 << 30;
 
 /// How long a signed URL is valid: only the start of a request has to be within this time.
-const SIGNED: Duration = Duration::from_secs(900);
+const SIGNED_URL_LIFETIME: Duration = Duration::from_secs(900);
 
 /// A bucket, and the prefix of the names in it.
 pub struct S3<'c> {
@@ -65,7 +65,7 @@ impl<'c> S3<'c> {
     }
 
     /// The credentials, in the form in which requests take them.
-    fn signer(&self) -> Result<Option<&Credentials>, CliError> {
+    fn require_credentials(&self) -> Result<Option<&Credentials>, CliError> {
         let message = format!("there are no credentials for the bucket {}", self.bucket.name());
         let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s, or use ~/.aws/credentials.";
         self.credentials
@@ -74,31 +74,35 @@ impl<'c> S3<'c> {
             .ok_or_else(|| CliError::new(ErrorKind::Secrets, message).hint(hint))
     }
 
-    fn key(&self, name: &str) -> String {
+    fn format_object_key(&self, name: &str) -> String {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}/{name}", self.prefix) }
     }
 
     /// Uploads a file.
     pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
-        if std::fs::metadata(file).is_ok_and(|file| file.len() > WHOLE) {
-            return self.put_in_parts(file, name, PART);
+        if std::fs::metadata(file).is_ok_and(|file| file.len() > SINGLE_UPLOAD_MAX_BYTES) {
+            return self.put_in_parts(file, name, PART_BYTES);
         }
-        let url = self.bucket.put_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        let url = self
+            .bucket
+            .put_object(self.require_credentials()?, &self.format_object_key(name))
+            .sign(SIGNED_URL_LIFETIME);
         let more = format!("upload-file = {}\n", quote_value(&file.display().to_string()));
         self.send_request("upload the backup to", url.as_str(), &more).map(drop)
     }
 
     /// Lists the files.
-    pub fn list(&self) -> Result<Vec<Stored>, CliError> {
+    pub fn list(&self) -> Result<Vec<StoredFile>, CliError> {
         let (mut all, mut more) = (Vec::new(), None);
-        let prefix = self.key("");
+        let prefix = self.format_object_key("");
         loop {
-            let mut list = ListObjectsV2::new(&self.bucket, self.signer()?);
+            let mut list = ListObjectsV2::new(&self.bucket, self.require_credentials()?);
             list.with_prefix(prefix.as_str());
             if let Some(token) = more.take() {
                 list.with_continuation_token(token);
             }
-            let body = self.send_request("list the backups in", list.sign(SIGNED).as_str(), "")?.body;
+            let body =
+                self.send_request("list the backups in", list.sign(SIGNED_URL_LIFETIME).as_str(), "")?.body;
             // Any other XML document would be parsed as an empty list.
             let listed = ListObjectsV2::parse_response(&body)
                 .ok()
@@ -113,7 +117,7 @@ impl<'c> S3<'c> {
                 })?;
             all.extend(listed.contents.into_iter().filter_map(|object| {
                 let name = object.key.strip_prefix(&prefix)?.to_owned();
-                Some(Stored { name, size: object.size.unwrap_or(0) })
+                Some(StoredFile { name, size: object.size.unwrap_or(0) })
             }));
             match listed.next_continuation_token {
                 Some(token) => more = Some(token),
@@ -124,13 +128,19 @@ impl<'c> S3<'c> {
 
     /// Downloads a file.
     pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
-        let url = self.bucket.get_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        let url = self
+            .bucket
+            .get_object(self.require_credentials()?, &self.format_object_key(name))
+            .sign(SIGNED_URL_LIFETIME);
         self.download(url.as_str(), into)
     }
 
     /// Removes a file.
     pub fn remove(&self, name: &str) -> Result<(), CliError> {
-        let url = self.bucket.delete_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        let url = self
+            .bucket
+            .delete_object(self.require_credentials()?, &self.format_object_key(name))
+            .sign(SIGNED_URL_LIFETIME);
         self.send_request("remove an old backup from", url.as_str(), "request = \"DELETE\"\n").map(drop)
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use nix8s_core::backup::retention::format_upload_name;
 use nix8s_core::tool::last_lines;
 
-use super::Stored;
+use super::StoredFile;
 use super::run_with_input;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -67,7 +67,7 @@ impl Sftp<'_> {
     }
 
     /// Lists the files.
-    pub fn list(&self) -> Result<Vec<Stored>, CliError> {
+    pub fn list(&self) -> Result<Vec<StoredFile>, CliError> {
         // `ls DIRECTORY` would say "not found" for a directory without permission too.
         let is_missing = |line: &str| {
             ["realpath", "canonicalize", "stat remote"].iter().any(|call| line.contains(call))
@@ -102,11 +102,11 @@ fn quote_path(path: &str) -> String {
 }
 
 /// A file in a line of `ls -ln`: permissions, links, owner, group, size, three words of time, the path.
-fn parse_listed_file(line: &str) -> Option<Stored> {
+fn parse_listed_file(line: &str) -> Option<StoredFile> {
     let words: Vec<&str> = line.split_whitespace().collect();
     // The path is last, and includes the directory that was listed.
     let name = words.get(8).and(line.rsplit(['/', ' ']).next())?.trim().to_owned();
-    Some(Stored { name, size: words[4].parse().ok()? }).filter(|_| line.starts_with(['-', 'l']))
+    Some(StoredFile { name, size: words[4].parse().ok()? }).filter(|_| line.starts_with(['-', 'l']))
 }
 
 #[cfg(test)]
@@ -117,7 +117,7 @@ mod tests {
     fn files_are_distinguished_from_the_rest_of_sftps_output() {
         let line =
             "-rw-------    ? 0        0            8224 Dec 20 23:34 /srv/b/prod-20261220T233400Z.tar.gz.age";
-        let stored = Stored { name: "prod-20261220T233400Z.tar.gz.age".to_owned(), size: 8224 };
+        let stored = StoredFile { name: "prod-20261220T233400Z.tar.gz.age".to_owned(), size: 8224 };
         assert_eq!(parse_listed_file(line), Some(stored));
         assert_eq!(
             parse_listed_file("drwx------    ? 0        0            4096 Dec 20 23:34 /srv/b/x"),

@@ -24,7 +24,7 @@ fn assert_round_trip(place: &BackupPlace<'_>) {
     store_hello(place, "one.age").unwrap();
     store_hello(place, ".two.age").unwrap();
     place.remove("one.age").unwrap();
-    assert_eq!(place.list().unwrap(), [Stored { name: ".two.age".to_owned(), size: 5 }]);
+    assert_eq!(place.list().unwrap(), [StoredFile { name: ".two.age".to_owned(), size: 5 }]);
     assert!(place.get("three.age", tempfile::NamedTempFile::new().unwrap().path()).is_err());
 }
 
@@ -46,7 +46,7 @@ fn a_directory_returns_what_was_stored() {
 fn an_sftp_server_returns_what_was_stored() {
     const SERVER: &str = "/usr/lib/openssh/sftp-server";
     if !Path::new(SERVER).exists() {
-        return nix8s_lab::skipped("Debian's openssh-sftp-server is not installed");
+        return nix8s_lab::report_skipped("Debian's openssh-sftp-server is not installed");
     }
     let directory = tempfile::tempdir().unwrap();
     let directory = &directory.path().join("a [new] one/below").display().to_string();

@@ -2,7 +2,7 @@
 
 use nix8s_core::backup::BackupCheck;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
@@ -24,7 +24,7 @@ The backup is read completely and restored into a temporary directory on a contr
 #[command(after_help = EXAMPLES)]
 pub struct CheckArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// A file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP", default_value = "newest")]
     from: String,
@@ -36,8 +36,8 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
     let BackupCheck { at, name, keys } = backups::check_backup(cx, &cluster, from)?;
     match cx.out.format {
-        Format::Json => cx.out.json(&BackupCheckOutput { version: VERSION, name: &name, keys, at }),
-        Format::Text => cx.out.data(&format!("{name} can be restored: {keys} keys\n")),
+        Format::Json => cx.out.print_json(&BackupCheckOutput { version: VERSION, name: &name, keys, at }),
+        Format::Text => cx.out.print_data(&format!("{name} can be restored: {keys} keys\n")),
     }
     Ok(Exit::Done)
 }

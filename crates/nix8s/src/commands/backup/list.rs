@@ -4,7 +4,7 @@ use nix8s_core::backup::BackupCheck;
 use nix8s_core::backup::is_in_future;
 use nix8s_core::value::format_age;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
@@ -28,7 +28,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ListArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
 }
 
 /// Lists the backups.
@@ -43,15 +43,22 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 .iter()
                 .map(|one| ListedBackup { name: &one.name, at: one.at, size: one.size, places: &one.places })
                 .collect();
-            cx.out.json(&BackupListOutput { version: VERSION, cluster: &cluster.name, backups, checked });
+            cx.out.print_json(&BackupListOutput {
+                version: VERSION,
+                cluster: &cluster.name,
+                backups,
+                checked,
+            });
         }
         Format::Text if all.is_empty() && !errors.is_empty() => {}
         Format::Text if all.is_empty() => {
-            cx.out
-                .say(&format!("There is no backup of {0}. `nix8s backup now {0}` makes one.", cluster.name));
+            cx.out.print_message(&format!(
+                "There is no backup of {0}. `nix8s backup now {0}` makes one.",
+                cluster.name
+            ));
         }
         Format::Text => {
-            let row = |one: &backups::Found| {
+            let row = |one: &backups::FoundBackup| {
                 let age =
                     if is_in_future(one.at, now) { "future".to_owned() } else { format_age(now, one.at) };
                 let texts = [&one.name, &age, &backups::format_size(one.size), &one.places.join(", ")];
@@ -65,7 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 }
                 None => format!("not checked from this computer yet: `nix8s backup check {}`", cluster.name),
             };
-            cx.out.data(&format!("{}\n\n{checked}\n", lines.join("\n")));
+            cx.out.print_data(&format!("{}\n\n{checked}\n", lines.join("\n")));
         }
     }
     backups::warn_about_future_dates(

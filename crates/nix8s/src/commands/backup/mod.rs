@@ -40,7 +40,7 @@ enum Verb {
 
 /// Whose backups.
 #[derive(Debug, clap::Args)]
-struct Of {
+struct ClusterArgument {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,

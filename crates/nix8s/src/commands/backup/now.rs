@@ -2,7 +2,7 @@
 
 use nix8s_core::model::Machine;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
@@ -11,7 +11,7 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::refusal::ensure_no_restore_is_unfinished;
 use crate::output::Format;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -25,7 +25,7 @@ Nothing is interrupted. nix8s verifies the stored backup, and then deletes the o
 #[command(after_help = EXAMPLES)]
 pub struct NowArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// The control plane to back up from; by default the first whose etcd is healthy
     #[arg(long, value_name = "NODE")]
     from: Option<String>,
@@ -50,12 +50,12 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     ensure_no_restore_is_unfinished(cx, &cluster)?;
     let last = backups::create_backup(cx, &cluster, candidates)?;
     match cx.out.format {
-        Format::Json => cx.out.json(&last),
-        Format::Text => cx.out.data(&format!(
+        Format::Json => cx.out.print_json(&last),
+        Format::Text => cx.out.print_data(&format!(
             "{} ({}) is in {}\n",
             last.name,
             backups::format_size(last.size),
-            sentence_list(&last.places)
+            format_sentence_list(&last.places)
         )),
     }
     Ok(Exit::Done)

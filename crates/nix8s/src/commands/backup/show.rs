@@ -2,7 +2,7 @@
 
 use nix8s_core::export::yaml;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
@@ -23,7 +23,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ShowArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// A file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP", default_value = "newest")]
     from: String,
@@ -36,7 +36,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let opened = backups::open_backup(cx, &cluster, from, backups::read_last_backup(cx, &cluster)?.as_ref())?;
     let (held, manifest) = (&opened.held, &opened.held.manifest);
     if cx.out.format == Format::Json {
-        cx.out.json(&BackupShowOutput {
+        cx.out.print_json(&BackupShowOutput {
             version: VERSION,
             name: &opened.name,
             manifest,
@@ -46,7 +46,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let etcd = manifest.etcd.as_ref().map(|version| format!("{version}, ")).unwrap_or_default();
-    cx.out.data(&format!(
+    cx.out.print_data(&format!(
         "{}\n  cluster     {} ({})\n  made        {} from {}\n  Kubernetes  {}\n  etcd        {etcd}{}\n",
         opened.name,
         manifest.cluster,
@@ -57,7 +57,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         backups::format_size(held.etcd),
     ));
     if cx.global.verbose {
-        cx.out.data(&format!("\n{}", yaml::render(&held.configuration)));
+        cx.out.print_data(&format!("\n{}", yaml::render(&held.configuration)));
     }
     Ok(Exit::Done)
 }

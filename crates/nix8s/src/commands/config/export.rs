@@ -48,18 +48,18 @@ pub fn run(cx: &Cx<'_>, args: &ExportArgs) -> Result<Exit, CliError> {
         user_file::create_file(file, exported.text.as_bytes())?;
     }
     match (cx.out.format, write) {
-        (Format::Json, _) => cx.out.json(&ConfigExportOutput {
+        (Format::Json, _) => cx.out.print_json(&ConfigExportOutput {
             version: VERSION,
             to: to.as_str(),
             config: document,
             text: &exported.text,
             notes: &exported.notes,
         }),
-        (Format::Text, None) => cx.out.data(&exported.text),
+        (Format::Text, None) => cx.out.print_data(&exported.text),
         (Format::Text, Some(_)) => {}
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet && !exported.notes.is_empty() {
-        cx.out.say(note::render(&exported.notes, cx.out.paint_err).trim_end());
+        cx.out.print_message(note::render(&exported.notes, cx.out.paint_err).trim_end());
     }
     Ok(Exit::Done)
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use nix8s_core::export::yaml;
 use nix8s_core::import;
-use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
+use nix8s_core::import::SourceFormat;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -39,7 +39,7 @@ has errors to fix first.";
 pub struct ImportArgs {
     /// Format of the configuration
     #[arg(long, value_name = "FORMAT", value_enum)]
-    from: From,
+    from: ImportFormat,
     /// A JSON file, `-` for stdin, a Nix file or a directory. The last two need Nix
     path: PathBuf,
     /// Write the configuration to this file, which must not exist yet, instead of stdout
@@ -49,7 +49,7 @@ pub struct ImportArgs {
 
 /// The formats that `--from` accepts.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum From {
+enum ImportFormat {
     /// clusterConfig of cozystack-bootstrap, for kubeadm.
     ClusterConfig,
     /// The cluster.nix of k3s with keepalived.
@@ -58,12 +58,12 @@ enum From {
     Hive,
 }
 
-impl From {
-    fn design(self) -> Design {
+impl ImportFormat {
+    fn design(self) -> SourceFormat {
         match self {
-            Self::ClusterConfig => Design::ClusterConfig,
-            Self::ClusterNix => Design::ClusterNix,
-            Self::Hive => Design::Hive,
+            Self::ClusterConfig => SourceFormat::ClusterConfig,
+            Self::ClusterNix => SourceFormat::ClusterNix,
+            Self::Hive => SourceFormat::Hive,
         }
     }
 }
@@ -77,7 +77,7 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
         Err(problems) => {
             let text =
                 diagnostic::render(&problems, std::slice::from_ref(&source), cx.out.detail, cx.out.paint_err);
-            cx.out.say(text.trim_end());
+            cx.out.print_message(text.trim_end());
             let wrong = CliError::new(ErrorKind::Configuration, format!("could not import {}", source.name));
             return Err(CliError { problems, ..wrong });
         }
@@ -94,14 +94,14 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
     // The output becomes the user's configuration, and the import has already taken out the secrets that it recognises.
     cx.out.reveal_secrets();
     match (cx.out.format, write) {
-        (Format::Json, _) => cx.out.json(&ConfigImportOutput {
+        (Format::Json, _) => cx.out.print_json(&ConfigImportOutput {
             version: VERSION,
             from: from.design().as_str(),
             config: &imported.document,
             notes: &imported.notes,
             problems: &imported.problems,
         }),
-        (Format::Text, None) => cx.out.data(&text),
+        (Format::Text, None) => cx.out.print_data(&text),
         (Format::Text, Some(_)) => {}
     }
     if cx.out.format == Format::Text {
@@ -119,7 +119,7 @@ fn print_notes(cx: &Cx<'_>, imported: &Imported) {
         out.push_str(&format_summary(imported));
     }
     if !out.is_empty() {
-        cx.out.say(out.trim_end());
+        cx.out.print_message(out.trim_end());
     }
 }
 

@@ -21,6 +21,6 @@ pub struct SchemaArgs {}
 /// Prints the schema, which is the same JSON document in both output formats.
 pub fn run(cx: &Cx<'_>, args: &SchemaArgs) -> Result<Exit, CliError> {
     let SchemaArgs {} = args;
-    cx.out.external_json(&build_json_schema());
+    cx.out.print_external_json(&build_json_schema());
     Ok(Exit::Done)
 }

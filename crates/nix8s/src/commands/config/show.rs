@@ -39,8 +39,8 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         retain_cluster(&mut document, name)?;
     }
     match cx.out.format {
-        Format::Json => cx.out.json(&ConfigShowOutput { version: VERSION, config: &document }),
-        Format::Text => cx.out.data(&yaml::render(&document)),
+        Format::Json => cx.out.print_json(&ConfigShowOutput { version: VERSION, config: &document }),
+        Format::Text => cx.out.print_data(&yaml::render(&document)),
     }
     Ok(Exit::Done)
 }

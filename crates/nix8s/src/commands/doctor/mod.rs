@@ -48,10 +48,10 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
     let clusters = project::select_clusters(&fleet, cluster.as_deref())?;
     let all = clusters.iter().map(|cluster| examine_cluster(cx, cluster)).collect::<Result<Vec<_>, _>>()?;
     match cx.out.format {
-        Format::Text => cx.out.report(&findings::render(&all, cx.out.detail, cx.out.paint)),
+        Format::Text => cx.out.print_report(&findings::render(&all, cx.out.detail, cx.out.paint)),
         Format::Json => {
             let clusters: Vec<_> = all.iter().map(findings::convert_to_json).collect();
-            cx.out.json(&DoctorOutput { version: VERSION, clusters });
+            cx.out.print_json(&DoctorOutput { version: VERSION, clusters });
         }
     }
     let every = || all.iter().flat_map(|one| &one.findings);

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 use std::io::Read;
 
-use nix8s_core::tool::reachability::Knocks;
+use nix8s_core::tool::reachability::Endpoints;
 
 use crate::computer::reachability::probe_names_and_ports;
 use crate::context::Cx;
@@ -20,7 +20,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     let mut text = String::new();
     let read = stdin.read_to_string(&mut text);
     read.map_err(|error| CliError::new(ErrorKind::File, "could not read stdin").because(error))?;
-    let knocks: Knocks = serde_json::from_str(&text).map_err(|error| {
+    let knocks: Endpoints = serde_json::from_str(&text).map_err(|error| {
         CliError::new(ErrorKind::Usage, "stdin is not a list of names and ports").because(error)
     })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -29,6 +29,6 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     let knocked = runtime.block_on(probe_names_and_ports(knocks));
     // Do not wait for a resolver that has no answer yet.
     runtime.shutdown_background();
-    cx.out.json_line(&knocked);
+    cx.out.print_json_line(&knocked);
     Ok(Exit::Done)
 }

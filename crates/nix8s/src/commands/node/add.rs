@@ -95,17 +95,20 @@ pub fn run(cx: &Cx<'_>, args: &AddArgs) -> Result<Exit, CliError> {
     user_file::create_file(&file.path, file.text.as_bytes())?;
     machine.record_host_key(cx, &cluster.name, &configured)?;
     match cx.out.format {
-        Format::Json => cx.out.json(&NodeAddOutput {
+        Format::Json => cx.out.print_json(&NodeAddOutput {
             version: VERSION,
             machine: &configured.name,
             path: &file.path,
             text: &file.text,
         }),
-        Format::Text => cx.out.data(&file.text),
+        Format::Text => cx.out.print_data(&file.text),
     }
-    cx.out.say(&format!("Wrote {}.", file.path.display()));
-    file.advice.into_iter().chain(inspect::describe_leases(&machines)).for_each(|advice| cx.out.say(&advice));
-    cx.out.say(&format!(
+    cx.out.print_message(&format!("Wrote {}.", file.path.display()));
+    file.advice
+        .into_iter()
+        .chain(inspect::describe_leases(&machines))
+        .for_each(|advice| cx.out.print_message(&advice));
+    cx.out.print_message(&format!(
         "Next, `nix8s apply` installs {}. It asks before it erases the disk.",
         configured.name
     ));

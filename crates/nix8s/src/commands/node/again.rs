@@ -50,7 +50,7 @@ pub struct RebuildArgs {
     cluster: Option<String>,
     /// When to activate the system: now (switch), at the next reboot (boot), or now but only until the next reboot (test)
     #[arg(long, value_name = "ACTION", value_enum)]
-    action: Option<How>,
+    action: Option<Activation>,
     /// Run `apply` for these machines now, without asking; only the steps that `policy` approves are run
     #[arg(long)]
     now: bool,
@@ -58,7 +58,7 @@ pub struct RebuildArgs {
 
 /// The ways to activate a system, for `--action`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum How {
+enum Activation {
     /// It runs now, and after every restart
     Switch,
     /// It runs from the next restart on
@@ -67,7 +67,7 @@ enum How {
     Test,
 }
 
-impl How {
+impl Activation {
     fn action(self) -> Action {
         match self {
             Self::Switch => Action::Switch,
@@ -113,7 +113,7 @@ enum Scope {
 }
 
 impl Scope {
-    fn scope(self) -> EraseScope {
+    fn to_erase_scope(self) -> EraseScope {
         match self {
             Self::System => EraseScope::System,
             Self::Foreign => EraseScope::Foreign,
@@ -138,7 +138,7 @@ pub struct RetryArgs {
 /// Records a request to roll out systems again.
 pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     let RebuildArgs { node, all: _, cluster, action, now } = args;
-    let action = action.map(How::action);
+    let action = action.map(Activation::action);
     let found: Vec<RecordedMachine> = match node {
         Some(node) => {
             let find = |name: &String| {
@@ -184,7 +184,7 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
 pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
     let ReinstallArgs { node, erase, undo } = args;
     let found = catch_up::find_machine(cx, node)?;
-    let scope = (!undo).then_some(erase.scope());
+    let scope = (!undo).then_some(erase.to_erase_scope());
     let machine = ensure_configured(&found)?.clone();
     submit_requests(cx, &found, "node reinstall", vec![What::Reinstall { machine, scope }])?;
     match scope {

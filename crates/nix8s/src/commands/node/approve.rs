@@ -12,7 +12,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::netboot::new_member;
-use crate::netboot::new_member::Wish;
+use crate::netboot::new_member::MemberRequest;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -50,17 +50,23 @@ pub struct ApproveArgs {
 /// Shows the new configuration file, asks, and writes it.
 pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
     let ApproveArgs { mac, name, cluster, template, ip, yes, print } = args;
-    let wish =
-        Wish { mac: *mac, name: name.clone(), cluster: cluster.clone(), template: template.clone(), ip: *ip };
+    let wish = MemberRequest {
+        mac: *mac,
+        name: name.clone(),
+        cluster: cluster.clone(),
+        template: template.clone(),
+        ip: *ip,
+    };
     let draft = new_member::draft_member(cx, &wish)?;
-    cx.out.data(&draft.text);
+    cx.out.print_data(&draft.text);
     if *print {
         return Ok(Exit::Done);
     }
     confirm_writing(cx, *yes, &draft.path)?;
     draft.write(cx)?;
     let next: String = draft.next.iter().map(|next| format!("{next} ")).collect();
-    cx.out.say(&format!("Wrote {}. {next}`nix8s apply` installs the machine.", draft.path.display()));
+    cx.out
+        .print_message(&format!("Wrote {}. {next}`nix8s apply` installs the machine.", draft.path.display()));
     Ok(Exit::Done)
 }
 

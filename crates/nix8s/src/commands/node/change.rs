@@ -3,7 +3,7 @@
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::marker;
-use nix8s_engine::state::marker::Leaving;
+use nix8s_engine::state::marker::RemovalMode;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -71,7 +71,7 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node } = args;
     let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
-    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, Leaving::Replaced))?;
+    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, RemovalMode::Replaced))?;
     let text = format!(
         "is marked for replacement. The next apply removes the old machine from the cluster, then installs \
          and joins the new machine. To cancel, run `nix8s node undelete {}`",
@@ -96,14 +96,14 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
     let found = catch_up::find_machine(cx, node)?;
     let (leaving, text) = if was_removed(&found)? {
         (
-            Leaving::InOrder,
+            RemovalMode::InOrder,
             format!("was already removed; `nix8s node undelete {}` adds it again", found.machine),
         )
     } else if lost {
-        (Leaving::Lost, "is marked as lost: the next apply removes it from the cluster".to_owned())
+        (RemovalMode::Lost, "is marked as lost: the next apply removes it from the cluster".to_owned())
     } else {
         (
-            Leaving::InOrder,
+            RemovalMode::InOrder,
             format!(
                 "will be removed by the next apply; `nix8s node undelete {}` cancels that",
                 found.machine
@@ -114,7 +114,7 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
     print_request(cx, &found, "marked-for-removal", &text);
     let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "{cluster} is not in this configuration: run `apply` in the project that defines the \
                  cluster."
         ));

@@ -52,18 +52,20 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
         let (place, Description { undetermined, .. }) =
             write_hardware_module(cx, cluster, machine, &directory)?;
         if cx.out.format == Format::Text {
-            cx.out.say(&format!("Wrote {place}. It is now part of {name}'s system."));
+            cx.out.print_message(&format!("Wrote {place}. It is now part of {name}'s system."));
             for (what, option) in &undetermined {
-                cx.out.say(&format!("{name} does not report {what}: set {option} under its `nixos` key."));
+                cx.out.print_message(&format!(
+                    "{name} does not report {what}: set {option} under its `nixos` key."
+                ));
             }
         }
         let undetermined: Vec<&str> = undetermined.iter().map(|(_, option)| *option).collect();
         written.push(HardwareModule { machine: name, file: place, undetermined });
     }
     if cx.out.format == Format::Json {
-        cx.out.json(&HardwareOutput { version: VERSION, machines: written });
+        cx.out.print_json(&HardwareOutput { version: VERSION, machines: written });
     } else if directory.join("flake.nix").is_file() {
-        cx.out.say("In a Git repository, Nix only sees the new files after `git add`.");
+        cx.out.print_message("In a Git repository, Nix only sees the new files after `git add`.");
     }
     Ok(Exit::Done)
 }

@@ -69,7 +69,7 @@ fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<E
     print_result(cx, &found, "paused", &text);
     record_paused(cx, &found, true)?;
     if let Some(text) = api.and_then(|api| predict_api_outage(&api, &name)) {
-        cx.out.say(&text);
+        cx.out.print_message(&text);
     }
     Ok(Exit::Done)
 }
@@ -91,12 +91,12 @@ fn resume_machine(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
 fn print_result(cx: &Cx<'_>, found: &ConfiguredMachine, kind: &str, text: &str) {
     let name = &found.machine.name;
     match cx.out.format {
-        Format::Json => cx.out.json(&RequestOutput {
+        Format::Json => cx.out.print_json(&RequestOutput {
             version: VERSION,
             cluster: &found.cluster.name,
             machine: name,
             done: kind,
         }),
-        Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(name))),
+        Format::Text => cx.out.print_data(&format!("{} {text}.\n", cx.out.paint.bold(name))),
     }
 }

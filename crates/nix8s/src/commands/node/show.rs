@@ -46,7 +46,7 @@ pub struct ShowArgs {
 
 /// A machine's configuration, as stored in `nodes/<node>/config.json`.
 #[derive(Deserialize)]
-struct Configured {
+struct StoredConfig {
     machine: Machine,
 }
 
@@ -57,7 +57,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let unreadable = |error| state_dir::explain_io_error(&found.cluster.state, error);
     let store = &*found.cluster.state;
     let config = store.read(&layout::config_path(&found.machine)).map_err(unreadable)?;
-    let config: Option<Configured> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    let config: Option<StoredConfig> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let marked = store.read(&layout::delete_marker_path(&found.machine)).map_err(unreadable)?.is_some();
     let history =
         state_dir::read_history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
@@ -76,7 +76,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let waits: Vec<&Wait> =
         found.overview.waits.iter().filter(|wait| wait.machine.as_ref() == Some(&found.machine)).collect();
     match cx.out.format {
-        Format::Json => cx.out.json(&NodeShowOutput {
+        Format::Json => cx.out.print_json(&NodeShowOutput {
             version: VERSION,
             cluster: &found.cluster.name,
             machine: &found.machine,
@@ -91,7 +91,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         }),
         Format::Text => {
             let machine = config.map(|config| config.machine);
-            cx.out.report(&render_machine(
+            cx.out.print_report(&render_machine(
                 &found,
                 machine.as_ref(),
                 marked,
@@ -153,7 +153,7 @@ fn render_machine(
         line("failed", format!("{} ({}x): {}", error.step.as_str(), error.count, error.message));
     }
     for wait in waits {
-        line("blocked", waits::sentence_of(wait));
+        line("blocked", waits::describe_wait(wait));
     }
     let head = paint.bold(&found.machine);
     let mut text = format!("{head}\n{out}");

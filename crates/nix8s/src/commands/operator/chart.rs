@@ -8,7 +8,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operator::chart::render_chart_files;
-use crate::operator::names::explain_local_image;
+use crate::operator::names::warn_about_local_image;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,7 +34,7 @@ pub fn run(cx: &Cx<'_>, args: &ChartArgs) -> Result<Exit, CliError> {
     for (name, text) in render_chart_files() {
         fs::write(directory.join(name), text).map_err(failed)?;
     }
-    cx.out.say(&format!("Wrote {}.", directory.display()));
-    explain_local_image(cx, "the value `image`");
+    cx.out.print_message(&format!("Wrote {}.", directory.display()));
+    warn_about_local_image(cx, "the value `image`");
     Ok(Exit::Done)
 }

@@ -10,8 +10,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operator::names::choose_default_image;
-use crate::operator::names::explain_local_image;
 use crate::operator::names::parse_resource_name;
+use crate::operator::names::warn_about_local_image;
 use crate::output::Format;
 
 const EXAMPLES: &str = "\
@@ -50,7 +50,7 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, "the name of an image cannot contain spaces"));
     }
     if image.is_none() && *replicas > 0 {
-        explain_local_image(cx, "--image");
+        warn_about_local_image(cx, "--image");
     }
     let all = manifests::build_objects(&Settings {
         namespace: namespace.clone(),
@@ -61,10 +61,10 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
         git_repo: default_git_repo.clone(),
     });
     match cx.out.format {
-        Format::Json => cx.out.external_json(&manifests::wrap_in_list(&all)),
+        Format::Json => cx.out.print_external_json(&manifests::wrap_in_list(&all)),
         Format::Text => {
             let all: Vec<String> = all.iter().map(yaml::render).collect();
-            cx.out.data(&all.join("---\n"));
+            cx.out.print_data(&all.join("---\n"));
         }
     }
     Ok(Exit::Done)

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::annotation;
-use nix8s_core::operator::annotation::ANNOTATION;
+use nix8s_core::operator::annotation::APPROVE_ANNOTATION;
 use nix8s_core::operator::kubernetes_cluster::Phase;
 
 use crate::context::Cx;
@@ -38,7 +38,9 @@ pub struct PlanArgs {
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let all = list_clusters(cx, args.namespace.as_deref(), args.cluster.as_deref())?;
     match cx.out.format {
-        Format::Text => all.iter().for_each(|cluster| cx.out.data(&render_cluster(cluster, cx.out.paint))),
+        Format::Text => {
+            all.iter().for_each(|cluster| cx.out.print_data(&render_cluster(cluster, cx.out.paint)))
+        }
         Format::Json => {
             let clusters = all.iter().map(|it| OperatorCluster {
                 namespace: &it.metadata.namespace,
@@ -46,7 +48,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
                 phase: it.status.phase,
                 plan: it.status.plan.as_ref(),
             });
-            cx.out.json(&OperatorPlanOutput { version: VERSION, clusters: clusters.collect() });
+            cx.out.print_json(&OperatorPlanOutput { version: VERSION, clusters: clusters.collect() });
         }
     }
     Ok(Exit::Done)
@@ -81,13 +83,13 @@ fn render_cluster(cluster: &KubernetesCluster, paint: Paint) -> String {
         }
     }
     if !plan.approve.is_empty() {
-        let given = annotation::list_words(&metadata.annotations)
+        let given = annotation::list_approval_words(&metadata.annotations)
             .filter(|word| plan.approve.iter().all(|asked| asked != word));
         // The command below is pasted into a shell, so existing approvals with special characters are left out.
         let given = given.filter(|word| word.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c)));
         let words = given.chain(plan.approve.iter().map(String::as_str)).collect::<Vec<_>>().join(",");
         let command = format!(
-            "kubectl annotate --overwrite --namespace {} kubernetescluster {} {ANNOTATION}={words}",
+            "kubectl annotate --overwrite --namespace {} kubernetescluster {} {APPROVE_ANNOTATION}={words}",
             metadata.namespace, metadata.name
         );
         let _ = writeln!(out, "\n  {}\n    {command}", paint.bold("approve all of these"));

@@ -74,7 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         file::make_directory(&state).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not make {}", state.display())).because(error)
         })?;
-        cx.out.data(&unit::render_unit("", vec![state, project], systemd::render_boot_unit)?);
+        cx.out.print_data(&unit::render_unit("", vec![state, project], systemd::render_boot_unit)?);
         return Ok(Exit::Done);
     }
     let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
@@ -93,8 +93,8 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         cx,
         || stop.level() != Level::Go,
         |news| match cx.out.format {
-            Format::Text => cx.out.data(&format!("{}\n", format_timed_line(news))),
-            Format::Json => cx.out.json_line(&Message::Boot { version: VERSION, boot: news }),
+            Format::Text => cx.out.print_data(&format!("{}\n", format_timed_line(news))),
+            Format::Json => cx.out.print_json_line(&Message::Boot { version: VERSION, boot: news }),
         },
     )?;
     Ok(Exit::Done)
@@ -108,24 +108,24 @@ fn print_startup_summary(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
         DhcpMode::Proxy => "adds boot options to another DHCP server",
         DhcpMode::Off => "leaves DHCP to another server, configured with `nix8s pxe settings`",
     };
-    cx.out.say(&format!(
+    cx.out.print_message(&format!(
         "Listening on {} ({}): the boot server {does}. Press Ctrl-C to stop.",
         interface.name,
         interface.ip()
     ));
-    keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));
-    keeper.server().with(|state| {
-        let served = state.loaders.served();
+    keeper.list_missing_files().iter().for_each(|missing| cx.out.print_message(missing));
+    keeper.server().with_state(|state| {
+        let served = state.loaders.list_supported_firmware();
         let loaders: Vec<String> = served.iter().map(|(kind, file)| format!("{kind} ({file})")).collect();
         if !loaders.is_empty() {
-            cx.out.say(&format!("Boot loaders: {}.", loaders.join(", ")));
+            cx.out.print_message(&format!("Boot loaders: {}.", loaders.join(", ")));
         }
         let rows: Vec<Vec<Cell>> = state
             .fleet
             .machines
             .iter()
             .map(|(mac, known)| {
-                let (boots, why) = state.fleet.boots(*mac, Discovers::Yes);
+                let (boots, why) = state.fleet.choose_boot_target(*mac, Discovers::Yes);
                 vec![
                     Cell::new(known.name.as_str()),
                     Cell::new(mac.to_string()),
@@ -136,7 +136,7 @@ fn print_startup_summary(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
             .collect();
         if !rows.is_empty() {
             let lines = table::render(&["MACHINE", "MAC", "BOOTS", "BECAUSE"], &rows, "", cx.out.paint_err);
-            cx.out.say(&lines.join("\n"));
+            cx.out.print_message(&lines.join("\n"));
         }
     });
 }

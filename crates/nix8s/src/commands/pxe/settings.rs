@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 use nix8s_boot::dhcp::advice;
-use nix8s_boot::dhcp::advice::Other;
+use nix8s_boot::dhcp::advice::OtherDhcpServer;
 
 use crate::context::Cx;
 use crate::context::project;
@@ -51,7 +51,7 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
     let loaders = server::read_loaders(&files)?;
-    if loaders.served().is_empty() {
+    if loaders.list_supported_firmware().is_empty() {
         return Err(CliError::new(
             ErrorKind::File,
             format!("there are no boot loaders in {}", files.display()),
@@ -60,11 +60,11 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
     }
     let interface = server::choose_interface(&fleet.pxe)?;
     let other = match server {
-        DhcpServer::Dnsmasq => Other::Dnsmasq,
-        DhcpServer::Kea => Other::Kea,
-        DhcpServer::Isc => Other::Isc,
-        DhcpServer::Windows => Other::Windows,
+        DhcpServer::Dnsmasq => OtherDhcpServer::Dnsmasq,
+        DhcpServer::Kea => OtherDhcpServer::Kea,
+        DhcpServer::Isc => OtherDhcpServer::Isc,
+        DhcpServer::Windows => OtherDhcpServer::Windows,
     };
-    cx.out.data(&advice::render_server_settings(other, interface.ip(), fleet.pxe.http_port, &loaders));
+    cx.out.print_data(&advice::render_server_settings(other, interface.ip(), fleet.pxe.http_port, &loaders));
     Ok(Exit::Done)
 }

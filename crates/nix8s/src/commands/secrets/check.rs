@@ -9,8 +9,8 @@ use nix8s_core::secret::list_wanted;
 use nix8s_core::tool::secrets::Checked;
 use nix8s_core::tool::secrets::MISSING;
 
+use super::ClusterArgument;
 use super::FOR_SNAPSHOTS;
-use super::Of;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -31,7 +31,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct CheckArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// Exit with 2 if a secret is missing
     #[arg(long)]
     detailed_exitcode: bool,
@@ -45,8 +45,8 @@ const PRESENT: State = ("there", Paint::green);
 /// Lists the secrets and their state.
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, detailed_exitcode } = args;
-    let (cluster, vault) = of.open(cx)?;
-    let all = vault.read()?.all();
+    let (cluster, vault) = of.open_vault(cx)?;
+    let all = vault.read()?.merge_secrets();
     vault.derive_public_keys(&all)?;
     let wanted = list_wanted(&cluster);
     let state = |secret: &Secret| -> State {
@@ -71,7 +71,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
             let secrets = states.iter().map(|(name, state)| (name.clone(), state.0.to_owned()));
             // No value is printed, and redaction must not change a name that planning needs.
             cx.out.reveal_secrets();
-            cx.out.json_line(&Checked {
+            cx.out.print_json_line(&Checked {
                 version: document::VERSION,
                 secrets: secrets.collect(),
                 former_tokens: all.former_tokens.iter().map(FormerToken::name).collect(),
@@ -87,7 +87,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
             let rows: Vec<Vec<Cell>> =
                 states.iter().map(row).chain(all.former_tokens.iter().map(former)).collect();
             let lines = table::render(&["SECRET", "STATE"], &rows, "", cx.out.paint);
-            cx.out.data(&format!("{}\n", lines.join("\n")));
+            cx.out.print_data(&format!("{}\n", lines.join("\n")));
         }
     }
     let is_missing = states.iter().any(|(_, state)| state.0 == MISSING);

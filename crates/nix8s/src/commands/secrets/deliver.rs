@@ -10,7 +10,7 @@ use nix8s_core::secret::is_key;
 use nix8s_core::secret::rotation_plan;
 use nix8s_engine::procedure::Request;
 
-use super::Of;
+use super::ClusterArgument;
 use super::describe_deleted_values;
 use super::format_next_steps;
 use super::list_secret_names;
@@ -26,7 +26,7 @@ use crate::procedures;
 use crate::procedures::Delivery;
 use crate::procedures::Order;
 use crate::report::json::VERSION;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,7 +42,7 @@ command is interrupted, run it again. The previous key stays valid until a machi
 #[command(after_help = EXAMPLES)]
 pub struct DeliverArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// Only show what would be done, and why
     #[arg(long)]
     plan: bool,
@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
         )
     };
     if *cancel {
-        cx.out.say(
+        cx.out.print_message(
             "A k3s server that has not received the new token cannot restart until you repeat the delivery.",
         );
         confirm(Risk::None)?;
@@ -94,7 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
 fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
     let follows = rotation_plan::list_consequences(cluster, changed);
     if cx.out.format == Format::Json {
-        return cx.out.json(&DeliveryPlanOutput {
+        return cx.out.print_json(&DeliveryPlanOutput {
             version: VERSION,
             file: &cluster.secrets.file,
             changed: list_secret_names(changed),
@@ -105,20 +105,20 @@ fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
         0 => "No secret has changed. Machines get their current keys again:".to_owned(),
         1 => format!(
             "{} has a new value, which some machines may not have yet:",
-            sentence_list(&list_secret_names(changed))
+            format_sentence_list(&list_secret_names(changed))
         ),
         _ => format!(
             "{} have new values, which some machines may not have yet:",
-            sentence_list(&list_secret_names(changed))
+            format_sentence_list(&list_secret_names(changed))
         ),
     };
-    cx.out.data(&format!("{why}\n{}", format_next_steps(&follows)));
+    cx.out.print_data(&format!("{why}\n{}", format_next_steps(&follows)));
 }
 
 fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
     let Delivery { reached, completed, failed, plan, .. } = delivery;
     match cx.out.format {
-        Format::Json => cx.out.json(&DeliveryOutput {
+        Format::Json => cx.out.print_json(&DeliveryOutput {
             version: VERSION,
             file: &cluster.secrets.file,
             machines: reached,
@@ -130,10 +130,10 @@ fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
             let reached: Vec<String> = reached.iter().map(ToString::to_string).collect();
             let mut text = String::new();
             if !reached.is_empty() {
-                text.push_str(&format!("Delivered to {}.\n", sentence_list(&reached)));
+                text.push_str(&format!("Delivered to {}.\n", format_sentence_list(&reached)));
             }
             text.push_str(&describe_deleted_values(completed));
-            cx.out.data(&text);
+            cx.out.print_data(&text);
         }
     }
 }

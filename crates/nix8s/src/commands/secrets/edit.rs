@@ -3,7 +3,7 @@
 use nix8s_core::secret::document;
 use nix8s_core::secret::list_wanted;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::context::Cx;
 use crate::context::vault;
 use crate::error::CliError;
@@ -24,13 +24,13 @@ The editor opens a file in a private directory, which is always removed afterwar
 #[command(after_help = EXAMPLES)]
 pub struct EditArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
 }
 
 /// Lets the user edit the secrets.
 pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
     let EditArgs { of } = args;
-    let (cluster, vault) = of.open(cx)?;
+    let (cluster, vault) = of.open_vault(cx)?;
     if vault.is_read_only() {
         return Err(vault.explain_read_only());
     }
@@ -53,11 +53,11 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
             "secrets deliver"
         };
     if let Some(mut kept) = edited.filter(|_| is_changed) {
-        kept.edited(&held.kept, vault::read_clock());
+        kept.mark_edited_values(&held.kept, vault::read_clock());
         vault.write(&kept, &lock)?;
     }
     if cx.out.detail != Detail::Quiet {
-        cx.out.say(&if is_changed {
+        cx.out.print_message(&if is_changed {
             format!(
                 "{} is saved and encrypted. To deliver changed secrets to machines: `nix8s {next}`.",
                 vault.shown

@@ -5,20 +5,20 @@ use std::io::Read;
 
 use nix8s_core::secret::Secret;
 
-use super::Of;
+use super::ClusterArgument;
 use super::list_secret_names;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::secrets::SecretsGenerateOutput;
-use crate::operations::secrets::generate::Generated;
+use crate::operations::secrets::generate::GeneratedSecrets;
 use crate::operations::secrets::generate::Scope;
 use crate::operations::secrets::generate::generate_secrets;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Example:
@@ -38,7 +38,7 @@ const NAMES_MAX: u64 = 64 << 20;
 #[command(after_help = EXAMPLES)]
 pub struct GenerateArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// Generate only the secrets that are named on stdin, in the format of `check -o json`
     #[arg(long)]
     names_on_stdin: bool,
@@ -50,19 +50,19 @@ pub struct GenerateArgs {
 /// Generates the missing secrets.
 pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
     let GenerateArgs { of, names_on_stdin, lost } = args;
-    let (cluster, mut vault) = of.open(cx)?;
+    let (cluster, mut vault) = of.open_vault(cx)?;
     let scope = match (names_on_stdin, lost) {
         (true, _) => Scope::Planned(read_names_from_stdin()?),
         (false, true) => Scope::Lost,
         (false, false) => Scope::Missing,
     };
-    let Some(Generated { made: missing, recipients, is_encrypted_again: again }) =
+    let Some(GeneratedSecrets { made: missing, recipients, is_encrypted_again: again }) =
         generate_secrets(cx, &cluster, &mut vault, &scope)?
     else {
         return Ok(Exit::Done);
     };
     match cx.out.format {
-        Format::Json => cx.out.json(&SecretsGenerateOutput {
+        Format::Json => cx.out.print_json(&SecretsGenerateOutput {
             version: VERSION,
             file: &vault.shown,
             made: list_secret_names(&missing),
@@ -74,7 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
             let mut text = if missing.is_empty() {
                 format!("Nothing is missing in {}.\n", vault.shown)
             } else {
-                format!("Made {}, in {}.\n", sentence_list(&list_secret_names(&missing)), vault.shown)
+                format!("Made {}, in {}.\n", format_sentence_list(&list_secret_names(&missing)), vault.shown)
             };
             if again {
                 text.push_str(
@@ -82,7 +82,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
                      changed.\n",
                 );
             }
-            cx.out.data(&text);
+            cx.out.print_data(&text);
         }
     }
     Ok(Exit::Done)

@@ -26,7 +26,7 @@ pub fn run(cx: &Cx<'_>, args: &LoginsArgs) -> Result<Exit, CliError> {
     let LoginsArgs { cluster } = args;
     super::ensure_json_pipe(cx, "logins")?;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
-    let keys = delivery::list_login_keys(&vault::open_vault(cx, &cluster)?.read()?.all());
-    cx.out.data(&format!("{}\n", secrets::print_logins(&keys).expose()));
+    let keys = delivery::list_login_keys(&vault::open_vault(cx, &cluster)?.read()?.merge_secrets());
+    cx.out.print_data(&format!("{}\n", secrets::render_login_keys(&keys).expose()));
     Ok(Exit::Done)
 }

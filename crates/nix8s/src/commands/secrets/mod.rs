@@ -30,7 +30,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::output::Format;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -73,19 +73,19 @@ enum Verb {
         hide = true,
         after_help = "Example:\n  nix8s -o json secrets values prod     read by `nix8s apply`"
     )]
-    Values(Of),
+    Values(ClusterArgument),
 }
 
 /// Whose secrets.
 #[derive(Debug, clap::Args)]
-struct Of {
+struct ClusterArgument {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 
-impl Of {
-    fn open(&self, cx: &Cx<'_>) -> Result<(Arc<Cluster>, Vault), CliError> {
+impl ClusterArgument {
+    fn open_vault(&self, cx: &Cx<'_>) -> Result<(Arc<Cluster>, Vault), CliError> {
         let cluster = project::select_cluster(&project::load_fleet(cx)?, self.cluster.as_deref())?;
         let vault = vault::open_vault(cx, &cluster)?;
         Ok((cluster, vault))
@@ -125,7 +125,8 @@ fn describe_deleted_values(come: &BTreeSet<Secret>) -> String {
     if come.is_empty() {
         return String::new();
     }
-    let mut text = format!("Deleted the previous value of {}.\n", sentence_list(&list_secret_names(come)));
+    let mut text =
+        format!("Deleted the previous value of {}.\n", format_sentence_list(&list_secret_names(come)));
     if come.contains(&Secret::Token) {
         text.push_str("The former token stays in the file, for older snapshots.\n");
     }
@@ -136,7 +137,7 @@ fn describe_deleted_values(come: &BTreeSet<Secret>) -> String {
 fn format_next_steps(follows: &[Follow]) -> String {
     let line = |follow: &Follow| {
         let machines: Vec<String> = follow.machines.iter().map(ToString::to_string).collect();
-        format!("  {}: {}\n", sentence_list(&machines), follow.does)
+        format!("  {}: {}\n", format_sentence_list(&machines), follow.does)
     };
     follows.iter().map(line).collect()
 }

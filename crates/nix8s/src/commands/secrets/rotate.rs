@@ -3,7 +3,7 @@
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;
 
-use super::Of;
+use super::ClusterArgument;
 use super::describe_deleted_values;
 use super::format_next_steps;
 use super::list_secret_names;
@@ -16,7 +16,7 @@ use crate::operations::secrets::rotate::Rotation;
 use crate::operations::secrets::rotate::rotate_secrets;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +32,7 @@ The previous value is kept until the new one is delivered, because machines may 
 #[command(after_help = EXAMPLES, group = clap::ArgGroup::new("which").required(true).args(["only", "all"]))]
 pub struct RotateArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// Rotate this secret: token, agent-token, deploy-key or host-key/MACHINE; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<Secret>,
@@ -53,7 +53,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         (Format::Json, _) => {
             let follows =
                 if *delivered { Vec::new() } else { rotation_plan::list_consequences(&cluster, &chosen) };
-            cx.out.json(&SecretsRotateOutput {
+            cx.out.print_json(&SecretsRotateOutput {
                 version: VERSION,
                 file: &cluster.secrets.file,
                 delivered: *delivered,
@@ -62,16 +62,16 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
             });
         }
         (Format::Text, true) => {
-            cx.out.data(&describe_deleted_values(&chosen));
+            cx.out.print_data(&describe_deleted_values(&chosen));
         }
         (Format::Text, false) => {
             let has = match chosen.len() {
                 1 => "has a new value; the previous one is kept until it is delivered",
                 _ => "have new values; the previous ones are kept until they are delivered",
             };
-            cx.out.data(&format!(
+            cx.out.print_data(&format!(
                 "{} {has}. `nix8s secrets deliver` will do the following:\n{}",
-                sentence_list(&list_secret_names(&chosen)),
+                format_sentence_list(&list_secret_names(&chosen)),
                 format_next_steps(&rotation_plan::list_consequences(&cluster, &chosen)),
             ));
         }

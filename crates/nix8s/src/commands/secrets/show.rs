@@ -7,13 +7,13 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::FormerToken;
-use nix8s_core::secret::NoSecret;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::UnknownSecretName;
 use nix8s_core::secret::Value;
-use nix8s_core::secret::store::FORMER_TOKEN;
+use nix8s_core::secret::store::FORMER_TOKEN_PREFIX;
 
+use super::ClusterArgument;
 use super::FOR_SNAPSHOTS;
-use super::Of;
 use crate::context::Cx;
 use crate::context::suggest;
 use crate::context::vault::Vault;
@@ -40,7 +40,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ShowArgs {
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
     /// Only this secret: token, agent-token, deploy-key, host-key/MACHINE, user/NAME or former-token/TIME; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<Name>,
@@ -61,10 +61,10 @@ enum Name {
 }
 
 impl FromStr for Name {
-    type Err = NoSecret;
+    type Err = UnknownSecretName;
 
-    fn from_str(text: &str) -> Result<Self, NoSecret> {
-        if text.starts_with(FORMER_TOKEN) {
+    fn from_str(text: &str) -> Result<Self, UnknownSecretName> {
+        if text.starts_with(FORMER_TOKEN_PREFIX) {
             return Ok(Self::FormerToken(text.to_owned()));
         }
         if text.starts_with(USER_PREFIX) {
@@ -118,9 +118,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     if *reveal {
         cx.out.reveal_secrets();
     }
-    let (cluster, vault) = of.open(cx)?;
+    let (cluster, vault) = of.open_vault(cx)?;
     let held = vault.read()?;
-    let all = held.all();
+    let all = held.merge_secrets();
     let publics = vault.derive_public_keys(&all)?;
     let selection = select_values(only, &all)?;
     let (chosen, former, own) = &selection;
@@ -153,7 +153,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             })
             .collect();
         let file = held.form.map(|_| vault.shown.as_str());
-        cx.out.json(&SecretsShowOutput {
+        cx.out.print_json(&SecretsShowOutput {
             version: VERSION,
             file,
             recipients: &all.recipients,
@@ -167,7 +167,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             chosen.iter().map(|secret| format_revealed_value(&secret.to_string(), &all.values[secret].text));
         let former = former.iter().map(|token| format_revealed_value(&token.name(), &token.text));
         let own = own.iter().map(|(name, value)| format_revealed_value(name, value));
-        cx.out.data(Redacted::new(secrets.chain(own).chain(former).collect::<String>()).expose());
+        cx.out.print_data(Redacted::new(secrets.chain(own).chain(former).collect::<String>()).expose());
     } else if *public {
         let comment = |secret: &Secret| match secret {
             Secret::HostKey(machine) | Secret::RecoveryKey(machine) | Secret::InitrdKey(machine) => {
@@ -176,7 +176,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             Secret::DeployKey | Secret::Token | Secret::AgentToken => format!("nix8s-{}", cluster.name),
         };
         let lines = chosen.iter().filter_map(|secret| Some(format!("{} {}\n", of(secret)?, comment(secret))));
-        cx.out.data(&lines.collect::<String>());
+        cx.out.print_data(&lines.collect::<String>());
     } else {
         print_table(cx, &vault, &held, &selection);
     }
@@ -184,7 +184,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
 }
 
 fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former, own): &Selection<'_>) {
-    let (all, mut text) = (held.all(), String::new());
+    let (all, mut text) = (held.merge_secrets(), String::new());
     if held.form.is_some() {
         text.push_str(&format!("{}, encrypted for\n", vault.shown));
         text.extend(all.recipients.iter().map(|recipient| format!("  {recipient}\n")));
@@ -206,7 +206,7 @@ fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former,
         text.push_str(line.trim_end());
         text.push('\n');
     }
-    cx.out.data(&text);
+    cx.out.print_data(&text);
 }
 
 fn describe_value_state(value: &Value, is_fixed: bool) -> &'static str {

@@ -7,7 +7,7 @@ use nix8s_core::redacted::reference::parse_name;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::secrets;
 
-use super::Of;
+use super::ClusterArgument;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
@@ -30,7 +30,7 @@ pub struct NameArgs {
     #[arg(value_parser = |name: &str| parse_name(name.strip_prefix(USER_PREFIX).unwrap_or(name)))]
     name: String,
     #[command(flatten)]
-    of: Of,
+    of: ClusterArgument,
 }
 
 /// Stores a secret.
@@ -43,7 +43,7 @@ pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit,
             CliError::new(ErrorKind::Usage, "the second argument is not the name of a cluster").hint(hint)
         );
     }
-    let (cluster, mut vault) = of.open(cx)?;
+    let (cluster, mut vault) = of.open_vault(cx)?;
     user::store_secret(cx, &cluster, &mut vault, name, user::read_value(name)?)?;
     if cx.out.detail != Detail::Quiet {
         let next = if list_used_secrets(cx, &cluster)?.contains(name) {
@@ -51,28 +51,28 @@ pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit,
         } else {
             format!("Refer to it as \"${{secret:{name}}}\".")
         };
-        cx.out.say(&format!("Stored {name} in {}. {next}", vault.shown));
+        cx.out.print_message(&format!("Stored {name} in {}. {next}", vault.shown));
     }
     Ok(Exit::Done)
 }
 
 /// Removes a secret.
 pub fn remove_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit, CliError> {
-    let (cluster, vault) = of.open(cx)?;
+    let (cluster, vault) = of.open_vault(cx)?;
     user::remove_secret(cx, &cluster, &vault, name)?;
     if cx.out.detail != Detail::Quiet {
-        cx.out.say(&format!("Removed {name} from {}.", vault.shown));
+        cx.out.print_message(&format!("Removed {name} from {}.", vault.shown));
     }
     Ok(Exit::Done)
 }
 
 /// Prints the values for the engine.
-pub(super) fn print_values(cx: &Cx<'_>, of: &Of) -> Result<Exit, CliError> {
+pub(super) fn print_values(cx: &Cx<'_>, of: &ClusterArgument) -> Result<Exit, CliError> {
     super::ensure_json_pipe(cx, "values")?;
-    let all = of.open(cx)?.1.read()?.all();
+    let all = of.open_vault(cx)?.1.read()?.merge_secrets();
     let salt =
         digest::sha256(all.values.get(&Secret::DeployKey).map_or("", |key| key.text.expose()).as_bytes())
             .into();
-    cx.out.data(secrets::print_user_values(&secrets::UserValues { secrets: all.user, salt }).expose());
+    cx.out.print_data(secrets::render_user_values(&secrets::UserValues { secrets: all.user, salt }).expose());
     Ok(Exit::Done)
 }

@@ -24,10 +24,10 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     reports::write_simulated_report(cx, &accepted)?;
     match cx.out.format {
         Format::Json => {
-            cx.out.json(&NewMachineOutput { version: VERSION, mac: accepted.mac, ip: accepted.ip });
+            cx.out.print_json(&NewMachineOutput { version: VERSION, mac: accepted.mac, ip: accepted.ip });
         }
         Format::Text => {
-            cx.out.data(&format!(
+            cx.out.print_data(&format!(
                 "{} has booted over the network: {}.\n",
                 accepted.mac, accepted.report.hardware
             ));
@@ -37,7 +37,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
                     None => " --template NAME",
                 };
                 let mac = accepted.mac;
-                cx.out.say(&format!(
+                cx.out.print_message(&format!(
                     "`nix8s node approve {mac}{template} --simulate` adds it to the \
                                      cluster."
                 ));
@@ -48,7 +48,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     if fleet.pxe.discovery.auto_approve {
         new_member::approve_automatically(cx, &fleet, &mut BTreeSet::new())
             .iter()
-            .for_each(|message| cx.out.say(message));
+            .for_each(|message| cx.out.print_message(message));
     }
     Ok(Exit::Done)
 }

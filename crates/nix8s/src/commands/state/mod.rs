@@ -85,14 +85,14 @@ pub fn run(cx: &Cx<'_>, args: &StateArgs) -> Result<Exit, CliError> {
     } else {
         refuse_existing_state(cx, &cluster)?;
     }
-    show(cx, &cluster, &dir, &migration, *yes);
+    print_migration(cx, &cluster, &dir, &migration, *yes);
     Ok(Exit::Done)
 }
 
-fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done: bool) {
+fn print_migration(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done: bool) {
     let Some(What::Migrated { initialized, first_server, machines, .. }) = &migration.what else { return };
     if cx.out.format == Format::Json {
-        cx.out.json(&MigrateOutput {
+        cx.out.print_json(&MigrateOutput {
             version: VERSION,
             cluster: &cluster.name,
             from: dir,
@@ -116,15 +116,15 @@ fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done:
         let by = first_server.as_ref().map(|name| format!(", initialised by {name}")).unwrap_or_default();
         text.push_str(&format!("the cluster exists{by}\n"));
     }
-    cx.out.data(&text);
+    cx.out.print_data(&text);
     let notes = note::render(&migration.notes, cx.out.paint_err);
     if !notes.is_empty() {
-        cx.out.say(notes.trim_end());
+        cx.out.print_message(notes.trim_end());
     }
     let unknown = cluster.machines.keys().filter(|name| !machines.contains_key(*name)).count();
     if unknown > 0 {
         let more = pluralise(unknown, "machine");
-        cx.out.say(&format!(
+        cx.out.print_message(&format!(
             "The imported state has no record of {more} in the configuration. nix8s treats such machines \
              as new."
         ));
@@ -133,7 +133,7 @@ fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done:
         return;
     }
     let dir = escape_controls(&dir.display().to_string());
-    cx.out.say(&if done {
+    cx.out.print_message(&if done {
         format!("Imported. {dir} was not changed; `nix8s plan` shows the next steps.")
     } else {
         "Nothing was imported yet. Add --yes to import this state.".to_owned()

@@ -47,7 +47,7 @@ pub struct PushArgs {
 
 impl PushArgs {
     /// The fields of a KubernetesCluster that name the repository.
-    fn repository(&self) -> Option<Value> {
+    fn build_repository_spec(&self) -> Option<Value> {
         let Self { git_repo, reference, subdir, credentials, .. } = self;
         let spec = KubernetesClusterSpec {
             git_repo: Some(git_repo.clone()?),
@@ -64,10 +64,10 @@ impl PushArgs {
 pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "state push")?;
     let (cluster, aside) =
-        push_cluster(cx, args.cluster.as_deref(), &args.namespace, args.repository().as_ref())?;
+        push_cluster(cx, args.cluster.as_deref(), &args.namespace, args.build_repository_spec().as_ref())?;
     let machines = pluralise(cluster.machines.len(), "machine");
-    cx.out.data(&format!("The operator now manages {} and {machines}.\n", cluster.name));
-    cx.out.say(&format!(
+    cx.out.print_data(&format!("The operator now manages {} and {machines}.\n", cluster.name));
+    cx.out.print_message(&format!(
         "The former state is in {}. Remove the cluster from this configuration.",
         aside.display()
     ));

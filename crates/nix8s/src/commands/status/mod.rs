@@ -63,13 +63,13 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
     let overviews = read_overviews(cx, cluster.as_deref())?;
     let gone = if cluster.is_none() { unconfigured::find_leftovers_without_nix(cx) } else { Vec::new() };
     match cx.out.format {
-        Format::Json => cx.out.json(&StatusOutput { version: VERSION, clusters: &overviews, gone }),
+        Format::Json => cx.out.print_json(&StatusOutput { version: VERSION, clusters: &overviews, gone }),
         Format::Text if overviews.is_empty() => known_clusters::print_no_state(cx),
         Format::Text => {
-            cx.out.report(&render_overviews(cx, &overviews));
-            gone.iter().for_each(|gone| cx.out.report(&format!("\n{}", gone.format_line())));
+            cx.out.print_report(&render_overviews(cx, &overviews));
+            gone.iter().for_each(|gone| cx.out.print_report(&format!("\n{}", gone.format_line())));
             if cx.out.detail != Detail::Quiet {
-                cx.out.say(&format!("{} {PROBE_HINT}", cx.out.paint_err.green("hint:")));
+                cx.out.print_message(&format!("{} {PROBE_HINT}", cx.out.paint_err.green("hint:")));
             }
         }
     }

@@ -46,7 +46,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 .iter()
                 .map(|(cluster, asked)| ClusterHealth { cluster: &cluster.name, machines: asked })
                 .collect();
-            cx.out.json(&ProbeOutput {
+            cx.out.print_json(&ProbeOutput {
                 version: VERSION,
                 clusters: &overviews,
                 health: gates,
@@ -71,7 +71,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                     escape_controls(&wait.text)
                 ));
             }
-            cx.out.report(&text);
+            cx.out.print_report(&text);
         }
     }
     let hold = all.iter().flat_map(|(_, asked)| asked.values().flatten()).all(|g| g.answer == Answer::Yes);

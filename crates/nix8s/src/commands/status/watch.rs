@@ -24,16 +24,16 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     watch_state(cx, || {
         let after = known_clusters::read_overviews(cx, cluster)?;
         if before.as_ref() != Some(&after) {
-            show(cx, before.as_deref(), &after);
+            print_update(cx, before.as_deref(), &after);
             before = Some(after);
         }
         Ok(())
     })
 }
 
-fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
+fn print_update(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     if cx.out.format == Format::Json {
-        cx.out.json_line(&Message::Status { version: VERSION, clusters: after });
+        cx.out.print_json_line(&Message::Status { version: VERSION, clusters: after });
         return;
     }
     let text = if after.is_empty() {
@@ -43,15 +43,15 @@ fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     };
     if io::stdout().is_terminal() {
         let foot = cx.out.paint.dim("Updated with every change; Ctrl-C only stops this display.");
-        cx.out.data(CLEAR);
-        cx.out.report(&format!("{text}\n{foot}\n"));
+        cx.out.print_data(CLEAR);
+        cx.out.print_report(&format!("{text}\n{foot}\n"));
         return;
     }
     match before {
-        None => cx.out.data(&text),
+        None => cx.out.print_data(&text),
         Some(before) => {
             for line in change::render_lines(before, after, cx.out.paint) {
-                cx.out.data(&format!("{line}\n"));
+                cx.out.print_data(&format!("{line}\n"));
             }
         }
     }

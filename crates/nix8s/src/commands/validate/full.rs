@@ -17,17 +17,21 @@ use crate::report::names::pluralise;
 /// Checks all clusters and prints the results. `document` is the JSON of the plain validation.
 pub fn run(cx: &Cx<'_>, fleet: &Fleet, document: &ValidateOutput<'_>) -> Result<Exit, CliError> {
     let checks = check_fleet(cx, fleet)?;
-    let exit = checks.iter().fold(Exit::Done, |exit, check| exit.graver(check.exit));
+    let exit = checks.iter().fold(Exit::Done, |exit, check| exit.max_by_severity(check.exit));
     match cx.out.format {
-        Format::Text => cx.out.data(&describe(cx, &checks)),
+        Format::Text => cx.out.print_data(&render_checks(cx, &checks)),
         Format::Json => {
-            cx.out.json(&ValidateOutput { valid: exit == Exit::Done, checks: Some(checks), ..*document });
+            cx.out.print_json(&ValidateOutput {
+                valid: exit == Exit::Done,
+                checks: Some(checks),
+                ..*document
+            });
         }
     }
     Ok(exit)
 }
 
-fn describe(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
+fn render_checks(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
     let paint = cx.out.paint;
     let mut text = String::new();
     for check in checks {

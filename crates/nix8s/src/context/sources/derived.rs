@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use nix8s_core::digest;
 use nix8s_core::import;
-use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
+use nix8s_core::import::SourceFormat;
 use nix8s_core::import::Why;
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Earlier;
+use nix8s_core::tool::nix::ImportSource;
 use nix8s_engine::source::Flake;
 use nix8s_engine::source::SourceError;
 use nix8s_engine::source::evaluate;
@@ -29,10 +29,10 @@ use crate::error::ErrorKind;
 /// Converts the machine files of a Staged Hive.
 pub fn read_hive(directory: &Path) -> Result<Source, CliError> {
     let name = directory.display().to_string();
-    let json = evaluate_json(&name, &nix::read_earlier(Earlier::Directory(&name)))?;
+    let json = evaluate_json(&name, &nix::evaluate_import_source(ImportSource::Directory(&name)))?;
     let json =
         nix::make_paths_relative(&json, &directory.parent().unwrap_or(directory).display().to_string());
-    Ok(build_source(&name, convert(Design::Hive, &name, &json)?))
+    Ok(build_source(&name, convert(SourceFormat::Hive, &name, &json)?))
 }
 
 /// Copies a flake to the Nix store as it is now.
@@ -55,7 +55,7 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
     let pinned = pin_flake(&flake.dir)?;
     let command = nix::describe_flake(&pinned);
     // Evaluating systems takes seconds for each machine. The command contains the hash of all sources, including the lock file.
-    let (cache, key) = (locate_cache(&flake.dir), digest::of(command.argv.concat().as_bytes()));
+    let (cache, key) = (locate_cache(&flake.dir), digest::short_sha256(command.argv.concat().as_bytes()));
     let cached =
         cache.as_ref().and_then(|path| Some(fs::read_to_string(path).ok()?.strip_prefix(&key)?.to_owned()));
     let cached = cached.filter(|json| serde_json::from_str::<Value>(json).is_ok());
@@ -77,7 +77,7 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
     }
     Ok(document.is_object().then(|| Source {
         name: flake.name.clone(),
-        at: At::Derived(Vec::new()),
+        at: DocumentPart::Derived(Vec::new()),
         bytes: json.into_bytes(),
     }))
 }
@@ -86,11 +86,11 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
 pub fn locate_cache(project: &Path) -> Option<PathBuf> {
     let named = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let base = named.or_else(|| Some(std::env::home_dir()?.join(".cache")))?;
-    Some(base.join("nix8s/members").join(digest::of(project.as_os_str().as_encoded_bytes())))
+    Some(base.join("nix8s/members").join(digest::short_sha256(project.as_os_str().as_encoded_bytes())))
 }
 
 fn convert_cluster_config(flake: &Flake, json: &str) -> Result<Source, CliError> {
-    let mut imported = convert(Design::ClusterConfig, &flake.name, json)?;
+    let mut imported = convert(SourceFormat::ClusterConfig, &flake.name, json)?;
     for (name, cluster) in imported.document["clusters"].as_object_mut().into_iter().flatten() {
         cluster["systemsFrom"] = "clusterConfig".into();
         // At commit 1a9b4f0, the flake app `bootstrap` kept its project in this directory.
@@ -107,7 +107,7 @@ fn evaluate_json(name: &str, command: &Command) -> Result<String, CliError> {
         .map_err(|source| explain_source_error(SourceError::Flake { name: name.to_owned(), source }))
 }
 
-fn convert(design: Design, name: &str, json: &str) -> Result<Imported, CliError> {
+fn convert(design: SourceFormat, name: &str, json: &str) -> Result<Imported, CliError> {
     import::import_document(design, name, json.as_bytes()).map_err(|problems| {
         CliError::new(ErrorKind::Configuration, format!("could not read {name}"))
             .with_output(problems.into_iter().map(|problem| problem.message).collect())
@@ -118,6 +118,6 @@ fn convert(design: Design, name: &str, json: &str) -> Result<Imported, CliError>
 /// itself, unless a fragment supplies the value.
 fn build_source(name: &str, Imported { document, notes, .. }: Imported) -> Source {
     let notes = notes.into_iter().filter(|note| !matches!(note.why, Why::Added | Why::Missing));
-    let at = At::Derived(notes.map(|note| [note.path, note.message, note.help]).collect());
+    let at = DocumentPart::Derived(notes.map(|note| [note.path, note.message, note.help]).collect());
     Source { name: name.to_owned(), at, bytes: document.to_string().into_bytes() }
 }

@@ -11,17 +11,17 @@ use ssh_key::private::Ed25519Keypair;
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// The length of a token: 285 bits.
-const TOKEN: usize = 48;
+const TOKEN_LENGTH: usize = 48;
 
 /// A new token.
 pub fn generate_token() -> io::Result<Redacted> {
-    let mut out = String::with_capacity(TOKEN);
-    while out.len() < TOKEN {
-        let mut bytes = [0; 2 * TOKEN];
+    let mut out = String::with_capacity(TOKEN_LENGTH);
+    while out.len() < TOKEN_LENGTH {
+        let mut bytes = [0; 2 * TOKEN_LENGTH];
         getrandom::fill(&mut bytes).map_err(io::Error::other)?;
         // The highest byte values are rejected, because they would make some characters more likely than others (modulo bias).
         let usable = bytes.iter().filter(|byte| usize::from(**byte) < 256 / ALPHABET.len() * ALPHABET.len());
-        let left = TOKEN - out.len();
+        let left = TOKEN_LENGTH - out.len();
         out.extend(usable.take(left).map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()])));
         bytes.fill(0);
     }
@@ -66,7 +66,7 @@ mod tests {
     fn tokens_are_long_plain_and_never_the_same() {
         let [a, b] = [generate_token().unwrap(), generate_token().unwrap()];
         assert_ne!(a, b);
-        assert_eq!(a.expose().len(), TOKEN);
+        assert_eq!(a.expose().len(), TOKEN_LENGTH);
         assert_eq!(nix8s_core::secret::document::check_token(a.expose()), None);
         assert!(a.expose().bytes().all(|b| b.is_ascii_alphanumeric()));
     }
@@ -96,7 +96,7 @@ mod tests {
                 let output = String::from_utf8_lossy(&output.stdout);
                 assert_eq!(output.trim(), format!("{} deploy-key", derive_public_key(&key).unwrap()));
             }
-            Err(_) => nix8s_lab::skipped("OpenSSH's ssh-keygen is not on the PATH"),
+            Err(_) => nix8s_lab::report_skipped("OpenSSH's ssh-keygen is not on the PATH"),
         }
     }
 }

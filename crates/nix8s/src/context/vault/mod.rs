@@ -23,7 +23,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::SecretProvider;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
-use nix8s_core::secret::Publics;
+use nix8s_core::secret::PublicKeys;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::document;
@@ -45,7 +45,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The largest secrets file: enough for the keys of some ten thousand machines.
-const FILE_MAX: u64 = 16 << 20;
+const FILE_MAX_BYTES: u64 = 16 << 20;
 
 /// The source of a cluster's secrets.
 pub struct Vault {
@@ -73,7 +73,7 @@ pub struct VaultContent {
 
 impl VaultContent {
     /// All secrets together.
-    pub fn all(&self) -> ClusterSecrets {
+    pub fn merge_secrets(&self) -> ClusterSecrets {
         let mut all = self.kept.clone();
         for (secret, text) in &self.fixed {
             all.values.insert(secret.clone(), Value { text: text.clone(), made: None, before: None });
@@ -96,7 +96,7 @@ pub fn decrypt_if_encrypted(path: &Path, stored: &str) -> Option<Result<Redacted
     let mut lines = stored.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#'));
     lines.any(nix8s_core::tool::sops::has_cipher_text).then(|| {
         let identity = identity::find_identity_file().map(|path| path.display().to_string());
-        sops::decrypt_file(path, &nix8s_core::tool::sops::Places { identity, config: None })
+        sops::decrypt_file(path, &nix8s_core::tool::sops::SopsFiles { identity, config: None })
     })
 }
 
@@ -117,7 +117,7 @@ pub fn open_vault(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError
         directory,
         shown: settings.file.clone(),
         identity: cx.global.identity.clone().or_else(identity::find_identity_file),
-        state: state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name)),
+        state: state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&cluster.name)),
         cluster: Arc::clone(cluster),
     })
 }
@@ -136,7 +136,7 @@ impl Vault {
     /// Reads all secrets, and keeps the tokens and the user's secrets out of all later output.
     pub fn read(&self) -> Result<VaultContent, CliError> {
         let content = self.decrypt_content()?;
-        let all = content.all();
+        let all = content.merge_secrets();
         let tokens = [Secret::Token, Secret::AgentToken]
             .into_iter()
             .filter_map(|token| Some(&all.values.get(&token)?.text));
@@ -207,7 +207,7 @@ impl Vault {
         match std::fs::metadata(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(failed(error)),
-            Ok(found) if !found.is_file() || found.len() > FILE_MAX => {
+            Ok(found) if !found.is_file() || found.len() > FILE_MAX_BYTES => {
                 return Err(CliError::new(
                     ErrorKind::Secrets,
                     format!("{} is not a file of secrets", self.shown),
@@ -224,15 +224,15 @@ impl Vault {
     }
 
     /// The error for an invalid secrets document, with one line for each problem.
-    pub fn explain_invalid_content(&self, wrong: &[document::Wrong]) -> CliError {
+    pub fn explain_invalid_content(&self, wrong: &[document::DocumentProblem]) -> CliError {
         let messages = wrong.iter().map(ToString::to_string).collect();
         let message = format!("the content of {} cannot be used", self.shown);
         CliError::new(ErrorKind::Configuration, message).with_output(messages)
     }
 
     /// The public keys of all private keys; fails if a secret is not a valid key.
-    pub fn derive_public_keys(&self, kept: &ClusterSecrets) -> Result<Publics, CliError> {
-        kept.publics(key::derive_public_key).map_err(|(secret, why)| {
+    pub fn derive_public_keys(&self, kept: &ClusterSecrets) -> Result<PublicKeys, CliError> {
+        kept.derive_public_keys(key::derive_public_key).map_err(|(secret, why)| {
             let message = format!("{secret} in {} is not a key that nix8s can use: {why}", self.shown);
             CliError::new(ErrorKind::Configuration, message)
         })
@@ -292,7 +292,7 @@ impl Vault {
             SecretProvider::Age => age::encrypt_text(&plain, &kept.recipients)?,
             SecretProvider::Sops => {
                 // `.sops.yaml` is for sops to interpret: it may name keys of other kinds.
-                let given = if self.sops_yaml().is_some() && self.cluster.secrets.recipients.is_empty() {
+                let given = if self.find_sops_yaml().is_some() && self.cluster.secrets.recipients.is_empty() {
                     &[][..]
                 } else {
                     &kept.recipients
@@ -330,7 +330,7 @@ impl Vault {
     /// Writes the host keys that nix8s generated to known_hosts: for the machines that already have their key, and for `given`,
     /// which is getting its key now. When several machines are installed at the same time, a separate process handles each
     /// machine.
-    pub fn trust_host_keys(&self, publics: &Publics, given: Option<&MachineName>) -> Result<(), CliError> {
+    pub fn trust_host_keys(&self, publics: &PublicKeys, given: Option<&MachineName>) -> Result<(), CliError> {
         let merge =
             |existing: &str| known_hosts::merge_generated_keys(existing, &self.cluster, publics, given);
         edit_known_hosts(&self.state, merge)
@@ -359,14 +359,14 @@ impl Vault {
         edit_known_hosts(&self.state, |existing| known_hosts::remove_provisional_keys(existing, machine))
     }
 
-    fn sops_yaml(&self) -> Option<PathBuf> {
+    fn find_sops_yaml(&self) -> Option<PathBuf> {
         Some(self.directory.join(".sops.yaml")).filter(|path| path.is_file())
     }
 
-    fn locate_sops_files(&self) -> nix8s_core::tool::sops::Places {
-        nix8s_core::tool::sops::Places {
+    fn locate_sops_files(&self) -> nix8s_core::tool::sops::SopsFiles {
+        nix8s_core::tool::sops::SopsFiles {
             identity: self.identity.as_ref().map(|path| path.display().to_string()),
-            config: self.sops_yaml().map(|path| path.display().to_string()),
+            config: self.find_sops_yaml().map(|path| path.display().to_string()),
         }
     }
 }

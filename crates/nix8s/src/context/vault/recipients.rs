@@ -4,7 +4,7 @@
 use nix8s_core::model::SecretProvider;
 use nix8s_core::tool::secrets::NO_RECIPIENT;
 use nix8s_core::tool::sops_yaml;
-use nix8s_core::tool::sops_yaml::Unusable;
+use nix8s_core::tool::sops_yaml::SopsRuleError;
 
 use crate::computer::identity;
 use crate::context::vault::Vault;
@@ -66,9 +66,9 @@ pub fn list_readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliErr
 /// Whether sops encrypts the secrets for keys that cannot open a backup, such as PGP keys, SSH keys and key services.
 pub fn has_keys_without_age(vault: &Vault) -> bool {
     let given = &vault.cluster.secrets.recipients;
-    let rules = vault.sops_yaml().filter(|_| given.is_empty()).and_then(|path| std::fs::read(path).ok());
+    let rules = vault.find_sops_yaml().filter(|_| given.is_empty()).and_then(|path| std::fs::read(path).ok());
     let recipients = match rules.map(|text| sops_yaml::parse_recipients(&text, &vault.shown)) {
-        Some(Err(Unusable::OnlySops { feature, .. })) => {
+        Some(Err(SopsRuleError::OnlySops { feature, .. })) => {
             return ["pgp", "kms", "vault"].iter().any(|kind| feature.contains(kind));
         }
         Some(listed) => listed.unwrap_or_default(),
@@ -89,15 +89,15 @@ fn find_configured_recipients(vault: &Vault) -> Result<Option<Vec<String>>, CliE
 }
 
 fn read_sops_yaml(vault: &Vault) -> Result<Option<Vec<String>>, CliError> {
-    let Some(path) = vault.sops_yaml() else { return Ok(None) };
+    let Some(path) = vault.find_sops_yaml() else { return Ok(None) };
     let text = std::fs::read(&path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
     match sops_yaml::parse_recipients(&text, &vault.shown) {
         Ok(all) => Ok(Some(all)),
-        Err(Unusable::OnlySops { age, .. }) if vault.provider() == SecretProvider::Sops => Ok(Some(age)),
+        Err(SopsRuleError::OnlySops { age, .. }) if vault.provider() == SecretProvider::Sops => Ok(Some(age)),
         Err(_) if vault.provider() == SecretProvider::Sops => Ok(Some(Vec::new())),
-        Err(Unusable::NoRule) => Ok(None),
+        Err(SopsRuleError::NoRule) => Ok(None),
         Err(error) => {
             let hint = "List recipients in `secrets.recipients`, or set `secrets.provider: sops`.";
             Err(CliError::new(ErrorKind::Configuration, format!("{} cannot be used", path.display()))

@@ -6,8 +6,8 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::sops;
-use nix8s_core::tool::sops::Places;
-use nix8s_core::tool::sops::Why;
+use nix8s_core::tool::sops::SopsFailure;
+use nix8s_core::tool::sops::SopsFiles;
 use nix8s_engine::port::Exec as _;
 
 use crate::computer::real_time;
@@ -15,14 +15,14 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Decrypts a file.
-pub fn decrypt_file(path: &Path, places: &Places) -> Result<Redacted, CliError> {
+pub fn decrypt_file(path: &Path, places: &SopsFiles) -> Result<Redacted, CliError> {
     run_sops(&sops::decrypt(places, &path.display().to_string()))
 }
 
 /// Encrypts a string for a file with this name.
 pub fn encrypt_text(
     path: &Path,
-    places: &Places,
+    places: &SopsFiles,
     recipients: &[String],
     plain: &Redacted,
 ) -> Result<String, CliError> {
@@ -55,22 +55,26 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
     }
     let why = sops::classify_failure(&output);
     let (kind, message) = match why {
-        Why::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
-        Why::NoIdentity => (ErrorKind::Secrets, "no available key decrypts the file".to_owned()),
-        Why::Changed => (ErrorKind::Secrets, "it was changed without sops".to_owned()),
-        Why::NoRecipients => (ErrorKind::Configuration, "sops has no recipient for the secrets file".to_owned()),
-        Why::Other => (ErrorKind::ProgramFailed, format!("sops failed with exit code {}", output.status)),
+        SopsFailure::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
+        SopsFailure::NoIdentity => (ErrorKind::Secrets, "no available key decrypts the file".to_owned()),
+        SopsFailure::Changed => (ErrorKind::Secrets, "it was changed without sops".to_owned()),
+        SopsFailure::NoRecipients => {
+            (ErrorKind::Configuration, "sops has no recipient for the secrets file".to_owned())
+        }
+        SopsFailure::Other => {
+            (ErrorKind::ProgramFailed, format!("sops failed with exit code {}", output.status))
+        }
     };
     let error = CliError::new(kind, message).with_output(extract_last_errors(why, &output));
     Err(why.advice().into_iter().fold(error, CliError::hint))
 }
 
 /// The end of the program's error output.
-fn extract_last_errors(why: Why, output: &Output) -> Vec<String> {
+fn extract_last_errors(why: SopsFailure, output: &Output) -> Vec<String> {
     /// Enough for sops's explanation of a failure.
     const LINES_MAX: usize = 10;
     // sops quotes plain text in the file in some of its messages, and that text may be secret.
-    if matches!(why, Why::NotInstalled | Why::Changed) {
+    if matches!(why, SopsFailure::NotInstalled | SopsFailure::Changed) {
         return Vec::new();
     }
     let lines: Vec<&str> = output.stderr.lines().filter(|line| !line.trim().is_empty()).collect();

@@ -20,7 +20,7 @@ use crate::error::ErrorKind;
 /// Decrypts the secrets for a procedure.
 pub fn decrypt_secrets(vault: Vault) -> Result<Arc<DecryptedSecrets>, CliError> {
     let content = vault.read()?;
-    let values = content.all();
+    let values = content.merge_secrets();
     let publics = vault.derive_public_keys(&values)?;
     Ok(Arc::new(DecryptedSecrets {
         values,
@@ -35,7 +35,10 @@ pub fn accept_generated_host_keys(vault: Vault) -> AcceptHostKey {
     let publics = OnceLock::new();
     Arc::new(move |name, ssh, fingerprint| {
         let publics = publics.get_or_init(|| {
-            vault.read().and_then(|content| vault.derive_public_keys(&content.all())).unwrap_or_default()
+            vault
+                .read()
+                .and_then(|content| vault.derive_public_keys(&content.merge_secrets()))
+                .unwrap_or_default()
         });
         let has_fingerprint = |key: &&str| {
             PublicKey::from_openssh(key)
@@ -48,12 +51,12 @@ pub fn accept_generated_host_keys(vault: Vault) -> AcceptHostKey {
         };
         if !vault.cluster.machines.contains_key(name) {
             return edit_known_hosts(&vault.state, |existing| {
-                known_hosts::add_former(existing, name, ssh, key)
+                known_hosts::add_former_machine_key(existing, name, ssh, key)
             })
             .is_ok();
         }
         // The secrets may have changed since they were cached, and `known_hosts` must not lose a newer key.
-        let current = || vault.derive_public_keys(&vault.read()?.all());
+        let current = || vault.derive_public_keys(&vault.read()?.merge_secrets());
         current().and_then(|current| vault.trust_host_keys(&current, Some(name))).is_ok()
     })
 }

@@ -46,7 +46,7 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
     let architectures: BTreeSet<_> = cluster.machines.values().map(|machine| machine.architecture).collect();
     let architecture = architectures.first().copied().filter(|_| architectures.len() == 1);
     for image in mirrors.keys() {
-        cx.out.say(&format!("Downloading {image}."));
+        cx.out.print_message(&format!("Downloading {image}."));
         let hint = "Check the name of the image. For a private image, run `skopeo login REGISTRY` first.";
         run_program(
             &skopeo::download_image(image, architecture, &locate_image(bundle, image)),
@@ -56,7 +56,7 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
     }
 
     let store_paths = build_systems(cx, cluster, &flake)?;
-    cx.out.say(&format!("Copying {} store paths.", store_paths.len()));
+    cx.out.print_message(&format!("Copying {} store paths.", store_paths.len()));
     let export = nix::export_paths(&store_paths, &bundle.join("nix").display().to_string());
     run_program(
         &export,
@@ -133,9 +133,9 @@ fn build_systems(cx: &Cx<'_>, cluster: &Cluster, flake: &str) -> Result<Vec<Stor
     let mut paths: BTreeSet<StorePath> =
         nix::list_input_paths(&serde_json::from_str(&inputs).unwrap_or_default()).into_iter().collect();
     for machine in cluster.machines.values().filter(|machine| !machine.skip) {
-        cx.out.say(&format!("Building the system of {}.", machine.name));
+        cx.out.print_message(&format!("Building the system of {}.", machine.name));
         let doing = format!("could not build the system of {}", machine.name);
-        let is_partitioned = machine.install && machine.provisioner.is_by_anywhere();
+        let is_partitioned = machine.install && machine.provisioner.uses_nixos_anywhere();
         let parts = nixos_anywhere::list_build_attributes(&cluster.anywhere)
             .into_iter()
             .filter(|part| is_partitioned || *part == "toplevel");

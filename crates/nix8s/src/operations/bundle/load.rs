@@ -37,7 +37,7 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
             Some((user, password)) => Some((user.as_str(), secrets.resolve_with(password, resolve_text)?)),
             None => None,
         };
-        cx.out.say(&format!("Uploading {image}."));
+        cx.out.print_message(&format!("Uploading {image}."));
         let upload = skopeo::upload_image(
             &image,
             &locate_image(bundle, &image),
@@ -52,7 +52,7 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
         copy_chart(&bundle.join("charts").join(chart), sha256, &cache.join(chart))?;
     }
 
-    cx.out.say(&format!("Importing {} store paths.", manifest.store_paths.len()));
+    cx.out.print_message(&format!("Importing {} store paths.", manifest.store_paths.len()));
     let import = nix::import_paths(&manifest.store_paths, &bundle.join("nix").display().to_string());
     let hint = "If a file is damaged, copy the bundle again. If signatures are missing, add your user to `trusted-users` in nix.conf.";
     run_program(&import, "could not import the systems into the Nix store", hint)?;
@@ -67,7 +67,7 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
 /// bundle are removed only after the new roots exist.
 fn protect_store_paths(manifest: &Manifest, roots: &Path) -> Result<(), CliError> {
     let explain = |error| explain_file_error(format!("could not write to {}", roots.display()), error);
-    let own = roots.join(digest::of(json!(manifest.store_paths).to_string().as_bytes()));
+    let own = roots.join(digest::short_sha256(json!(manifest.store_paths).to_string().as_bytes()));
     fs::create_dir_all(&own).map_err(explain)?;
     let add = nix::add_roots(&manifest.store_paths, &own.join("root").display().to_string());
     run_program(

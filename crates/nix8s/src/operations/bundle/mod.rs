@@ -50,7 +50,7 @@ pub struct Manifest {
 }
 
 fn locate_image(bundle: &Path, image: &ImageName) -> String {
-    bundle.join("images").join(digest::of(image.to_string().as_bytes())).display().to_string()
+    bundle.join("images").join(digest::short_sha256(image.to_string().as_bytes())).display().to_string()
 }
 
 /// Finds the mirror of each image, with its settings. An image whose registry is configured without a mirror is left out,

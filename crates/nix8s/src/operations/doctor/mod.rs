@@ -15,10 +15,10 @@ use crate::context::Cx;
 use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
-use crate::report::findings::Examined;
+use crate::report::findings::ExaminedCluster;
 
 /// Collects facts about this computer and the machines of a cluster, and derives the findings.
-pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, CliError> {
+pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<ExaminedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let (history, unreadable) = match state_dir::read_history(&state) {
         Ok(history) => (history, None),
@@ -34,5 +34,5 @@ pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, 
     facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);
     let mut findings = doctor::run_checks(cluster, &facts);
     findings.extend(crate::backups::examine_backups(cx, cluster));
-    Ok(Examined { cluster: Arc::clone(cluster), findings, facts })
+    Ok(ExaminedCluster { cluster: Arc::clone(cluster), findings, facts })
 }

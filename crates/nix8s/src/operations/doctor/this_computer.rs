@@ -8,7 +8,7 @@ use nix8s_core::doctor::list_needed_programs;
 use nix8s_core::model::Cluster;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::DownloadFailure;
-use nix8s_engine::doctor::Here;
+use nix8s_engine::doctor::LocalFacts;
 use nix8s_engine::port::Exec;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
@@ -28,23 +28,23 @@ pub fn inspect_this_computer(
     cluster: &Cluster,
     state: &StateDir,
     unreadable: Option<String>,
-) -> Result<Here, CliError> {
+) -> Result<LocalFacts, CliError> {
     let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
     let in_git = directory.ancestors().any(|directory| directory.join(".git").exists());
     let simulated = cx.global.simulate;
     let directories = if simulated { vec!["/nix".to_owned()] } else { list_work_directories(state.root()) };
-    Ok(Here {
+    Ok(LocalFacts {
         programs: list_needed_programs(cluster, in_git),
         node_programs: if simulated { None } else { Some(systems::find_node_programs()?.describe()) },
-        nixpkgs: systems::is_generated(cx, cluster).then(|| cluster.nixpkgs.clone()),
+        nixpkgs: systems::is_flake_generated(cx, cluster).then(|| cluster.nixpkgs.clone()),
         download_failure: if simulated { None } else { try_download(cx, cluster) },
         state: StateSeen {
             path: state.root().display().to_string(),
             unwritable: find_write_obstacle(state.root()),
             unreadable,
-            held_by: lock::held_by(&state.root().join(layout::LOCK)).ok().flatten(),
+            held_by: lock::describe_current_holder(&state.root().join(layout::LOCK)).ok().flatten(),
         },
         directories,
     })

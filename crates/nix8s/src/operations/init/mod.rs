@@ -18,7 +18,7 @@ const RECIPIENT: &str = "RECIPIENT";
 pub type Template<'a> = (&'a str, &'a str);
 
 /// The files of a new project, starting with the configuration.
-pub const YAML: &[Template<'_>] = &[
+pub const YAML_TEMPLATES: &[Template<'_>] = &[
     ("nix8s.yaml", include_str!("../../../../../templates/yaml/nix8s.yaml")),
     ("README.md", include_str!("../../../../../templates/yaml/README.md")),
     (
@@ -31,7 +31,7 @@ pub const YAML: &[Template<'_>] = &[
 ];
 
 /// The files of a new flake project.
-pub const FLAKE: &[Template<'_>] = &[
+pub const FLAKE_TEMPLATES: &[Template<'_>] = &[
     ("flake.nix", include_str!("../../../../../templates/flake/flake.nix")),
     ("README.md", include_str!("../../../../../templates/flake/README.md")),
     (
@@ -86,7 +86,8 @@ pub fn create_project(dir: &Path, files: &[Template<'_>]) -> Result<NewProject, 
 
 /// Returns the value of a key in the YAML template, which defines the default releases for new projects.
 pub fn read_template_value(key: &str) -> &'static str {
-    let value = YAML[0].1.lines().find_map(|line| line.trim_start().strip_prefix(key)?.strip_prefix(": "));
+    let value =
+        YAML_TEMPLATES[0].1.lines().find_map(|line| line.trim_start().strip_prefix(key)?.strip_prefix(": "));
     value.expect("the example has this key").trim_matches('"')
 }
 
@@ -111,7 +112,7 @@ pub fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
         return Ok(());
     }
     let are = if there.len() == 1 { "is" } else { "are" };
-    let names = crate::report::words::sentence_list(&there);
+    let names = crate::report::words::format_sentence_list(&there);
     let message = format!("{names} {are} already there and will not be overwritten");
     Err(CliError::new(ErrorKind::Exists, message).hint("Name another directory: `nix8s init DIR`."))
 }
@@ -141,7 +142,7 @@ mod tests {
             files.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
         };
         for name in [".gitignore", "secrets/.gitignore"] {
-            assert_eq!(of(YAML, name), of(FLAKE, name));
+            assert_eq!(of(YAML_TEMPLATES, name), of(FLAKE_TEMPLATES, name));
         }
     }
 }

@@ -12,11 +12,11 @@ pub const PLACEHOLDER: &str = "git+file:///path/to/nix8s";
 pub fn find_flake_url() -> Option<String> {
     match option_env!("NIX8S_FLAKE") {
         Some(url) => Some(url.to_owned()),
-        None => describe_directory(Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?),
+        None => format_flake_url(Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?),
     }
 }
 
-fn describe_directory(root: &Path) -> Option<String> {
+fn format_flake_url(root: &Path) -> Option<String> {
     let encode = |byte: &u8| match byte {
         b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => char::from(*byte).to_string(),
         _ => format!("%{byte:02X}"),
@@ -42,13 +42,13 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let root = temporary.path().join("my ${clone}");
         let path = format!("{}/my%20%24%7Bclone%7D", temporary.path().display());
-        assert_eq!(describe_directory(&root), None);
+        assert_eq!(format_flake_url(&root), None);
         fs::create_dir(&root).unwrap();
         fs::write(root.join("flake.nix"), "").unwrap();
-        assert_eq!(describe_directory(&root), Some(format!("path:{path}")));
+        assert_eq!(format_flake_url(&root), Some(format!("path:{path}")));
         fs::create_dir(root.join(".git")).unwrap();
-        assert_eq!(describe_directory(&root), Some(format!("git+file://{path}")));
+        assert_eq!(format_flake_url(&root), Some(format!("git+file://{path}")));
         fs::write(root.join(".git/shallow"), "").unwrap();
-        assert_eq!(describe_directory(&root), Some(format!("git+file://{path}?shallow=1")));
+        assert_eq!(format_flake_url(&root), Some(format!("git+file://{path}?shallow=1")));
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use nix8s_core::project_flake;
-use nix8s_core::project_flake::LOCK;
+use nix8s_core::project_flake::LOCK_FILE;
 use nix8s_core::setting::form;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::iso;
@@ -37,7 +37,7 @@ pub fn build_generic_image(
     let keys = if key_files.is_empty() { find_user_keys()? } else { read_key_files(key_files)? };
     nix_failure::ensure_nix_can_evaluate()?;
     let lock = find_lock_file(cx).map(std::fs::read_to_string).transpose();
-    let lock = lock.map_err(|error| explain_file_error(format!("could not read {LOCK}"), error))?;
+    let lock = lock.map_err(|error| explain_file_error(format!("could not read {LOCK_FILE}"), error))?;
     let branch = lock.as_deref().and_then(project_flake::read_locked_branch);
     let system = system.unwrap_or("x86_64-linux");
     let flake =
@@ -53,10 +53,10 @@ pub fn build_generic_image(
     let directory = temporary.path().canonicalize().map_err(explain)?.join("flake");
     replace_directory(&directory, &files).map_err(explain)?;
 
-    cx.out.say(&format!(
+    cx.out.print_message(&format!(
         "Building the installer for {system}, which takes minutes. These SSH keys can log in as root:"
     ));
-    keys.iter().for_each(|key| cx.out.say(&format!("  {}", escape_controls(&describe_key(key)))));
+    keys.iter().for_each(|key| cx.out.print_message(&format!("  {}", escape_controls(&describe_key(key)))));
     run_build(&nix::format_directory_url(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
 }
 
@@ -119,7 +119,7 @@ fn find_user_keys() -> Result<Vec<String>, CliError> {
     let files = ["ed25519", "ed25519_sk", "ecdsa", "ecdsa_sk", "rsa"]
         .map(|kind| std::fs::read_to_string(directory.join(format!("id_{kind}.pub"))));
     let agent = real_time::block_on(
-        real_time::open_local_exec().run(&Command::here(["ssh-add", "-L"], Duration::from_secs(10))),
+        real_time::open_local_exec().run(&Command::local(["ssh-add", "-L"], Duration::from_secs(10))),
     )?;
     let text =
         files.into_iter().flatten().chain(agent.map(|output| output.stdout)).collect::<Vec<_>>().join("\n");

@@ -60,7 +60,7 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
         &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
     )?;
     systems::add_node_programs(cx, cluster)?;
-    cx.out.say(&format!("Building the image of {}, which takes minutes.", found.name()));
+    cx.out.print_message(&format!("Building the image of {}, which takes minutes.", found.name()));
     let flake = systems::find_flake_reference(cx, cluster)?;
     run_build(
         &flake,
@@ -110,7 +110,7 @@ pub fn ensure_image_is_for(image: &Path, whose: &str) -> Result<(), CliError> {
         |error| CliError::new(ErrorKind::File, format!("could not read {}", image.display())).because(error);
     let mut begin = Vec::new();
     let file = std::fs::File::open(image).map_err(unread)?;
-    file.take(2 * iso::HEADER as u64).read_to_end(&mut begin).map_err(unread)?;
+    file.take(2 * iso::LABEL_OFFSET as u64).read_to_end(&mut begin).map_err(unread)?;
     iso::ensure_image_belongs_to(&begin, whose).map_err(|why| {
         CliError::new(ErrorKind::Approval, format!("{} is not the image of {whose}: {why}", image.display()))
             .hint("Nothing was written. Without `--image`, nix8s builds the right image.")
@@ -135,7 +135,7 @@ pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, C
         }
     };
     let found = usb::parse_device(&output).map_err(|error| refused(error.to_string()))?;
-    found.takes(image).map_err(|error| refused(error.to_string()))?;
+    found.ensure_writable(image).map_err(|error| refused(error.to_string()))?;
     Ok(found)
 }
 
@@ -173,7 +173,10 @@ pub fn confirm_and_write(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) ->
     if !is_agreed {
         return Err(CliError::new(ErrorKind::Approval, "nothing was written"));
     }
-    cx.out.say(&format!("Writing {} to {what}.", pluralise(size.div_ceil(1_000_000) as usize, "megabyte")));
+    cx.out.print_message(&format!(
+        "Writing {} to {what}.",
+        pluralise(size.div_ceil(1_000_000) as usize, "megabyte")
+    ));
     write::write_and_verify(image, device).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write the image to {}", device.display()))
             .because(error)

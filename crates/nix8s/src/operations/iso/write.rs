@@ -12,7 +12,7 @@ use std::path::Path;
 use nix8s_core::digest;
 
 /// The size of each write, which is large enough for a USB stick to be fast.
-const PART: usize = 4 << 20;
+const CHUNK_BYTES: usize = 4 << 20;
 
 /// Why an image could not be written to a disk.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +44,7 @@ pub fn write_and_verify(image: &Path, disk: &Path) -> Result<(), WriteError> {
     let flags = rustix::fs::OFlags::EXCL.bits().cast_signed();
     let options = OpenOptions::new().read(true).write(true).custom_flags(flags).open(disk);
     let mut to = options.map_err(WriteError::Open)?;
-    let (mut part, mut after) = (vec![0; PART], 0);
+    let (mut part, mut after) = (vec![0; CHUNK_BYTES], 0);
     loop {
         let read = from.read(&mut part).map_err(WriteError::Image)?;
         if read == 0 {
@@ -60,8 +60,8 @@ pub fn write_and_verify(image: &Path, disk: &Path) -> Result<(), WriteError> {
     // Otherwise Linux would read from the page cache instead of the disk.
     #[cfg(target_os = "linux")]
     let _ = rustix::fs::fadvise(&to, 0, None, rustix::fs::Advice::DontNeed);
-    let wanted = digest::sha256_of(from).map_err(WriteError::Image)?;
-    let there = digest::sha256_of(to.take(after)).map_err(stopped)?;
+    let wanted = digest::sha256_from_reader(from).map_err(WriteError::Image)?;
+    let there = digest::sha256_from_reader(to.take(after)).map_err(stopped)?;
     if there == wanted { Ok(()) } else { Err(WriteError::Differs) }
 }
 
@@ -73,9 +73,9 @@ mod tests {
     fn an_image_is_on_the_disk_from_its_beginning_on() {
         let directory = tempfile::tempdir().unwrap();
         let [image, disk] = ["image", "disk"].map(|name| directory.path().join(name));
-        let bytes: Vec<u8> = (0..PART + 1000).map(|at| (at % 251) as u8).collect();
+        let bytes: Vec<u8> = (0..CHUNK_BYTES + 1000).map(|at| (at % 251) as u8).collect();
         std::fs::write(&image, &bytes).unwrap();
-        std::fs::write(&disk, vec![7; 2 * PART]).unwrap();
+        std::fs::write(&disk, vec![7; 2 * CHUNK_BYTES]).unwrap();
         write_and_verify(&image, &disk).unwrap();
         let there = std::fs::read(&disk).unwrap();
         assert_eq!(there[..bytes.len()], bytes);

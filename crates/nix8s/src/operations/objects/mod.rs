@@ -17,13 +17,17 @@ use crate::context::state_dir;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::operations::objects::source::Places;
+use crate::operations::objects::source::RenderContext;
 
 /// Renders every set of objects, except for the known charts. A set that fails has an error instead of objects.
 pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster, known: &KnownCharts) -> Result<Vec<PrintedSet>, CliError> {
     let project = find_project(cx)?;
     let charts = locate_chart_cache(cx)?;
-    Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }, known))
+    Ok(render_each_set(
+        cluster,
+        &RenderContext { project, charts, secrets: Resolver::new(cx, cluster) },
+        known,
+    ))
 }
 
 /// Returns the directory with downloaded charts. It is next to the clusters' state directories, under a name that no cluster can
@@ -53,7 +57,7 @@ pub fn hide_secrets(sets: &mut [PrintedSet]) {
     }
 }
 
-fn render_each_set(cluster: &Cluster, places: &Places, known: &KnownCharts) -> Vec<PrintedSet> {
+fn render_each_set(cluster: &Cluster, places: &RenderContext, known: &KnownCharts) -> Vec<PrintedSet> {
     let mut sets = Vec::new();
     for set in &cluster.objects {
         let mut chart = None;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::Cluster;
@@ -97,8 +97,11 @@ pub fn draft_cluster(
     let (nixpkgs, version) = (read_template_value("nixpkgs"), read_template_value("version"));
     let new = NewCluster { name: choices.name.clone(), nixpkgs, version, vip, members };
     let text = new.render_yaml();
-    let sources =
-        [Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes: text.clone().into_bytes() }];
+    let sources = [Source {
+        name: "nix8s.yaml".to_owned(),
+        at: DocumentPart::Document,
+        bytes: text.clone().into_bytes(),
+    }];
     let loaded = load(&sources);
     let fleet = project::ensure_valid(cx, loaded.fleet, loaded.diagnostics, &sources)?;
     Ok(ClusterDraft {

@@ -11,7 +11,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::observed::Os;
 use nix8s_core::onboarding::Candidate;
-use nix8s_core::onboarding::Unfit;
+use nix8s_core::onboarding::UnsuitableMachine;
 use nix8s_core::secret::known_hosts::add_installer_key;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
@@ -37,7 +37,7 @@ use crate::error::ErrorKind;
 use crate::output::escape_controls;
 
 /// How many machines are contacted at once.
-const PARALLEL: usize = 16;
+const PARALLEL_CONNECTIONS_MAX: usize = 16;
 
 /// Where the addresses come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +100,7 @@ pub fn inspect_machines(
     confirm_host_keys(cx, servers.iter().filter(|server| !accepted.contains(&server.fingerprint)))?;
     let commands: Vec<Command> = servers
         .iter()
-        .map(|server| on_node::probe_new_machine(&name_server(server), &reach_server(server)))
+        .map(|server| on_node::probe_new_machine(&derive_temporary_name(server), &build_ssh_settings(server)))
         .collect();
     let mut machines: Vec<InspectedMachine> = Vec::new();
     for (server, output) in servers.into_iter().zip(run_on_servers(&commands)?) {
@@ -108,7 +108,7 @@ pub fn inspect_machines(
         let candidate = match check_candidate(ip, output, origin) {
             Ok(candidate) => candidate,
             Err(error) if origin == Origin::Announced => {
-                cx.out.say(&escape_controls(&format!(
+                cx.out.print_message(&escape_controls(&format!(
                     "Ignoring a machine: {error}. {}",
                     error.hints.join(" ")
                 )));
@@ -125,7 +125,7 @@ pub fn inspect_machines(
             return Err(CliError::new(ErrorKind::Usage, message)
                 .hint("Name only the address that the machine will keep."));
         }
-        cx.out.say(&format!("{message}, so {ip} is ignored."));
+        cx.out.print_message(&format!("{message}, so {ip} is ignored."));
     }
     Ok(machines)
 }
@@ -151,14 +151,14 @@ fn check_candidate(
 fn scan_servers(cx: &Cx<'_>, addresses: &[IpAddr], origin: Origin) -> Result<Vec<Server>, CliError> {
     let exec = real_time::open_local_exec();
     let scan = async |ip: &IpAddr| {
-        let command = known_hosts::scan_key(&Ssh::root_at(Some(ip.to_string())))
+        let command = known_hosts::scan_key(&Ssh::for_root(Some(ip.to_string())))
             .expect("the address needs no jump host");
         (*ip, exec.run(&command).await)
     };
     let mut servers = Vec::new();
-    for (ip, output) in
-        real_time::block_on(stream::iter(addresses).map(scan).buffered(PARALLEL).collect::<Vec<_>>())?
-    {
+    for (ip, output) in real_time::block_on(
+        stream::iter(addresses).map(scan).buffered(PARALLEL_CONNECTIONS_MAX).collect::<Vec<_>>(),
+    )? {
         if let Err(error @ ExecError::Missing { .. }) = output {
             return Err(CliError::new(ErrorKind::NoProgram, "could not read the host keys")
                 .because(error)
@@ -172,7 +172,7 @@ fn scan_servers(cx: &Cx<'_>, addresses: &[IpAddr], origin: Origin) -> Result<Vec
                 key,
                 fingerprint: parsed.fingerprint(ssh_key::HashAlg::Sha256).to_string(),
             }),
-            None if origin == Origin::Announced => cx.out.say(&format!(
+            None if origin == Origin::Announced => cx.out.print_message(&format!(
                 "{ip} announces an installer, but has no SSH server, so the address is ignored."
             )),
             None => {
@@ -209,13 +209,13 @@ fn confirm_host_keys<'a>(cx: &Cx<'_>, servers: impl Iterator<Item = &'a Server>)
     ))
 }
 
-fn name_server(server: &Server) -> MachineName {
+fn derive_temporary_name(server: &Server) -> MachineName {
     let digest = nix8s_core::digest::sha256(server.ip.to_string().as_bytes());
     format!("new-{digest:.12}").parse().expect("letters, digits and a dash")
 }
 
-fn reach_server(server: &Server) -> Ssh {
-    Ssh { host_key: Some(server.key.as_str().to_owned()), ..Ssh::root_at(Some(server.ip.to_string())) }
+fn build_ssh_settings(server: &Server) -> Ssh {
+    Ssh { host_key: Some(server.key.as_str().to_owned()), ..Ssh::for_root(Some(server.ip.to_string())) }
 }
 
 /// Runs commands on machines with pinned host keys, and returns the output of each command.
@@ -233,11 +233,11 @@ fn run_on_servers(commands: &[Command]) -> Result<Vec<Result<String, CliError>>,
         Err(error) => Err(CliError::new(ErrorKind::MachineFailed, error.to_string())),
     }
     };
-    real_time::block_on(stream::iter(commands).map(run).buffered(PARALLEL).collect())
+    real_time::block_on(stream::iter(commands).map(run).buffered(PARALLEL_CONNECTIONS_MAX).collect())
 }
 
 /// Builds the error for a machine that nix8s cannot write a configuration for.
-pub fn explain_unfit(ip: IpAddr, unfit: &Unfit) -> CliError {
+pub fn explain_unfit(ip: IpAddr, unfit: &UnsuitableMachine) -> CliError {
     CliError::new(ErrorKind::MachineRefused, format!("{ip} {unfit}"))
 }
 
@@ -249,8 +249,8 @@ impl InspectedMachine {
     /// Asks the machine which of these addresses answer in its network.
     pub fn list_used_addresses(&self, addresses: &[IpAddr]) -> Result<BTreeSet<IpAddr>, CliError> {
         let command = neighbours::list_used_addresses(
-            &name_server(&self.server),
-            &reach_server(&self.server),
+            &derive_temporary_name(&self.server),
+            &build_ssh_settings(&self.server),
             addresses,
         );
         let outputs: Result<String, CliError> = run_on_servers(&[command])?.into_iter().collect();
@@ -264,7 +264,7 @@ impl InspectedMachine {
         cluster: &ClusterName,
         machine: &Machine,
     ) -> Result<(), CliError> {
-        let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(cluster));
+        let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(cluster));
         edit_known_hosts(&state, |existing| add_installer_key(existing, machine, self.server.key.as_str()))
     }
 }
@@ -276,7 +276,7 @@ pub fn describe_leases(machines: &[InspectedMachine]) -> Option<String> {
         .filter(|machine| machine.candidate.has_leased_address())
         .map(|machine| machine.ip().to_string())
         .collect();
-    let list = crate::report::names::sentence_list(&leased);
+    let list = crate::report::names::format_sentence_list(&leased);
     (!leased.is_empty()).then(|| {
         format!(
             "Reserve {list} in your DHCP server. A machine keeps its present address after the installation."

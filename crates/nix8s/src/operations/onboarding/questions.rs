@@ -46,10 +46,10 @@ pub fn choose_disk<'m>(
             Err(error.with_output(disks.iter().map(describe).collect()).hint(hint))
         }
         Approver::Person => {
-            cx.out.say(&format!("\n{ip} has several disks:"));
+            cx.out.print_message(&format!("\n{ip} has several disks:"));
             (1..)
                 .zip(&disks)
-                .for_each(|(number, disk)| cx.out.say(&format!("  {number}) {}", describe(disk))));
+                .for_each(|(number, disk)| cx.out.print_message(&format!("  {number}) {}", describe(disk))));
             let numbers: Vec<usize> = (1..=disks.len()).collect();
             Ok(disks[ask_for_number(cx, "Which disk is for the system?", &numbers, 1)? - 1])
         }
@@ -73,7 +73,7 @@ pub fn choose_control_planes(
                 .hint(format!("etcd needs an odd number of members. Choose {}.", format_choices(&allowed))))
         }
         (None, Approver::Person) if machines > 3 => {
-            cx.out.say("\nThree control planes survive the loss of one machine, and five survive the loss of two. The other machines become workers.");
+            cx.out.print_message("\nThree control planes survive the loss of one machine, and five survive the loss of two. The other machines become workers.");
             ask_for_number(cx, "How many control planes?", &allowed, proposed)
         }
         (None, _) => Ok(proposed),
@@ -94,7 +94,7 @@ fn ask_for_number(
         match answer.parse() {
             _ if answer.is_empty() => return Ok(proposed),
             Ok(number) if allowed.contains(&number) => return Ok(number),
-            _ => cx.out.say(&format!("Type {}.", format_choices(allowed))),
+            _ => cx.out.print_message(&format!("Type {}.", format_choices(allowed))),
         }
     }
 }

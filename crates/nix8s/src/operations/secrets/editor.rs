@@ -14,7 +14,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::document;
 use nix8s_engine::real::private;
-use nix8s_engine::real::private::Private;
+use nix8s_engine::real::private::PrivateDir;
 use rustix::process::Pid;
 use rustix::process::Signal;
 use rustix::process::kill_process;
@@ -30,7 +30,7 @@ use crate::context::Cx;
 use crate::context::vault::Vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::report::words::sentence_list;
+use crate::report::words::format_sentence_list;
 
 /// Opens the secrets in an editor, and returns the validated result; `None` if the user changed nothing. The result must still
 /// contain the `needed` secrets.
@@ -46,7 +46,7 @@ pub fn edit_secrets(
     };
     // An earlier edit that was killed may have left its file behind.
     private::remove_abandoned_directories();
-    let private = Private::new().map_err(failed)?;
+    let private = PrivateDir::new().map_err(failed)?;
     let path = private.path().join("secrets.yaml");
     private::write_new_file(&path, &File::private(before.clone())).map_err(failed)?;
     // From here on, a signal must not end this process before the directory is removed.
@@ -68,7 +68,7 @@ pub fn edit_secrets(
             document::parse_secrets(cluster, &text).map_err(|wrong| vault.explain_invalid_content(&wrong));
         let wrong = match read
             .and_then(|kept| vault.derive_public_keys(&kept).map(|_| kept))
-            .and_then(|kept| ensure_none_is_missing(kept, needed))
+            .and_then(|kept| ensure_needed_secrets_exist(kept, needed))
         {
             Ok(kept) => return Ok(Some(kept)),
             Err(wrong) => wrong,
@@ -80,7 +80,7 @@ pub fn edit_secrets(
 }
 
 /// Returns the edited secrets, or fails if a secret that machines need was deleted.
-fn ensure_none_is_missing(
+fn ensure_needed_secrets_exist(
     kept: ClusterSecrets,
     needed: &BTreeSet<Secret>,
 ) -> Result<ClusterSecrets, CliError> {
@@ -89,7 +89,7 @@ fn ensure_none_is_missing(
     if gone.is_empty() {
         return Ok(kept);
     }
-    let message = format!("machines need {}, which is no longer in the file", sentence_list(&gone));
+    let message = format!("machines need {}, which is no longer in the file", format_sentence_list(&gone));
     let hint = "Keep that secret in the file. `nix8s secrets rotate --only NAME` replaces a secret.";
     Err(CliError::new(ErrorKind::Configuration, message).hint(hint))
 }
@@ -99,9 +99,9 @@ fn ask_to_reopen(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
     if !io::stdin().is_terminal() {
         return Ok(false);
     }
-    cx.out.say(&wrong.to_string());
-    wrong.output.iter().for_each(|line| cx.out.say(&format!("  {line}")));
-    cx.out.ask("Reopen the editor? Otherwise your changes are lost. [Y/n] ");
+    cx.out.print_message(&wrong.to_string());
+    wrong.output.iter().for_each(|line| cx.out.print_message(&format!("  {line}")));
+    cx.out.print_prompt("Reopen the editor? Otherwise your changes are lost. [Y/n] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer)?;
     Ok(read > 0 && !answer.trim().eq_ignore_ascii_case("n"))

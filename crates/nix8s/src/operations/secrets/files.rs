@@ -8,7 +8,7 @@ use std::sync::Arc;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
-use nix8s_core::operator::convert::KEYS;
+use nix8s_core::operator::convert::KEYS_DIRECTORY;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
@@ -36,8 +36,11 @@ fn read_lima_key() -> Result<String, (PathBuf, std::io::Error)> {
 /// Derives the public SSH key of a Machine resource if the operator runs this command, and returns an empty string otherwise. The
 /// machine must stay reachable after its cluster, and with it the deploy key, is gone.
 fn derive_resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
-    let Some(file) =
-        machine.ssh.key_file.as_ref().filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS)))
+    let Some(file) = machine
+        .ssh
+        .key_file
+        .as_ref()
+        .filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS_DIRECTORY)))
     else {
         return Ok(String::new());
     };
@@ -63,7 +66,7 @@ pub fn prepare_machine_files(
     installer_key: Option<&PublicKey>,
 ) -> Result<BTreeMap<String, File>, CliError> {
     let vault = vault::open_vault(cx, cluster)?;
-    let all = vault.read()?.all();
+    let all = vault.read()?.merge_secrets();
     let publics = vault.derive_public_keys(&all)?;
     let mut files = delivery::collect_files(cluster, machine, &all, &publics)
         .map_err(|missing| explain_missing(machine, &missing))?;
@@ -96,7 +99,7 @@ pub fn collect_unlock_keys(
     machine: &Machine,
 ) -> Result<BTreeMap<String, File>, CliError> {
     let vault = vault::open_vault(cx, cluster)?;
-    let all = vault.read()?.all();
+    let all = vault.read()?.merge_secrets();
     let publics = vault.derive_public_keys(&all)?;
     let mut files = delivery::collect_files(cluster, machine, &all, &publics)
         .map_err(|missing| explain_missing(machine, &missing))?;

@@ -30,7 +30,7 @@ pub fn build_first_boot(
     vault: &Vault,
     names: BTreeSet<MachineName>,
 ) -> Result<FirstBoot, CliError> {
-    let all = vault.read()?.all();
+    let all = vault.read()?.merge_secrets();
     let publics = vault.derive_public_keys(&all)?;
     let missing = |secret: &Secret| {
         CliError::new(ErrorKind::Secrets, format!("the secret {secret} does not exist"))

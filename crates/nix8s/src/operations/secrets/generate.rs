@@ -27,7 +27,7 @@ pub enum Scope {
 }
 
 /// The changes to a secrets file.
-pub struct Generated {
+pub struct GeneratedSecrets {
     /// The new secrets.
     pub made: BTreeSet<Secret>,
     /// The recipients of the file.
@@ -42,7 +42,7 @@ pub fn generate_secrets(
     cluster: &Cluster,
     vault: &mut Vault,
     scope: &Scope,
-) -> Result<Option<Generated>, CliError> {
+) -> Result<Option<GeneratedSecrets>, CliError> {
     let mut asked = list_wanted(cluster);
     if let Scope::Planned(named) = scope {
         if let Some(other) = named.difference(&asked).next() {
@@ -52,7 +52,7 @@ pub fn generate_secrets(
         asked.clone_from(named);
     }
     if vault.is_read_only() {
-        let all = vault.read()?.all();
+        let all = vault.read()?.merge_secrets();
         let missing: Vec<String> = asked
             .iter()
             .filter(|secret| !all.values.contains_key(*secret))
@@ -69,7 +69,8 @@ pub fn generate_secrets(
         && let Some(identity) = vault.make_identity()?
     {
         let path = identity.path.display();
-        cx.out.say(&format!("Your new age identity is in {path}: keep a copy of it somewhere safe."));
+        cx.out
+            .print_message(&format!("Your new age identity is in {path}: keep a copy of it somewhere safe."));
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
@@ -81,10 +82,10 @@ pub fn generate_secrets(
         return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
     }
     let missing: BTreeSet<Secret> =
-        asked.into_iter().filter(|secret| !held.all().values.contains_key(secret)).collect();
+        asked.into_iter().filter(|secret| !held.merge_secrets().values.contains_key(secret)).collect();
     let mut kept = held.kept.clone();
     for secret in &missing {
-        kept.add(secret.clone(), vault::generate_secret(secret)?, vault::read_clock());
+        kept.add_if_missing(secret.clone(), vault::generate_secret(secret)?, vault::read_clock());
     }
     let recipients = vault.choose_recipients(&held.kept.recipients)?;
     let again = held.form.is_some_and(|form| form != vault.provider() || recipients != held.kept.recipients);
@@ -92,7 +93,7 @@ pub fn generate_secrets(
         vault.write(&kept, &lock)?;
     }
     drop(lock);
-    Ok(Some(Generated { made: missing, recipients, is_encrypted_again: again }))
+    Ok(Some(GeneratedSecrets { made: missing, recipients, is_encrypted_again: again }))
 }
 
 /// Whether machines have joined the cluster, according to its state directory.
@@ -100,5 +101,5 @@ fn has_members(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
     let state = state_dir::open_to_read(cx, cluster)?;
     let history =
         snapshot::read_history(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?.history;
-    Ok(history.has_given_secrets())
+    Ok(history.has_members_with_secrets())
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nix8s_core::model::Cluster;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::store::Unchanged;
+use nix8s_core::secret::store::SecretChangeError;
 
 use crate::context::Cx;
 use crate::context::environment;
@@ -59,7 +59,7 @@ fn rotate_in_file(
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
-    let chosen = select_rotatable(only, &held.all())?;
+    let chosen = select_rotatable(only, &held.merge_secrets())?;
     if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
         let message = format!("{fixed} is set in the configuration, which nix8s does not change");
         return Err(CliError::new(ErrorKind::Secrets, message)
@@ -68,13 +68,13 @@ fn rotate_in_file(
     let mut kept = held.kept.clone();
     for secret in &chosen {
         let changed = if *delivered {
-            kept.delivered(secret)
+            kept.mark_delivered(secret)
         } else {
             kept.rotate(secret, vault::generate_secret(secret)?, vault::read_clock())
         };
         changed.map_err(|why| explain_refusal(secret, why))?;
     }
-    kept.keep_tokens_of(&held.kept, vault::read_clock());
+    kept.retire_missing_tokens(&held.kept, vault::read_clock());
     vault.write(&kept, &lock)?;
     Ok(chosen)
 }
@@ -104,14 +104,14 @@ fn rotate_simulated(
     })
 }
 
-fn explain_refusal(secret: &Secret, why: Unchanged) -> CliError {
+fn explain_refusal(secret: &Secret, why: SecretChangeError) -> CliError {
     let error = CliError::new(ErrorKind::Secrets, format!("{secret} {why}"));
     match why {
-        Unchanged::Missing => error.hint("`nix8s secrets generate` creates it."),
-        Unchanged::NotDelivered => error.hint(format!(
+        SecretChangeError::Missing => error.hint("`nix8s secrets generate` creates it."),
+        SecretChangeError::NotDelivered => error.hint(format!(
             "Run `nix8s secrets deliver` first. If you have delivered the secret yourself, run `nix8s \
              secrets rotate --only {secret} --delivered`."
         )),
-        Unchanged::NothingBefore => error,
+        SecretChangeError::NothingBefore => error,
     }
 }

@@ -18,7 +18,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::objects::list_used_secrets;
 
-const VALUE_MAX: u64 = 64 << 10;
+const VALUE_BYTES_MAX: u64 = 64 << 10;
 
 /// Reads a value from standard input, or from the terminal without an echo.
 pub fn read_value(name: &str) -> Result<Redacted, CliError> {
@@ -26,7 +26,7 @@ pub fn read_value(name: &str) -> Result<Redacted, CliError> {
     let read = if std::io::stdin().is_terminal() {
         ask_at_terminal(&format!("Value of {name}: ")).map(|typed| bytes.extend(typed.expose().bytes()))
     } else {
-        std::io::stdin().take(VALUE_MAX + 1).read_to_end(&mut bytes).map(drop)
+        std::io::stdin().take(VALUE_BYTES_MAX + 1).read_to_end(&mut bytes).map(drop)
     };
     read.map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read the value of {name}")).because(error)
@@ -35,7 +35,7 @@ pub fn read_value(name: &str) -> Result<Redacted, CliError> {
 }
 
 fn parse_value(bytes: &[u8]) -> Result<Redacted, &'static str> {
-    if bytes.len() as u64 > VALUE_MAX {
+    if bytes.len() as u64 > VALUE_BYTES_MAX {
         return Err("is larger than 64 KiB");
     }
     let text =

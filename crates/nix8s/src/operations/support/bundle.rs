@@ -8,10 +8,10 @@ use jiff::Timestamp;
 use tar::Builder;
 use tar::Header;
 
-use crate::operations::support::Piece;
+use crate::operations::support::BundleFile;
 
 /// Packs the files into one directory, readable by its owner only.
-pub fn pack_archive(directory: &str, pieces: &[Piece], at: Timestamp) -> io::Result<Vec<u8>> {
+pub fn pack_archive(directory: &str, pieces: &[BundleFile], at: Timestamp) -> io::Result<Vec<u8>> {
     let mut tar = Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for piece in pieces {
         let mut header = Header::new_gnu();

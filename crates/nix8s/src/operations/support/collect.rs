@@ -12,7 +12,7 @@ use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::export::yaml;
 use nix8s_core::input;
 use nix8s_core::model::Cluster;
-use nix8s_core::observed::Reach;
+use nix8s_core::observed::SshReachability;
 use nix8s_core::tool::journal;
 use serde::Serialize;
 use serde_json::Value;
@@ -27,12 +27,12 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::operations::doctor;
 use crate::operations::plan;
-use crate::operations::support::Piece;
+use crate::operations::support::BundleFile;
 use crate::report::findings;
 use crate::report::json as document;
 
 /// The size limit for one file. A longer file is cut at the front, because its end has the latest events.
-const FILE_MAX: usize = 4 << 20;
+const FILE_BYTES_MAX: usize = 4 << 20;
 
 const README: &str = "\
 What nix8s knew about a cluster when this was created. `(removed)` replaces secrets and strings that looked like one.
@@ -47,7 +47,7 @@ missing.txt          what could not be collected, and why; absent if nothing is 
 ";
 
 /// Collects all files of a support bundle. They still contain secrets, which the caller must remove before it shows anything.
-pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> {
+pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<BundleFile>, CliError> {
     let mut missing = Vec::new();
     let mut pieces = vec![make_piece("README.txt", README)];
     let examined = doctor::examine_cluster(cx, cluster)?;
@@ -66,8 +66,8 @@ pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>,
     }
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let mut files = BTreeMap::new();
-    read_below(state.root(), "state", &mut files, &mut missing);
-    pieces.extend(files.into_iter().map(|(path, text)| Piece { path, text }));
+    read_files_recursively(state.root(), "state", &mut files, &mut missing);
+    pieces.extend(files.into_iter().map(|(path, text)| BundleFile { path, text }));
     pieces.extend(collect_machine_pieces(cx, cluster, &examined.facts, &mut missing)?);
     if !missing.is_empty() {
         pieces.push(make_piece("missing.txt", missing.join("\n") + "\n"));
@@ -75,8 +75,8 @@ pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>,
     Ok(pieces)
 }
 
-fn make_piece(path: impl Into<String>, text: impl Into<String>) -> Piece {
-    Piece { path: path.into(), text: text.into() }
+fn make_piece(path: impl Into<String>, text: impl Into<String>) -> BundleFile {
+    BundleFile { path: path.into(), text: text.into() }
 }
 
 fn format_json(document: &impl Serialize) -> String {
@@ -115,7 +115,12 @@ fn render_config(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
 
 /// Reads the files in a directory recursively. Running processes create and delete files in the state directory, so a file that
 /// has disappeared is ignored.
-fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>, missing: &mut Vec<String>) {
+fn read_files_recursively(
+    directory: &Path,
+    name: &str,
+    files: &mut BTreeMap<String, String>,
+    missing: &mut Vec<String>,
+) {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return,
@@ -125,7 +130,7 @@ fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>
         let Ok(file) = entry.file_name().into_string() else { continue };
         let (path, name) = (entry.path(), format!("{name}/{file}"));
         match entry.file_type() {
-            Ok(kind) if kind.is_dir() => read_below(&path, &name, files, missing),
+            Ok(kind) if kind.is_dir() => read_files_recursively(&path, &name, files, missing),
             Ok(kind) if kind.is_file() => match fs::read(&path) {
                 Ok(bytes) => drop(files.insert(name, take_tail(&bytes))),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -140,7 +145,7 @@ fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>
 /// Returns the end of a file, within the size limit. The text starts with a whole line, because the scrubber would not recognise a
 /// truncated secret.
 fn take_tail(bytes: &[u8]) -> String {
-    let cut = bytes.len().saturating_sub(FILE_MAX);
+    let cut = bytes.len().saturating_sub(FILE_BYTES_MAX);
     let from = if cut == 0 {
         0
     } else {
@@ -155,13 +160,13 @@ fn collect_machine_pieces(
     cluster: &Arc<Cluster>,
     facts: &Facts,
     missing: &mut Vec<String>,
-) -> Result<Vec<Piece>, CliError> {
+) -> Result<Vec<BundleFile>, CliError> {
     let mut pieces = Vec::new();
     for (name, probed) in &facts.machines {
         let seen = serde_json::to_value(&probed.seen).expect("plain data");
         pieces.push(make_piece(format!("machines/{name}/seen.json"), format_json(&seen)));
     }
-    let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == Reach::Answered);
+    let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == SshReachability::Answered);
     let machines: Vec<_> = answered.filter_map(|(name, _)| cluster.machines.get(name)).collect();
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let journals = environment::build_runtime(cx.global)?.block_on(async {

@@ -23,7 +23,7 @@ use crate::error::ErrorKind;
 use crate::report::names::pluralise;
 
 /// A file in a bundle.
-pub struct Piece {
+pub struct BundleFile {
     /// The file's path in the bundle.
     pub path: String,
     /// The file's content. [`write_bundle`] removes the secrets from it.
@@ -37,7 +37,7 @@ pub struct Bundle {
     /// The age recipients who can read the bundle.
     pub recipients: Vec<String>,
     /// The files in the bundle.
-    pub pieces: Vec<Piece>,
+    pub pieces: Vec<BundleFile>,
 }
 
 /// Collects diagnostics, removes secrets from them, and writes them to an encrypted file.
@@ -69,13 +69,13 @@ pub fn write_bundle(
 }
 
 /// Prints the bundle's files and recipients, before the bundle is written.
-fn print_contents(cx: &Cx<'_>, pieces: &[Piece], recipients: &[String], path: &Path) {
-    cx.out.say(&format!("In the bundle, without secrets ({}):", pluralise(pieces.len(), "file")));
+fn print_contents(cx: &Cx<'_>, pieces: &[BundleFile], recipients: &[String], path: &Path) {
+    cx.out.print_message(&format!("In the bundle, without secrets ({}):", pluralise(pieces.len(), "file")));
     for piece in pieces {
-        cx.out.say(&format!("  {:>9}  {}", piece.text.len(), piece.path));
+        cx.out.print_message(&format!("  {:>9}  {}", piece.text.len(), piece.path));
     }
-    cx.out.say(&format!("Encrypted for {}.", recipients.join(", ")));
-    cx.out.say(&format!("To list its content: age -d -i KEYS {} | tar -tz", path.display()));
+    cx.out.print_message(&format!("Encrypted for {}.", recipients.join(", ")));
+    cx.out.print_message(&format!("To list its content: age -d -i KEYS {} | tar -tz", path.display()));
 }
 
 /// Returns the named recipients. The default is the recipients of the cluster's secrets or, in a simulation, the user's own
@@ -115,7 +115,7 @@ fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     }
     match vault::open_vault(cx, cluster).and_then(|vault| vault.read()) {
         Ok(held) => {
-            let all = held.all();
+            let all = held.merge_secrets();
             for value in all.values.into_values() {
                 known.extend([Some(value.text), value.before].into_iter().flatten());
             }
@@ -124,7 +124,7 @@ fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
         }
         Err(error) => {
             let head = cx.out.paint_err.yellow("warning:");
-            cx.out.say(&format!(
+            cx.out.print_message(&format!(
                 "{head} could not read the secrets, so only strings that look like secrets are removed: \
                  {error}"
             ));

@@ -9,12 +9,12 @@ use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::NixosConfiguration;
-use nix8s_core::operator::RETRY;
+use nix8s_core::operator::RETRY_ANNOTATION;
 use nix8s_core::operator::annotation;
-use nix8s_core::operator::claim::Chosen;
+use nix8s_core::operator::claim::ChosenMachines;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::convert::Refusal;
-use nix8s_core::operator::convert::SYSTEM_DISK;
+use nix8s_core::operator::convert::SYSTEM_DISK_FACT;
 use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::machine::MachineStatus;
 use nix8s_core::operator::nixos_configuration::LocalRef;
@@ -27,7 +27,7 @@ use crate::git::Repository;
 use crate::operator::order::Order;
 use crate::operator::order::Wanted;
 use crate::operator::reconcile::Operator;
-use crate::operator::secrets::SETTLED_AGE;
+use crate::operator::secrets::SLOW_REFRESH_INTERVAL;
 
 /// Orders contain only the fields that a keeper acts on, so that changes to other fields do not make the keeper reload.
 impl Operator {
@@ -37,7 +37,7 @@ impl Operator {
         claim: Claim,
     ) -> Result<Order, KubeError> {
         let namespace = cluster.metadata.namespace.clone();
-        let plain = |chosen: Chosen| Chosen { lacks: Vec::new(), ..chosen };
+        let plain = |chosen: ChosenMachines| ChosenMachines { lacks: Vec::new(), ..chosen };
         let claim = Claim { control_planes: plain(claim.control_planes), workers: plain(claim.workers) };
         let machines = self.strip_machines(&namespace, claim.machines());
         let (keys, _) = self.read_login_keys(&namespace, &machines).await;
@@ -66,7 +66,8 @@ impl Operator {
         let (keys, _) = self.read_login_keys(&metadata.namespace, &machines).await;
         let from = (spec.git_repo.clone().or_else(|| self.git_repo.clone()), spec.git_ref.clone());
         let secret = spec.credentials_ref.as_ref().map(|secret| secret.name.as_str());
-        let needs_none = configuration.is_leaving() && standalone::find_flake_output(configuration).is_none();
+        let needs_none =
+            configuration.is_being_deleted() && standalone::find_flake_output(configuration).is_none();
         let repository = match needs_none {
             true => None,
             false => self.resolve_repository(&metadata.namespace, from, secret).await?,
@@ -90,7 +91,7 @@ impl Operator {
         let seen = self.inventories.get(namespace).and_then(|inventory| inventory.get_last_probe());
         let is_erasable = |name: &str, probe: &Probe| {
             machines.contains_key(name)
-                && known.get(name).is_some_and(|it| annotation::is_unused(probe, &it.status))
+                && known.get(name).is_some_and(|it| annotation::is_machine_unused(probe, &it.status))
         };
         let probed = seen.into_iter().flat_map(|seen| seen.machines);
         Some(
@@ -112,9 +113,9 @@ impl Operator {
         let found = names.into_iter().filter_map(|name| Some((name, known?.get(name)?)));
         let machine = |(name, machine): (&String, &Machine)| {
             let mut hardware_facts = machine.status.hardware_facts.clone();
-            hardware_facts.retain(|fact, _| fact == SYSTEM_DISK);
+            hardware_facts.retain(|fact, _| fact == SYSTEM_DISK_FACT);
             if self.global.simulate {
-                hardware_facts.entry(SYSTEM_DISK).or_insert_with(|| "/dev/sda".into());
+                hardware_facts.entry(SYSTEM_DISK_FACT).or_insert_with(|| "/dev/sda".into());
             }
             let status = MachineStatus { hardware_facts, ..MachineStatus::default() };
             (name.clone(), Machine { metadata: Metadata::default(), spec: machine.spec.clone(), status })
@@ -126,14 +127,14 @@ impl Operator {
     /// its last order.
     pub async fn check_credentials(&mut self, namespace: &str, named: Option<&LocalRef>) -> Option<Refusal> {
         let name = &named.filter(|_| !self.global.simulate)?.name;
-        let message = match self.read_secret(namespace, name, SETTLED_AGE).await {
+        let message = match self.read_secret(namespace, name, SLOW_REFRESH_INTERVAL).await {
             Ok(data) if ["token", "ssh-privatekey", "signers"].iter().any(|key| data.contains_key(*key)) => {
                 return None;
             }
             Ok(_) => format!("the Secret {name} has neither token nor ssh-privatekey"),
             Err(error) => error.to_string(),
         };
-        Some(Refusal::own("spec.credentialsRef", message))
+        Some(Refusal::new("spec.credentialsRef", message))
     }
 
     async fn resolve_repository(
@@ -145,7 +146,7 @@ impl Operator {
         // Simulated machines run no real systems, so they need no repository.
         let Some(url) = url.filter(|_| !self.global.simulate) else { return Ok(None) };
         let credentials = match secret {
-            Some(secret) => self.read_secret(namespace, secret, SETTLED_AGE).await?,
+            Some(secret) => self.read_secret(namespace, secret, SLOW_REFRESH_INTERVAL).await?,
             None => BTreeMap::new(),
         };
         Ok(Some(Repository { url, reference, credentials: Some(credentials) }))
@@ -157,7 +158,7 @@ fn strip_metadata(metadata: &Metadata) -> Metadata {
     let requests = metadata
         .annotations
         .iter()
-        .filter(|(name, _)| [annotation::ANNOTATION, RETRY].contains(&name.as_str()));
+        .filter(|(name, _)| [annotation::APPROVE_ANNOTATION, RETRY_ANNOTATION].contains(&name.as_str()));
     Metadata {
         name: metadata.name.clone(),
         namespace: metadata.namespace.clone(),

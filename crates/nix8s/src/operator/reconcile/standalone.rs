@@ -9,15 +9,15 @@ use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
 use nix8s_core::redacted::Redacted;
-use nix8s_engine::operator::resources::About;
-use nix8s_engine::operator::resources::Tone;
+use nix8s_engine::operator::resources::EventType;
+use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::state;
 use nix8s_engine::port::KubeError;
 
 use crate::operator::keeper::Keeper;
 use crate::operator::reconcile::Operator;
 use crate::operator::reconcile::to_json;
-use crate::operator::secrets::SETTLED_AGE;
+use crate::operator::secrets::SLOW_REFRESH_INTERVAL;
 use crate::output::log_line;
 
 /// Returns the directory of a NixosConfiguration's keeper. The name cannot collide with the name of a cluster.
@@ -75,10 +75,10 @@ impl Operator {
         let system = report.systems.get(machine).filter(|_| self.global.simulate);
         let has = report.commit.as_ref().or(system);
         let after = standalone::build_status(configuration, &seen, has.map(String::as_str), Timestamp::now());
-        let about = About { kind: Kind::NixosConfiguration, metadata };
+        let about = ResourceRef { kind: Kind::NixosConfiguration, metadata };
         self.resources.set_status(about, &to_json(&configuration.status), &to_json(&after)).await?;
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
-        if configuration.is_leaving() {
+        if configuration.is_being_deleted() {
             // A machine that is no longer described, or that another object owns, is left unchanged.
             if is_guarded && (report.is_released || refusal.is_some()) {
                 self.release_object(about).await?;
@@ -88,7 +88,7 @@ impl Operator {
             }
         }
         // The cleanup of a deleted configuration needs no additional files.
-        let lacks_files = !missing.is_empty() && !configuration.is_leaving();
+        let lacks_files = !missing.is_empty() && !configuration.is_being_deleted();
         if refusal.is_some() || lacks_files || configuration.is_paused() {
             self.keepers.get(&key).into_iter().for_each(Keeper::stop);
             return Ok(());
@@ -103,9 +103,11 @@ impl Operator {
 
     /// Releases the state of an object that has no machines left, and removes its finalizer. The objects that it owns are deleted
     /// with it.
-    pub(super) async fn release_object(&self, about: About<'_>) -> Result<(), KubeError> {
+    pub(super) async fn release_object(&self, about: ResourceRef<'_>) -> Result<(), KubeError> {
         state::release_state(&self.resources, about).await?;
-        self.resources.tell(about, Tone::Normal, "Released", "Its machines are available.").await;
+        self.resources
+            .record_event(about, EventType::Normal, "Released", "Its machines are available.")
+            .await;
         self.resources.set_finalizers(about, &about.metadata.finalizers_without(FINALIZER)).await
     }
 
@@ -118,7 +120,7 @@ impl Operator {
         let (mut files, mut missing) = (BTreeMap::new(), Vec::new());
         for (at, file) in spec.additional_files.iter().enumerate() {
             let secret = match &file.secret_ref {
-                Some(wanted) => self.read_secret(namespace, &wanted.name, SETTLED_AGE).await.ok(),
+                Some(wanted) => self.read_secret(namespace, &wanted.name, SLOW_REFRESH_INTERVAL).await.ok(),
                 None => None,
             };
             let machine =

@@ -8,7 +8,7 @@ use nix8s_engine::state::file;
 use nix8s_engine::state::file::Durability;
 use nix8s_engine::stop::Stop;
 
-use super::Beginning;
+use super::KeeperSetup;
 use super::Work;
 use super::Worker;
 use crate::context::Cx;
@@ -23,7 +23,7 @@ use nix8s_core::approval::Approval;
 /// Writes the file `join-token`, with a new token if necessary. A cluster that the NICO operator created must keep the token from
 /// its Secret.
 pub fn ensure_join_token(
-    Beginning { workspace, resources, runtime, owner, .. }: &Beginning,
+    KeeperSetup { workspace, resources, runtime, owner, .. }: &KeeperSetup,
 ) -> Result<(), CliError> {
     let path = workspace.locate_join_token();
 
@@ -31,7 +31,7 @@ pub fn ensure_join_token(
         (resources.clone(), owner.1.namespace.clone(), format!("{}-join-token", owner.1.name));
     let failed = || CliError::new(ErrorKind::State, "could not prepare the join token");
     let (tell, answer) = std::sync::mpsc::sync_channel(1);
-    runtime.spawn(async move { drop(tell.send(resources.secret(&namespace, &name).await)) });
+    runtime.spawn(async move { drop(tell.send(resources.read_secret(&namespace, &name).await)) });
     let secret =
         answer.recv().map_err(|error| failed().because(error))?.map_err(|error| failed().because(error))?;
     let inherited = secret.and_then(|mut data| data.remove("token").or_else(|| data.into_values().next()));
@@ -45,7 +45,7 @@ pub fn ensure_join_token(
 
 /// Switches the machines of a destroyed cluster to the flake's system `minimal`. Returns false if the operator is stopping.
 pub fn switch_to_minimal(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> Result<bool, CliError> {
-    let Beginning { workspace, global, counts, .. } = &worker.beginning;
+    let KeeperSetup { workspace, global, counts, .. } = &worker.beginning;
     let flags = workspace
         .build_flags(global, &document::write_release_config(workspace, global, work.order, counts)?);
     let cx = Cx { global: &flags, out: work.cx.out };
@@ -55,5 +55,11 @@ pub fn switch_to_minimal(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> R
         Approval { max_affected: Some(u32::MAX), denied: [Risk::Erases].into(), ..Approval::default() };
     // Only this phase runs, because a blank machine must not be installed now.
     let approval = Approval { phase: Some(phase_name::KUBERNETES.to_owned()), ..approval };
-    worker.finish(&Work { cx: &cx, cluster: &cluster, ..*work }, "apply", approval, Risk::Removes, stop)
+    worker.converge_once(
+        &Work { cx: &cx, cluster: &cluster, ..*work },
+        "apply",
+        approval,
+        Risk::Removes,
+        stop,
+    )
 }

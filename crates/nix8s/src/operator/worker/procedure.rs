@@ -18,7 +18,7 @@ use nix8s_core::procedure_plan::Survey;
 use nix8s_engine::observe::survey::survey_control_planes;
 use nix8s_engine::port::Rng;
 use nix8s_engine::port::Store;
-use nix8s_engine::procedure::Prepared;
+use nix8s_engine::procedure::PreparedProcedure;
 use nix8s_engine::procedure::ProcedureError;
 use nix8s_engine::procedure::Request;
 use nix8s_engine::procedure::Restart;
@@ -72,7 +72,7 @@ pub fn serve_request(
             break;
         }
         runner.save_ticket(&ticket)?;
-        worker.say(&format!(
+        worker.log_message(&format!(
             "Request {:?} is {}: {}",
             ticket.status.id,
             ticket.status.phase.as_str(),
@@ -93,7 +93,7 @@ struct Runner<'r> {
 
 struct Planned<'p> {
     order: procedures::Order<'p>,
-    prepared: Prepared,
+    prepared: PreparedProcedure,
     proposal: Proposal,
 }
 
@@ -111,7 +111,7 @@ impl Runner<'_> {
             self.work.state.write(TICKET, &bytes).map_err(|error| self.explain_io_error(error))?;
         }
         self.work.kept.save().map_err(|error| self.explain_io_error(error))?;
-        self.worker.change(|report| report.ticket = Some(ticket.clone()));
+        self.worker.update_report(|report| report.ticket = Some(ticket.clone()));
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl Runner<'_> {
         stop: &mut Stop,
     ) -> Result<(), CliError> {
         if !ticket.covers_plan(&planned.proposal) {
-            ticket.propose_plan(planned.proposal, SystemRng.next(), Timestamp::now());
+            ticket.propose_plan(planned.proposal, SystemRng.next_u64(), Timestamp::now());
             return Ok(());
         }
         if ticket.status.phase != RequestPhase::Running {
@@ -181,7 +181,7 @@ impl Runner<'_> {
             }
         };
         let result = environment::build_runtime(self.work.cx.global)?.block_on(async {
-            let mut environment = self.work.environment(Approval::default())?;
+            let mut environment = self.work.open_environment(Approval::default())?;
             environment.add_supplies(&order.supplies);
             let result =
                 carry_out_procedure(&environment.world, &order.request, &prepared, stop, &mut observer).await;
@@ -254,12 +254,15 @@ impl Runner<'_> {
         show_progress(self.worker, "The other machines are joining the restarted cluster.".to_owned());
         let cluster = skip_lost_machines(self.work.cluster, &self.resolve_machines(ticket)?.lost);
         let work = Work { cluster: &cluster, ..*self.work };
-        let remark = match self.worker.finish(&work, "apply", self.approval.clone(), Risk::Erases, stop) {
-            Ok(false) => return Ok(()),
-            Ok(true) => "",
-            Err(error) if error.kind == ErrorKind::NotConverged => " status.plan shows any remaining work.",
-            Err(error) => return Err(error),
-        };
+        let remark =
+            match self.worker.converge_once(&work, "apply", self.approval.clone(), Risk::Erases, stop) {
+                Ok(false) => return Ok(()),
+                Ok(true) => "",
+                Err(error) if error.kind == ErrorKind::NotConverged => {
+                    " status.plan shows any remaining work."
+                }
+                Err(error) => return Err(error),
+            };
         let message = format!("The {} has finished.{remark}", ticket.request.action.noun());
         ticket.enter_phase(RequestPhase::Succeeded, &message, Timestamp::now());
         Ok(())
@@ -275,7 +278,7 @@ fn end_with_error(ticket: &mut Ticket, phase: RequestPhase, cause: &str) {
 }
 
 fn show_progress(worker: &Worker, message: String) {
-    worker.change(|report| {
+    worker.update_report(|report| {
         if let Some(ticket) = &mut report.ticket {
             ticket.status.message = message;
         }

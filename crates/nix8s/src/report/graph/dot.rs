@@ -8,12 +8,12 @@ use crate::output::escape_controls;
 
 pub fn render_dot(graph: &Graph) -> String {
     let mut out = String::from("digraph nix8s {\n");
-    let _ = writeln!(out, "  label={}; labelloc=t; rankdir=TB; compound=true;", quoted(&graph.title));
+    let _ = writeln!(out, "  label={}; labelloc=t; rankdir=TB; compound=true;", quote_label(&graph.title));
     out.push_str("  node [shape=box, style=\"rounded,filled\", fontname=\"sans-serif\"];\n");
     out.push_str("  edge [fontname=\"sans-serif\", fontsize=10];\n");
     for (at, item) in graph.items.iter().enumerate() {
         let (fill, border) = item.style.colours();
-        let label = quoted(&format!("{}\n{}", item.title, item.note));
+        let label = quote_label(&format!("{}\n{}", item.title, item.note));
         if item.nodes.is_empty() {
             let _ = writeln!(out, "  i{at} [label={label}, fillcolor=\"{fill}\", color=\"{border}\"];");
             continue;
@@ -24,7 +24,7 @@ pub fn render_dot(graph: &Graph) -> String {
             "    label={label}; style=\"rounded,filled\"; fillcolor=\"{fill}\"; color=\"{border}\";"
         );
         for (index, node) in item.nodes.iter().enumerate() {
-            let label = quoted(&format!("{}\n{}", node.title, node.note));
+            let label = quote_label(&format!("{}\n{}", node.title, node.note));
             let _ =
                 writeln!(out, "    i{at}n{index} [label={label}, fillcolor=\"white\", color=\"{border}\"];");
         }
@@ -41,7 +41,7 @@ pub fn render_dot(graph: &Graph) -> String {
             }
         }
         if !edge.label.is_empty() {
-            with.push(format!("label={}", quoted(&edge.label)));
+            with.push(format!("label={}", quote_label(&edge.label)));
         }
         if edge.stroke == Stroke::Dashed {
             with.push("style=dashed".to_owned());
@@ -52,7 +52,7 @@ pub fn render_dot(graph: &Graph) -> String {
     out
 }
 
-fn quoted(text: &str) -> String {
+fn quote_label(text: &str) -> String {
     let lines: Vec<String> = text
         .split('\n')
         .filter(|line| !line.is_empty())

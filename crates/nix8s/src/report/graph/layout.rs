@@ -62,8 +62,8 @@ pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
         rows[place.layer].push(at);
     }
     order_layers(&mut rows, &links, places.len());
-    straighten(&rows, &links, &mut places);
-    finish(&rows, &places, sizes.len(), &passes)
+    straighten_edges(&rows, &links, &mut places);
+    build_layout(&rows, &places, sizes.len(), &passes)
 }
 
 /// Assigns each box to the layer below the lowest box with an arrow to it. The graphs have no cycles, but a cycle would be cut off
@@ -120,7 +120,7 @@ fn average_neighbours(place: usize, links: &[(usize, usize)], at: &[f64], above:
 }
 
 /// Moves boxes towards their neighbours, as far as the boxes next to them allow.
-fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Position]) {
+fn straighten_edges(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Position]) {
     for row in rows {
         let mut x = 0.0;
         for place in row {
@@ -136,7 +136,7 @@ fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Posit
         for row in rows {
             let wanted: Vec<f64> =
                 row.iter().map(|place| average_neighbours(*place, links, &at, above)).collect();
-            let apart = |a: usize, b: usize| apart(&places[row[a]], &places[row[b]]);
+            let apart = |a: usize, b: usize| measure_min_distance(&places[row[a]], &places[row[b]]);
             // The mean of two solutions: as far left as the boxes on the left allow, and as far right as those on the
             // right allow.
             let (mut left, mut right) = (wanted.clone(), wanted.clone());
@@ -155,12 +155,12 @@ fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Posit
 }
 
 /// The minimum distance between the centres of two neighbours.
-fn apart(a: &Position, b: &Position) -> f64 {
+fn measure_min_distance(a: &Position, b: &Position) -> f64 {
     let gap = if a.height > 0.0 && b.height > 0.0 { GAP_X } else { GAP_PASSAGE };
     (a.width + b.width) / 2.0 + gap
 }
 
-fn finish(rows: &[Vec<usize>], places: &[Position], boxes: usize, passes: &[Vec<usize>]) -> Layout {
+fn build_layout(rows: &[Vec<usize>], places: &[Position], boxes: usize, passes: &[Vec<usize>]) -> Layout {
     let left = places.iter().map(|place| place.x - place.width / 2.0).fold(f64::INFINITY, f64::min);
     let right = places.iter().map(|place| place.x + place.width / 2.0).fold(f64::NEG_INFINITY, f64::max);
     let heights: Vec<f64> =

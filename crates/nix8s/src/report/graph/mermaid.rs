@@ -9,9 +9,9 @@ use crate::output::escape_controls;
 
 /// Renders a graph as the content of a `mermaid` code block.
 pub fn render_mermaid(graph: &Graph) -> String {
-    let mut out = format!("---\ntitle: \"{}\"\n---\nflowchart TB\n", text(&graph.title));
+    let mut out = format!("---\ntitle: \"{}\"\n---\nflowchart TB\n", escape_text(&graph.title));
     for (at, item) in graph.items.iter().enumerate() {
-        let label = label(&item.title, &item.note);
+        let label = format_label(&item.title, &item.note);
         let class = item.style.class();
         if item.nodes.is_empty() {
             let _ = writeln!(out, "  i{at}[\"{label}\"]:::{class}");
@@ -19,7 +19,7 @@ pub fn render_mermaid(graph: &Graph) -> String {
         }
         let _ = writeln!(out, "  subgraph i{at}[\"{label}\"]");
         for (index, node) in item.nodes.iter().enumerate() {
-            let _ = writeln!(out, "    i{at}n{index}[\"{}\"]", self::label(&node.title, &node.note));
+            let _ = writeln!(out, "    i{at}n{index}[\"{}\"]", self::format_label(&node.title, &node.note));
         }
         let _ = writeln!(out, "  end\n  class i{at} {class}");
     }
@@ -29,7 +29,7 @@ pub fn render_mermaid(graph: &Graph) -> String {
             Stroke::Dashed => "-.->",
         };
         let label =
-            if edge.label.is_empty() { String::new() } else { format!("|\"{}\"|", text(&edge.label)) };
+            if edge.label.is_empty() { String::new() } else { format!("|\"{}\"|", escape_text(&edge.label)) };
         let _ = writeln!(out, "  i{} {arrow}{label} i{}", edge.from, edge.to);
     }
     for style in
@@ -41,12 +41,16 @@ pub fn render_mermaid(graph: &Graph) -> String {
     out
 }
 
-fn label(title: &str, note: &str) -> String {
-    if note.is_empty() { text(title) } else { format!("{}<br/>{}", text(title), text(note)) }
+fn format_label(title: &str, note: &str) -> String {
+    if note.is_empty() {
+        escape_text(title)
+    } else {
+        format!("{}<br/>{}", escape_text(title), escape_text(note))
+    }
 }
 
 /// Escapes special characters as entities such as `#34;`, which is Mermaid's only form of escaping.
-fn text(text: &str) -> String {
+fn escape_text(text: &str) -> String {
     let mut out = String::new();
     for c in escape_controls(text).chars() {
         match c {

@@ -27,13 +27,13 @@ enum When {
 
 /// The key of a group of steps with the same kind, risk and predecessors. A group is drawn as one box, because a plan for a
 /// hundred machines would be unreadable otherwise.
-type Alike = (When, EffectKind, Risk, BTreeSet<usize>);
+type GroupKey = (When, EffectKind, Risk, BTreeSet<usize>);
 
 /// Builds a graph of the steps of a plan and of its forecast.
 pub fn build_plan_graph(view: View<'_>) -> Graph {
     let View { cluster, plan, forecast, .. } = view;
-    let mut groups: Vec<(Alike, Vec<&Step>)> = Vec::new();
-    let mut known: BTreeMap<Alike, usize> = BTreeMap::new();
+    let mut groups: Vec<(GroupKey, Vec<&Step>)> = Vec::new();
+    let mut known: BTreeMap<GroupKey, usize> = BTreeMap::new();
     let mut by_id: BTreeMap<&str, usize> = BTreeMap::new();
     let mut last: BTreeMap<&MachineName, usize> = BTreeMap::new();
     let steps = plan.steps.iter().map(|step| (When::Now, step));
@@ -56,7 +56,7 @@ pub fn build_plan_graph(view: View<'_>) -> Graph {
         }
         last.extend(step.effect.machine().map(|machine| (machine, at)));
     }
-    let arrows = |(to, ((when, _, _, before), _)): (usize, &(Alike, Vec<&Step>))| {
+    let arrows = |(to, ((when, _, _, before), _)): (usize, &(GroupKey, Vec<&Step>))| {
         let stroke = if *when == When::Now { Stroke::Solid } else { Stroke::Dashed };
         before.iter().map(|from| Edge { from: *from, to, label: String::new(), stroke }).collect::<Vec<_>>()
     };
@@ -68,10 +68,10 @@ pub fn build_plan_graph(view: View<'_>) -> Graph {
     if !plan.waits.is_empty() {
         title.push_str(&format!(", {}", pluralise(plan.waits.len(), "wait")));
     }
-    Graph { title, items: groups.iter().map(|(alike, steps)| item(alike, steps)).collect(), edges }
+    Graph { title, items: groups.iter().map(|(alike, steps)| build_item(alike, steps)).collect(), edges }
 }
 
-fn item((when, kind, risk, _): &Alike, steps: &[&Step]) -> Item {
+fn build_item((when, kind, risk, _): &GroupKey, steps: &[&Step]) -> Item {
     let style = match (when, risk) {
         (_, Risk::Erases) => NodeStyle::Erases,
         (_, Risk::Interrupts | Risk::Removes) => NodeStyle::Warns,

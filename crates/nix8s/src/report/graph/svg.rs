@@ -65,12 +65,12 @@ pub fn render_svg(graph: &Graph) -> String {
     out.push_str("<defs><marker id=\"tip\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"8\" markerHeight=\"8\" ");
     out.push_str("orient=\"auto\"><path class=\"tip\" d=\"M0 0L8 4L0 8z\"/></marker></defs>\n");
     let _ = writeln!(out, "<rect class=\"page\" width=\"{width:.0}\" height=\"{height:.0}\"/>");
-    text(&mut out, "head", width / 2.0, MARGIN + 14.0, &graph.title);
+    write_text(&mut out, "head", width / 2.0, MARGIN + 14.0, &graph.title);
     let (mut labels, mut labelled) = (String::new(), Vec::new());
     for (edge, route) in graph.edges.iter().zip(&placed.routes) {
         let points: Vec<(f64, f64)> = route.iter().map(|(x, y)| (x + shift.0, y + shift.1)).collect();
         let dashed = if edge.stroke == Stroke::Dashed { " dashed" } else { "" };
-        let path = path(&points);
+        let path = format_path_data(&points);
         let _ = writeln!(out, "<path class=\"edge{dashed}\" marker-end=\"url(#tip)\" d=\"{path}\"/>");
         if let (false, [first, second, ..]) = (edge.label.is_empty(), points.as_slice()) {
             // The label is placed closer to the arrow's start, where arrows are still apart.
@@ -80,13 +80,13 @@ pub fn render_svg(graph: &Graph) -> String {
                 *label == edge.label && *y == at.1 && (x - at.0).abs() < edge.label.width() as f64 * NOTE_CHAR
             };
             if !labelled.iter().any(near) {
-                text(&mut labels, "label", at.0, at.1, &edge.label);
+                write_text(&mut labels, "label", at.0, at.1, &edge.label);
                 labelled.push((at.0, at.1, &edge.label));
             }
         }
     }
     for ((item, (x, y)), size) in graph.items.iter().zip(&placed.corners).zip(&sizes) {
-        draw(&mut out, item, (x + shift.0, y + shift.1), *size);
+        draw_item(&mut out, item, (x + shift.0, y + shift.1), *size);
     }
     out.push_str(&labels);
     out.push_str("</svg>\n");
@@ -94,7 +94,7 @@ pub fn render_svg(graph: &Graph) -> String {
 }
 
 /// Returns the SVG path data of a curve that leaves each point downwards.
-fn path(points: &[(f64, f64)]) -> String {
+fn format_path_data(points: &[(f64, f64)]) -> String {
     let mut out = String::new();
     for (at, (x, y)) in points.iter().enumerate() {
         let Some((before_x, before_y)) = at.checked_sub(1).map(|before| points[before]) else {
@@ -107,7 +107,7 @@ fn path(points: &[(f64, f64)]) -> String {
     out
 }
 
-fn text(out: &mut String, class: &str, x: f64, y: f64, words: &str) {
+fn write_text(out: &mut String, class: &str, x: f64, y: f64, words: &str) {
     let words = escape(words);
     let _ = writeln!(
         out,
@@ -115,7 +115,7 @@ fn text(out: &mut String, class: &str, x: f64, y: f64, words: &str) {
     );
 }
 
-fn draw(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
+fn draw_item(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
     let (x, y) = corner;
     let _ = writeln!(
         out,
@@ -143,16 +143,16 @@ fn draw(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
 /// Writes a title and a note from the top of a box; returns the position below them.
 fn write_labels(out: &mut String, title: &str, note: &str, (x, top): (f64, f64)) -> f64 {
     let mut y = top + PAD / 2.0 + TITLE_LINE;
-    text(out, "title", x, y - 5.0, title);
+    write_text(out, "title", x, y - 5.0, title);
     for line in wrap_note(note) {
         y += NOTE_LINE;
-        text(out, "note", x, y - 5.0, &line);
+        write_text(out, "note", x, y - 5.0, &line);
     }
     y + PAD / 2.0
 }
 
 fn measure_item(item: &Item) -> (f64, f64) {
-    let (width, height) = box_of(&item.title, &item.note);
+    let (width, height) = measure_box(&item.title, &item.note);
     if item.nodes.is_empty() {
         return (width, height);
     }
@@ -165,11 +165,11 @@ fn measure_item(item: &Item) -> (f64, f64) {
 
 /// The common size of the boxes inside a box.
 fn measure_inner_box(nodes: &[Node]) -> (f64, f64) {
-    let sizes = nodes.iter().map(|node| box_of(&node.title, &node.note));
+    let sizes = nodes.iter().map(|node| measure_box(&node.title, &node.note));
     sizes.fold((0.0, 0.0), |(width, height), (w, h)| (f64::max(width, w), f64::max(height, h)))
 }
 
-fn box_of(title: &str, note: &str) -> (f64, f64) {
+fn measure_box(title: &str, note: &str) -> (f64, f64) {
     let lines = wrap_note(note);
     let notes = lines.iter().map(|line| line.width() as f64 * NOTE_CHAR).fold(0.0, f64::max);
     let width = (title.width() as f64 * TITLE_CHAR).max(notes) + 2.0 * PAD;

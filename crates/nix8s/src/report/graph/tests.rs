@@ -1,6 +1,6 @@
 //! Drawings as snapshots, and the escaping that makes them safe to open.
 
-use nix8s_core::input::At;
+use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 
@@ -50,7 +50,7 @@ fn external_text_is_escaped() {
 #[test]
 fn a_fleet_is_drawn_by_cluster() {
     let bytes = include_bytes!("../../../../../examples/demo-ha.yaml").to_vec();
-    let source = Source { name: "demo-ha.yaml".to_owned(), at: At::Document, bytes };
+    let source = Source { name: "demo-ha.yaml".to_owned(), at: DocumentPart::Document, bytes };
     let fleet = load(&[source]).fleet.expect("the example is in order");
     let graph = topology::build_topology_graph(&fleet, None);
     insta::assert_snapshot!("topology.dot", render_dot(&graph));

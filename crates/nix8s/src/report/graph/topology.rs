@@ -21,57 +21,58 @@ pub fn build_topology_graph(fleet: &Fleet, only: Option<&str>) -> Graph {
     let mut names = Vec::new();
     for cluster in clusters {
         names.push(cluster.name.to_string());
-        add(&mut graph, cluster);
+        add_cluster(&mut graph, cluster);
     }
     graph.title = match names.as_slice() {
         [] => "No clusters".to_owned(),
-        names => crate::report::words::sentence_list(names),
+        names => crate::report::words::format_sentence_list(names),
     };
     graph
 }
 
-fn add(graph: &mut Graph, cluster: &Cluster) {
-    let control_planes = group(graph, cluster, Role::ControlPlane);
+fn add_cluster(graph: &mut Graph, cluster: &Cluster) {
+    let control_planes = add_role_group(graph, cluster, Role::ControlPlane);
     let api = match (cluster.ha.vip, control_planes) {
         (Some(vip), Some(control_planes)) => {
             let mode = serde_json::to_value(cluster.ha.mode).expect("a unit variant serialises to its name");
             let note = format!("{} · API of {}", mode.as_str().unwrap_or_default(), cluster.name);
-            let item = push(
+            let item = add_item(
                 graph,
                 Item { title: vip.to_string(), note, nodes: Vec::new(), style: NodeStyle::Address },
             );
-            join(graph, item, control_planes, "", Stroke::Solid);
+            add_edge(graph, item, control_planes, "", Stroke::Solid);
             Some(item)
         }
         (Some(_) | None, control_planes) => control_planes,
     };
-    let workers = group(graph, cluster, Role::Worker);
+    let workers = add_role_group(graph, cluster, Role::Worker);
     if let (Some(workers), Some(api)) = (workers, api) {
-        join(graph, workers, api, "reach the API", Stroke::Solid);
+        add_edge(graph, workers, api, "reach the API", Stroke::Solid);
     }
-    let outside = group(graph, cluster, Role::None);
+    let outside = add_role_group(graph, cluster, Role::None);
     for (role, item) in [(Role::ControlPlane, control_planes), (Role::Worker, workers), (Role::None, outside)]
     {
         let Some(item) = item else { continue };
-        let mut tools: Vec<&str> = of_role(cluster, role).iter().map(|m| m.provisioner.as_str()).collect();
+        let mut tools: Vec<&str> =
+            list_machines_with_role(cluster, role).iter().map(|m| m.provisioner.as_str()).collect();
         tools.sort_unstable();
         tools.dedup();
         for tool in tools {
-            let tool = provisioner(graph, tool);
-            join(graph, tool, item, "installs", Stroke::Dashed);
+            let tool = ensure_provisioner_item(graph, tool);
+            add_edge(graph, tool, item, "installs", Stroke::Dashed);
         }
     }
 }
 
-fn of_role(cluster: &Cluster, role: Role) -> Vec<&Machine> {
+fn list_machines_with_role(cluster: &Cluster, role: Role) -> Vec<&Machine> {
     let mut machines: Vec<&Machine> =
         cluster.machines.values().map(|machine| &**machine).filter(|machine| machine.role == role).collect();
     machines.sort_by(|a, b| compare_naturally(a.name.as_str(), b.name.as_str()));
     machines
 }
 
-fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
-    let machines = of_role(cluster, role);
+fn add_role_group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
+    let machines = list_machines_with_role(cluster, role);
     if machines.is_empty() {
         return None;
     }
@@ -98,23 +99,23 @@ fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
     };
     let title = format!("{}: {}", cluster.name, pluralise(machines.len(), noun));
     let nodes = machines.iter().map(node).collect();
-    Some(push(graph, Item { title, note, nodes, style }))
+    Some(add_item(graph, Item { title, note, nodes, style }))
 }
 
 /// Returns the index of a provisioner's item, and adds the item if necessary. All clusters share one item per provisioner.
-fn provisioner(graph: &mut Graph, name: &str) -> usize {
+fn ensure_provisioner_item(graph: &mut Graph, name: &str) -> usize {
     let known = graph.items.iter().position(|item| item.style == NodeStyle::Faint && item.title == name);
     known.unwrap_or_else(|| {
         let note = "provisioner".to_owned();
-        push(graph, Item { title: name.to_owned(), note, nodes: Vec::new(), style: NodeStyle::Faint })
+        add_item(graph, Item { title: name.to_owned(), note, nodes: Vec::new(), style: NodeStyle::Faint })
     })
 }
 
-fn push(graph: &mut Graph, item: Item) -> usize {
+fn add_item(graph: &mut Graph, item: Item) -> usize {
     graph.items.push(item);
     graph.items.len() - 1
 }
 
-fn join(graph: &mut Graph, from: usize, to: usize, label: &str, stroke: Stroke) {
+fn add_edge(graph: &mut Graph, from: usize, to: usize, label: &str, stroke: Stroke) {
     graph.edges.push(Edge { from, to, label: label.to_owned(), stroke });
 }

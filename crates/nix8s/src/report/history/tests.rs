@@ -88,7 +88,7 @@ fn a_run_in_progress_does_not_count_as_killed() {
     let mut events = log("r1", vec![(0, What::RunStarted { command: "apply".to_owned() })]);
     events.extend(log("r1", vec![(5, What::Started { effect: cordon() })]));
     events.extend(log("node-retry", vec![(6, What::Retry { machine: "w1".parse().unwrap() })]));
-    let runs = under_way(&events, Timestamp::from_second(60).unwrap());
+    let runs = group_into_live_runs(&events, Timestamp::from_second(60).unwrap());
     let span = &runs[0].machines.values().next().unwrap()[0];
     assert_eq!((runs[0].is_under_way, span.to.as_second(), &span.end), (true, 60, &End::Unknown));
     assert!(!runs[1].is_under_way);

@@ -5,8 +5,8 @@ use maud::html;
 use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
-use super::prose;
 use super::render_document;
+use super::render_prose;
 use crate::output::escape_controls;
 use crate::report::html::navigation::Reader;
 use crate::report::html::navigation::render_bar;
@@ -14,7 +14,7 @@ use crate::report::names::pluralise;
 use crate::report::status;
 
 /// Why login is refused: the password would cross the network unencrypted.
-pub struct Unsafe {
+pub struct InsecureConnection {
     /// The server's port, for an SSH tunnel.
     pub port: u16,
 }
@@ -26,7 +26,7 @@ pub struct Login<'a> {
     /// The path of the password file.
     pub place: &'a str,
     /// Set if login is not possible from this address.
-    pub refused: Option<Unsafe>,
+    pub refused: Option<InsecureConnection>,
     /// Whether a wrong password was entered.
     pub is_wrong: bool,
 }
@@ -38,7 +38,7 @@ pub fn render_login(login: &Login<'_>) -> String {
         (render_bar(Reader::Anyone))
         main.narrow {
             h1 { "Log in" }
-            @if let Some(Unsafe { port }) = refused {
+            @if let Some(InsecureConnection { port }) = refused {
                 p.notice.warn-edge { "The password would cross the network where others can read it, so it is not asked for here." }
                 p { "On this device, run" }
                 pre { "ssh -L " (port) ":127.0.0.1:" (port) " USER@SERVER" }
@@ -115,21 +115,21 @@ pub fn render_approval(approval: &Approval<'_>) -> String {
         main {
             h1 { (describe_hardware(found)) }
             @if let Some(notice) = notice { p.notice.warn-edge { (notice) } }
-            (hardware(found))
+            (render_hardware(found))
             h2 { "Configuration" }
             form.fields method="get" action=(action) {
-                (field("name", "Name", &choices.name))
-                (field("ip", "Address", &choices.ip))
-                @if choices.clusters.len() > 1 { (choice("cluster", "Cluster", &choices.cluster, &choices.clusters)) }
-                (choice("template", "Template", &choices.template, &choices.templates))
+                (render_text_field("name", "Name", &choices.name))
+                (render_text_field("ip", "Address", &choices.ip))
+                @if choices.clusters.len() > 1 { (render_select("cluster", "Cluster", &choices.cluster, &choices.clusters)) }
+                (render_select("template", "Template", &choices.template, &choices.templates))
                 button.plain { "Show the change" }
             }
             h2 { "The change" }
             @match change {
                 Change::Written { path, text, digest, next } => {
                     p { "A new file, " code { (path) } ":" }
-                    (added(text))
-                    @for next in next { p.notice.warn-edge { "After approving: " (prose(next)) } }
+                    (render_added_lines(text))
+                    @for next in next { p.notice.warn-edge { "After approving: " (render_prose(next)) } }
                     form.fields method="post" action=(action) {
                         input type="hidden" name="form" value=(form);
                         input type="hidden" name="seen" value=(digest);
@@ -141,7 +141,7 @@ pub fn render_approval(approval: &Approval<'_>) -> String {
                     p.soft.small { "nix8s looks at its disks before it installs anything. Erasing existing data needs a separate approval." }
                 },
                 Change::Wrong(lines) => {
-                    @for line in lines { p.notice.warn-edge.lines { (prose(line)) } }
+                    @for line in lines { p.notice.warn-edge.lines { (render_prose(line)) } }
                 },
             }
         }
@@ -155,7 +155,7 @@ pub fn render_problem(title: &str, lines: &[String], reader: Reader<'_>) -> Stri
         (render_bar(reader))
         main.narrow {
             h1 { (title) }
-            @for line in lines { p.lines { (prose(line)) } }
+            @for line in lines { p.lines { (render_prose(line)) } }
             p { a href="/" { "Back" } }
         }
     };
@@ -169,7 +169,7 @@ pub fn describe_hardware(found: &AcceptedReport) -> String {
     if name.trim().is_empty() { found.mac.to_string() } else { name.trim().to_owned() }
 }
 
-fn hardware(found: &AcceptedReport) -> Markup {
+fn render_hardware(found: &AcceptedReport) -> Markup {
     let it = &found.report.hardware;
     let gigabytes = |bytes: u64| format!("{} GB", bytes / 1_000_000_000);
     let row = |name: &str, value: &Markup| html! { tr { th scope="row" { (name) } td { (value) } } };
@@ -209,18 +209,18 @@ fn hardware(found: &AcceptedReport) -> Markup {
 }
 
 /// Renders text as the added lines of a diff.
-fn added(text: &str) -> Markup {
+fn render_added_lines(text: &str) -> Markup {
     html! { pre.diff { @for line in text.lines() { ins { "+ " (escape_controls(line)) } } } }
 }
 
-fn field(name: &str, label: &str, value: &str) -> Markup {
+fn render_text_field(name: &str, label: &str, value: &str) -> Markup {
     html! {
         label for=(name) { (label) }
         input id=(name) name=(name) value=(value) autocomplete="off" autocapitalize="none" spellcheck="false";
     }
 }
 
-fn choice(name: &str, label: &str, value: &str, all: &[String]) -> Markup {
+fn render_select(name: &str, label: &str, value: &str, all: &[String]) -> Markup {
     html! {
         label for=(name) { (label) }
         select id=(name) name=(name) {

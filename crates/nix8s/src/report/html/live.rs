@@ -8,11 +8,11 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
 use super::Page;
-use super::history;
 use super::parts;
 use super::render_cluster;
 use super::render_document;
 use super::render_heading;
+use super::render_history;
 use crate::report::html::navigation::Reader;
 use crate::report::html::navigation::render_bar;
 use crate::report::names::pluralise;
@@ -40,13 +40,13 @@ pub struct Home<'a> {
     /// Unconfigured machines that have reported, with the templates that rules assign.
     pub found: Vec<(&'a AcceptedReport, Option<String>)>,
     /// Machines that boot over the network.
-    pub boots: Vec<Boots>,
+    pub boots: Vec<BootingMachine>,
     /// Errors from reading the data.
     pub wrong: Vec<String>,
 }
 
 /// A machine that boots over the network.
-pub struct Boots {
+pub struct BootingMachine {
     /// The machine's name, if the machine is configured.
     pub name: Option<String>,
     /// The machine's MAC address.
@@ -76,11 +76,11 @@ pub fn render_home(home: &Home<'_>) -> String {
         (render_bar(*reader))
         p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
         div #live {
-            @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::prose(notice)) } }
-            @for wrong in wrong { p.notice.bad-edge { (super::prose(wrong)) } }
+            @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::render_prose(notice)) } }
+            @for wrong in wrong { p.notice.bad-edge { (super::render_prose(wrong)) } }
             @if let [one] = clusters.as_slice() { header { (render_heading(one)) } }
             main {
-                (new(found, *reader))
+                (render_new_machines(found, *reader))
                 @for name in unseen {
                     h2 { (name) }
                     p.soft { "It has not been checked yet: " code { "nix8s apply" } " installs it." }
@@ -115,13 +115,13 @@ pub fn render_cluster_page(page: &Page<'_>, reader: Reader<'_>) -> String {
     render_document(&format!("nix8s: {}", page.overview.cluster), &head, &body)
 }
 
-fn render_cluster_details(page: &Page<'_>, boots: &[Boots]) -> Markup {
+fn render_cluster_details(page: &Page<'_>, boots: &[BootingMachine]) -> Markup {
     html! {
         (parts::render_waits(page.overview))
         (parts::render_machines(page.overview))
         (parts::render_plan(page.overview, page.plan))
         (render_network_boot(boots))
-        (history(page.runs))
+        (render_history(page.runs))
     }
 }
 
@@ -133,14 +133,14 @@ fn render_cluster_summary(page: &Page<'_>) -> Markup {
             (render_heading(page))
             (parts::render_waits(page.overview))
             (parts::render_machines(page.overview))
-            (history(page.runs.get(last..).unwrap_or_default()))
+            (render_history(page.runs.get(last..).unwrap_or_default()))
             p { a href={ "/clusters/" (page.overview.cluster) } { "Its plan and its recent runs" } }
         }
     }
 }
 
 /// Renders the list of new machines that wait for approval.
-fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Markup {
+fn render_new_machines(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Markup {
     html! {
         @if !found.is_empty() {
             h2 { "New machines" }
@@ -176,38 +176,38 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
 }
 
 /// What machines boot, and their last requests. If there are many, those that boot from their own disks are folded.
-fn render_network_boot(boots: &[Boots]) -> Markup {
-    let (first, rest): (Vec<&Boots>, Vec<&Boots>) =
+fn render_network_boot(boots: &[BootingMachine]) -> Markup {
+    let (first, rest): (Vec<&BootingMachine>, Vec<&BootingMachine>) =
         boots.iter().partition(|it| !it.is_own_disk || boots.len() <= MACHINES_MAX);
     html! {
         @if !boots.is_empty() {
             h2 { "Network boot" }
-            (boots_table(&first))
+            (render_boot_table(&first))
             @if !rest.is_empty() {
                 details data-is="boots" {
                     summary { "From their own disks: " (pluralise(rest.len(), "machine")) }
-                    (boots_table(&rest))
+                    (render_boot_table(&rest))
                 }
             }
         }
     }
 }
 
-fn boots_table(boots: &[&Boots]) -> Markup {
+fn render_boot_table(boots: &[&BootingMachine]) -> Markup {
     html! {
         @if !boots.is_empty() {
             table {
                 thead { tr { th { "machine" } th { "card" } th { "boots" } th { "because" } th { "last asked" } } }
                 tbody {
-                    @for Boots { name, mac, boots, is_own_disk: _, why, asked } in boots {
+                    @for BootingMachine { name, mac, boots, is_own_disk: _, why, asked } in boots {
                         tr {
                             td { b { (name.as_deref().unwrap_or("unknown")) } }
                             td.mono.short data-is="card" { (mac) }
                             td data-is="boots" { (boots) }
-                            td data-is="because" { (super::prose(why)) }
+                            td data-is="because" { (super::render_prose(why)) }
                             td data-is="last asked" {
                                 @match asked {
-                                    Some((at, got)) => { (status::format_date(*at)) ", got " (super::prose(got)) },
+                                    Some((at, got)) => { (status::format_date(*at)) ", got " (super::render_prose(got)) },
                                     None => span.soft { "not yet" },
                                 }
                             }

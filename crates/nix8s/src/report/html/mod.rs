@@ -111,9 +111,9 @@ pub fn render_heading(page: &Page<'_>) -> Markup {
             @if *is_simulated { ". These machines are simulated." }
         }
         @if let Some(wait) = overview.waits.iter().find(|wait| wait.cause == Cause::Unfinished) {
-            p.notice.bad-edge role="alert" { b { "All changes are blocked: " } (prose(&wait.text)) "." }
+            p.notice.bad-edge role="alert" { b { "All changes are blocked: " } (render_prose(&wait.text)) "." }
         }
-        (cards(overview, runs))
+        (render_cards(overview, runs))
         @if let Some(first) = runs.first().filter(|_| page.has_earlier_runs) {
             p.soft {
                 "This page covers the runs since " (status::format_date(first.from)) ". "
@@ -129,11 +129,11 @@ pub fn render_cluster(page: &Page<'_>) -> Markup {
         (parts::render_waits(page.overview))
         (parts::render_machines(page.overview))
         (parts::render_plan(page.overview, page.plan))
-        (history(page.runs))
+        (render_history(page.runs))
     }
 }
 
-fn cards(overview: &Overview, runs: &[Run]) -> Markup {
+fn render_cards(overview: &Overview, runs: &[Run]) -> Markup {
     let count = runs.iter().filter(|run| !run.is_between).count();
     let in_stage = |stage| overview.machines.values().filter(|machine| machine.stage == stage).count();
     let ready = in_stage(Stage::Ready);
@@ -168,28 +168,28 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     }
 }
 
-fn history(runs: &[Run]) -> Markup {
+fn render_history(runs: &[Run]) -> Markup {
     let older = runs.len().saturating_sub(RUNS_MAX);
     html! {
         h2 { "What happened" }
         @if runs.is_empty() {
             p.soft { "Nothing yet." }
         } @else {
-            (legend())
+            (render_legend())
         }
-        @for run in runs[older..].iter().rev() { (one(run)) }
+        @for run in runs[older..].iter().rev() { (render_run(run)) }
         @if older > 0 {
             h3 { (pluralise(older, "earlier run")) }
             ul.list {
                 @for run in runs[..older].iter().rev() {
-                    li { (status::format_date(run.from)) ": " (escape_controls(&run.command)) ", " (ended(run)) }
+                    li { (status::format_date(run.from)) ": " (escape_controls(&run.command)) ", " (render_outcome(run)) }
                 }
             }
         }
     }
 }
 
-fn legend() -> Markup {
+fn render_legend() -> Markup {
     html! {
         div.legend {
             @for (class, words) in timeline::COLOURS {
@@ -204,15 +204,17 @@ fn legend() -> Markup {
     }
 }
 
-fn one(run: &Run) -> Markup {
+fn render_run(run: &Run) -> Markup {
     let steps = run.spans().count();
     let failures = run.failures();
-    let long = took(u64::try_from(run.to.as_millisecond() - run.from.as_millisecond()).unwrap_or(0));
+    let long = format_rounded_duration(
+        u64::try_from(run.to.as_millisecond() - run.from.as_millisecond()).unwrap_or(0),
+    );
     html! {
         section {
             h3 { (escape_controls(&run.command)) ", " (status::format_date(run.from)) }
             p.soft {
-                (ended(run)) @if run.is_under_way { " for " } @else { " after " } (long) ": " (pluralise(steps, "step"))
+                (render_outcome(run)) @if run.is_under_way { " for " } @else { " after " } (long) ": " (pluralise(steps, "step"))
                 @if !failures.is_empty() { ", " span.bad { (failures.len()) " failed" } }
                 "."
             }
@@ -229,7 +231,7 @@ fn one(run: &Run) -> Markup {
     }
 }
 
-fn ended(run: &Run) -> Markup {
+fn render_outcome(run: &Run) -> Markup {
     match run.outcome.as_deref() {
         Some("converged") => html! { span.good { "converged" } },
         Some("in-part") => html! { span.good { "converged for the named machines" } },
@@ -243,7 +245,7 @@ fn ended(run: &Run) -> Markup {
 }
 
 /// A sentence in which text between backticks is marked as code.
-fn prose(text: &str) -> Markup {
+fn render_prose(text: &str) -> Markup {
     let text = escape_controls(text);
     html! {
         @for (at, part) in text.split('`').enumerate() {
@@ -253,7 +255,7 @@ fn prose(text: &str) -> Markup {
 }
 
 /// Formats a duration. From one second on, fractions of a second are dropped.
-fn took(ms: u64) -> String {
+fn format_rounded_duration(ms: u64) -> String {
     let rounded = if ms >= 1000 { ms / 1000 * 1000 } else { ms };
     format_duration(Duration::from_millis(rounded))
 }

@@ -25,15 +25,15 @@ use crate::report::history::Span;
 use crate::report::history::Waited;
 use crate::report::html::Planned;
 use crate::report::html::activity::is_outdated;
-use crate::report::html::prose;
-use crate::report::html::took;
+use crate::report::html::format_rounded_duration;
+use crate::report::html::render_prose;
 use crate::report::names;
 use crate::report::names::compare_naturally;
 use crate::report::names::pluralise;
 use crate::report::status;
 use crate::report::waits as grouped;
 use crate::report::words;
-use crate::report::words::Mood;
+use crate::report::words::StageCategory;
 use crate::report::words::classify_stage;
 
 /// The text for a plan without steps while something is blocked.
@@ -47,7 +47,7 @@ const MACHINES_MAX: usize = 40;
 
 /// Renders the reasons why steps are blocked, and says for each reason whether the user must act.
 pub fn render_waits(overview: &Overview) -> Markup {
-    let advise = |wait: &Wait| match wait.cause.ends() {
+    let advise = |wait: &Wait| match wait.cause.resolved_by() {
         ResolvedBy::Approval => ("warn-edge", "This needs your approval."),
         _ if grouped::needs_user(wait) => ("warn-edge", "This needs your attention."),
         _ if wait.is_routine() => ("", "No action is needed."),
@@ -61,7 +61,7 @@ pub fn render_waits(overview: &Overview) -> Markup {
         ul.list {
             @for (wait, sentence) in groups.iter().take(LIST_MAX) {
                 @let (class, advice) = advise(wait);
-                li class=(class) { (prose(sentence)) ". " span.soft.small { (advice) } }
+                li class=(class) { (render_prose(sentence)) ". " span.soft.small { (advice) } }
             }
         }
         @if groups.len() > LIST_MAX {
@@ -81,11 +81,11 @@ pub fn render_machines(overview: &Overview) -> Markup {
     let more = &more[..more.len().min(LIST_MAX)];
     html! {
         h2 { "Machines" }
-        (machine_table(first, overview))
+        (render_machine_table(first, overview))
         @if !more.is_empty() {
             details data-is="machines" {
                 summary { (pluralise(more.len(), "more machine")) }
-                (machine_table(more, overview))
+                (render_machine_table(more, overview))
             }
         }
         @if machines.len() > MACHINES_MAX + LIST_MAX {
@@ -94,7 +94,7 @@ pub fn render_machines(overview: &Overview) -> Markup {
     }
 }
 
-fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overview) -> Markup {
+fn render_machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overview) -> Markup {
     html! {
         table {
             thead { tr { th { "machine" } th { "address" } th { "role" } th { "stage" } th { "since" } th { "version" } th { "will change" } } }
@@ -105,12 +105,12 @@ fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overv
                         td.mono.short data-is="address" { (machine.address.as_deref().unwrap_or_default()) }
                         td data-is="role" { (machine.role.map_or("leaves".to_owned(), |role| role.to_string())) }
                         td data-is="stage" {
-                            span class=(stage_class(machine.stage)) { (machine.stage) }
+                            span class=(choose_stage_class(machine.stage)) { (machine.stage) }
                             @for error in &machine.errors {
                                 div.small {
                                     span.bad { (words::describe_effect_kind(error.step)) " failed" }
                                     @if error.count > 1 { " " (error.count) " times" }
-                                    ": " (prose(&error.message))
+                                    ": " (render_prose(&error.message))
                                     @if error.class == FailureClass::Permanent { " nix8s will not retry automatically." }
                                 }
                             }
@@ -127,17 +127,17 @@ fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overv
     }
 }
 
-fn stage_class(stage: Stage) -> &'static str {
+fn choose_stage_class(stage: Stage) -> &'static str {
     match classify_stage(stage) {
-        Mood::Good => "good",
-        Mood::Bad => "bad",
-        Mood::UnderWay => "warn",
+        StageCategory::Good => "good",
+        StageCategory::Bad => "bad",
+        StageCategory::UnderWay => "warn",
     }
 }
 
 /// Renders the steps that can be carried out now, and the steps that are expected to follow.
 pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
-    let is_blocked = overview.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
+    let is_blocked = overview.waits.iter().any(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
     html! {
         h2 { "Plan" }
         @match planned {
@@ -149,11 +149,11 @@ pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup 
             Some(Planned { steps: [], .. }) if is_blocked => p { (BLOCKED) },
             Some(Planned { steps: [], .. }) => p { "Nothing to do." },
             Some(Planned { steps, forecast }) => {
-                (steps_alike(steps))
+                (render_step_groups(steps))
                 @if !forecast.is_empty() {
                     details data-is="forecast" {
                         summary { "What follows: about " (pluralise(forecast.len(), "step")) }
-                        (steps_alike(forecast))
+                        (render_step_groups(forecast))
                     }
                 }
             },
@@ -162,7 +162,7 @@ pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup 
 }
 
 /// Renders a list of steps. Steps that differ only in their machine share one entry.
-fn steps_alike(steps: &[Step]) -> Markup {
+fn render_step_groups(steps: &[Step]) -> Markup {
     let mut groups: Vec<(Vec<&MachineName>, &Step, String)> = Vec::new();
     let mut known = BTreeMap::new();
     let has_visible = !steps.iter().all(words::is_internal);
@@ -196,9 +196,9 @@ fn render_planned_step(machines: &[&MachineName], step: &Step, words: &str) -> M
                 [one] => { b { (one) } ": " },
                 several => { b { (pluralise(several.len(), "machine")) } " (" (names::format_list(several, Detail::Normal)) "): " },
             }
-            (prose(words))
+            (render_prose(words))
             @if step.risk != Risk::None { " " span.small.warn { "(" (words::describe_risk(step.risk)) ")" } }
-            @if !step.purpose.is_obvious() { div.soft.small { (prose(&step.purpose.to_string())) } }
+            @if !step.purpose.is_obvious() { div.soft.small { (render_prose(&step.purpose.to_string())) } }
         }
     }
 }
@@ -209,18 +209,18 @@ pub fn render_failure(machine: Option<&MachineName>, span: &Span) -> Markup {
     html! {
         li.bad-edge {
             @if let Some(machine) = machine { b { (machine) } ": " }
-            span.bad { (words::describe_effect_kind(span.kind)) " failed" } ": " (prose(message))
+            span.bad { (words::describe_effect_kind(span.kind)) " failed" } ": " (render_prose(message))
             @if *for_good { " " span.small.warn { "nix8s will not retry automatically." } }
             div.soft.small {
                 (status::format_date(span.to))
-                @if let Some(hint) = hint { ". " (prose(hint)) }
+                @if let Some(hint) = hint { ". " (render_prose(hint)) }
             }
         }
     }
 }
 
 /// An id for a folded part, so that it stays open when the page updates itself.
-fn key(part: &str, run: &Run) -> String {
+fn format_details_id(part: &str, run: &Run) -> String {
     format!("{part} {}", run.from)
 }
 
@@ -240,7 +240,7 @@ pub fn render_run_waits(run: &Run) -> Markup {
     rows.sort_by_key(|(wait, _)| std::cmp::Reverse(length(wait)));
     html! {
         @if !rows.is_empty() {
-            details data-is=(key("waited", run)) {
+            details data-is=(format_details_id("waited", run)) {
                 summary { "What it was waiting for" }
                 table {
                     thead { tr { th { "waited" } th { "longest" } th { "reason" } } }
@@ -251,10 +251,10 @@ pub fn render_run_waits(run: &Run) -> Markup {
                                     @if *subjects > 0 { (pluralise(*subjects, "machine")) } @else { "the cluster" }
                                 }
                                 td.short data-is="longest" {
-                                    (took(u64::try_from(length(wait)).unwrap_or(0)))
+                                    (format_rounded_duration(u64::try_from(length(wait)).unwrap_or(0)))
                                     @if !wait.is_over { ", to the end" }
                                 }
-                                td data-is="reason" { (prose(&wait.text)) }
+                                td data-is="reason" { (render_prose(&wait.text)) }
                             }
                         }
                     }
@@ -268,7 +268,7 @@ pub fn render_run_waits(run: &Run) -> Markup {
 pub fn render_marks(run: &Run) -> Markup {
     html! {
         @if !run.marks.is_empty() {
-            details data-is=(key("marks", run)) open[run.spans().next().is_none()] {
+            details data-is=(format_details_id("marks", run)) open[run.spans().next().is_none()] {
                 summary { "Observations and requests: " (run.marks.len()) }
                 ul.list {
                     @for mark in run.marks.iter().take(LIST_MAX) {
@@ -292,7 +292,7 @@ pub fn render_steps(run: &Run, most: usize) -> Markup {
     let mut spans: Vec<_> = run.spans().collect();
     spans.sort_by_key(|(_, span)| span.from);
     html! {
-        details data-is=(key("steps", run)) {
+        details data-is=(format_details_id("steps", run)) {
             summary { "All " (pluralise(spans.len(), "step")) " in order" }
             table {
                 thead { tr { th { "after" } th { "machine" } th { "step" } th { "took" } th { "result" } } }
@@ -301,9 +301,9 @@ pub fn render_steps(run: &Run, most: usize) -> Markup {
                         tr {
                             td.mono.short { "+" (format_age(span.from, run.from)) }
                             td data-is="machine" { (machine.map(ToString::to_string).unwrap_or_default()) }
-                            td data-is="step" { (prose(&span.words)) }
+                            td data-is="step" { (render_prose(&span.words)) }
                             td.short data-is="took" {
-                                (took(u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0)))
+                                (format_rounded_duration(u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0)))
                             }
                             td data-is="result" {
                                 @match &span.end {

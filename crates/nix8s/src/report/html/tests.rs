@@ -18,7 +18,7 @@ use crate::report::sample;
 const HOSTILE: &str = "</td><script>alert(1)</script><img src=x onerror=alert(1)> \"' & \u{202e}\u{1b}[2J";
 
 fn overview() -> Overview {
-    sample::overview(["ready", "error"])
+    sample::build_overview(["ready", "error"])
 }
 
 fn events(message: &str) -> Vec<Event> {

@@ -15,17 +15,17 @@ use crate::report::history::Run;
 use crate::report::history::Span;
 use crate::report::history::Trouble;
 use crate::report::history::Waited;
-use crate::report::html::took;
+use crate::report::html::format_rounded_duration;
 use crate::report::names::compare_naturally;
 use crate::report::names::pluralise;
-use crate::report::waits::cause_name;
+use crate::report::waits::format_cause;
 use crate::report::words;
 
 /// How many machines have a row. If there are more, those with failed steps come first.
 const ROWS_MAX: usize = 150;
 
 /// The minimum width of a bar with a label, in percent of the run.
-const WORDS_MIN: f64 = 7.0;
+const LABELLED_WIDTH_MIN: f64 = 7.0;
 
 /// The minimum width of a bar, in percent of the run, so that short steps are visible.
 const WIDTH_MIN: f64 = 0.3;
@@ -41,7 +41,7 @@ pub const COLOURS: [(&str, &str); 7] = [
     ("k-other", "anything else"),
 ];
 
-fn colour(kind: EffectKind) -> &'static str {
+fn choose_colour_class(kind: EffectKind) -> &'static str {
     match kind {
         EffectKind::PlanMachines
         | EffectKind::ApplyMachines
@@ -97,19 +97,19 @@ struct Scale {
 }
 
 impl Scale {
-    fn of(run: &Run) -> Self {
+    fn for_run(run: &Run) -> Self {
         let ms = run.to.as_millisecond().saturating_sub(run.from.as_millisecond()).max(1);
         Self { from: run.from, ms: ms as f64, is_open: run.is_under_way }
     }
 
     /// The position of a time, in percent of the run.
-    fn at(&self, at: Timestamp) -> f64 {
+    fn locate_time(&self, at: Timestamp) -> f64 {
         let since = at.as_millisecond().saturating_sub(self.from.as_millisecond()).max(0);
         (since as f64 / self.ms * 100.0).clamp(0.0, 100.0)
     }
 
     /// The labels of the time axis: round durations, and the total.
-    fn ticks(&self) -> Vec<(f64, String)> {
+    fn list_ticks(&self) -> Vec<(f64, String)> {
         const STEPS_S: [u64; 14] =
             [1, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 86_400, 604_800];
         let whole = self.ms / 1000.0;
@@ -118,17 +118,17 @@ impl Scale {
             .map(|number| number * step)
             // A label close to the end would overlap the last one.
             .take_while(|s| (*s as f64) < whole * 0.86)
-            .map(|s| (s as f64 / whole * 100.0, took(s * 1000)))
+            .map(|s| (s as f64 / whole * 100.0, format_rounded_duration(s * 1000)))
             .take(7)
             .collect();
-        ticks.push((100.0, took(self.ms as u64)));
+        ticks.push((100.0, format_rounded_duration(self.ms as u64)));
         ticks
     }
 }
 
 /// The timeline of a run.
 pub fn render_timeline(run: &Run) -> Markup {
-    let scale = Scale::of(run);
+    let scale = Scale::for_run(run);
     let mut rows: Vec<(&MachineName, &Vec<Span>)> = run.machines.iter().collect();
     rows.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
     let left_out = rows.len().saturating_sub(ROWS_MAX);
@@ -143,16 +143,16 @@ pub fn render_timeline(run: &Run) -> Markup {
             div.row.axis {
                 div.name {}
                 div.track {
-                    @for (at, text) in scale.ticks() {
+                    @for (at, text) in scale.list_ticks() {
                         i.end[at >= 100.0] style=(format!("left:{at:.2}%")) { (text) }
                     }
                 }
             }
             @if !run.cluster.is_empty() || of.contains_key(&None) {
-                (row("the cluster", &run.cluster, of.get(&None), &scale))
+                (render_row("the cluster", &run.cluster, of.get(&None), &scale))
             }
             @for (name, spans) in &rows {
-                (row(name.as_str(), spans, of.get(&Some(*name)), &scale))
+                (render_row(name.as_str(), spans, of.get(&Some(*name)), &scale))
             }
             @if left_out > 0 {
                 p.soft.small { "and " (pluralise(left_out, "machine")) " on which nothing failed" }
@@ -168,7 +168,7 @@ struct Extras<'a> {
     waits: Vec<&'a Waited>,
 }
 
-/// Groups the marks and waits of a run by machine; the key `None` stands for the cluster.
+/// Groups the marks and waits of a run by machine; the key `None` means the cluster.
 fn group_extras_by_row(run: &Run) -> BTreeMap<Option<&MachineName>, Extras<'_>> {
     let mut of: BTreeMap<Option<&MachineName>, Extras<'_>> = BTreeMap::new();
     for mark in &run.marks {
@@ -180,18 +180,18 @@ fn group_extras_by_row(run: &Run) -> BTreeMap<Option<&MachineName>, Extras<'_>> 
     of
 }
 
-fn row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -> Markup {
+fn render_row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -> Markup {
     let (marks, waits) = extras.map_or((&[][..], &[][..]), |of| (&of.marks[..], &of.waits[..]));
     html! {
         div.row {
             div.name title=(name) { (name) }
             div.track {
                 @for wait in waits {
-                    @let left = scale.at(wait.from);
-                    @let tooltip = format!("waits: {}: {}", cause_name(wait.cause), escape_controls(&wait.text));
-                    span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.at(wait.to) - left)) title=(tooltip) {}
+                    @let left = scale.locate_time(wait.from);
+                    @let tooltip = format!("waits: {}: {}", format_cause(wait.cause), escape_controls(&wait.text));
+                    span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.locate_time(wait.to) - left)) title=(tooltip) {}
                 }
-                @for span in spans { (bar(span, scale)) }
+                @for span in spans { (render_bar(span, scale)) }
                 @for mark in marks { (render_mark(mark, scale)) }
             }
         }
@@ -200,8 +200,8 @@ fn row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -
 
 /// A mark in a row: an observation or a request, or a problem with its duration.
 fn render_mark(mark: &Mark, scale: &Scale) -> Markup {
-    let left = scale.at(mark.at);
-    let lasts = mark.lasts.map(|lasts| (lasts.trouble, scale.at(lasts.to) - left));
+    let left = scale.locate_time(mark.at);
+    let lasts = mark.lasts.map(|lasts| (lasts.trouble, scale.locate_time(lasts.to) - left));
     let style = match lasts {
         Some((_, width)) => format!("left:{left:.2}%;width:{width:.2}%"),
         None => format!("left:{left:.2}%"),
@@ -214,21 +214,23 @@ fn render_mark(mark: &Mark, scale: &Scale) -> Markup {
     html! { span class=(class) style=(style) title=(escape_controls(&mark.text)) {} }
 }
 
-fn bar(span: &Span, scale: &Scale) -> Markup {
-    let left = scale.at(span.from);
-    let width = (scale.at(span.to) - left).max(WIDTH_MIN);
+fn render_bar(span: &Span, scale: &Scale) -> Markup {
+    let left = scale.locate_time(span.from);
+    let width = (scale.locate_time(span.to) - left).max(WIDTH_MIN);
     let left = left.min(100.0 - width);
-    let has_room = width >= WORDS_MIN;
-    let long = took(u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0));
+    let has_room = width >= LABELLED_WIDTH_MIN;
+    let long = format_rounded_duration(
+        u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0),
+    );
     let verb = words::describe_effect_kind(span.kind);
     let (class, message) = match &span.end {
         End::Done { note } => {
             let note = note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
-            (colour(span.kind), format!("{}, {long}{note}", span.words))
+            (choose_colour_class(span.kind), format!("{}, {long}{note}", span.words))
         }
         End::Failed { message, .. } => ("failed", format!("{verb} failed after {long}: {message}")),
         End::Unknown if scale.is_open => {
-            (colour(span.kind), format!("{}: under way, for {long}", span.words))
+            (choose_colour_class(span.kind), format!("{}: under way, for {long}", span.words))
         }
         End::Unknown => ("unknown", format!("{}: the result is unknown", span.words)),
     };

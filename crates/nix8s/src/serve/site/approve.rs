@@ -27,7 +27,7 @@ use crate::error;
 use crate::error::CliError;
 use crate::netboot::new_member;
 use crate::netboot::new_member::Draft;
-use crate::netboot::new_member::Wish;
+use crate::netboot::new_member::MemberRequest;
 use crate::netboot::reports;
 use crate::report::html::form;
 use crate::report::html::form::Approval;
@@ -41,7 +41,7 @@ use crate::serve::site::Site;
 /// The values in the form. Empty values are derived from the configuration and the machine.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-pub struct Chosen {
+pub struct FormValues {
     name: String,
     ip: String,
     cluster: String,
@@ -50,7 +50,7 @@ pub struct Chosen {
 
 /// A submitted approval.
 #[derive(Debug, Deserialize)]
-pub struct Approved {
+pub struct SubmittedApproval {
     /// The CSRF token.
     form: String,
     /// The digest of the text that was shown.
@@ -66,13 +66,15 @@ pub async fn get_approval(
     State(site): State<Arc<Site>>,
     jar: CookieJar,
     Path(mac): Path<MacAddr>,
-    Query(chosen): Query<Chosen>,
+    Query(chosen): Query<FormValues>,
 ) -> Response {
     let Some(form) = site.find_csrf_token(&jar) else {
         return Redirect::to(&format!("/login?card={mac}")).into_response();
     };
-    site::run_blocking(&site, move |site, cx| Html(render_page(site, cx, &Asked { mac, chosen, form }, None)))
-        .await
+    site::run_blocking(&site, move |site, cx| {
+        Html(render_page(site, cx, &ApprovalRequest { mac, chosen, form }, None))
+    })
+    .await
 }
 
 /// Writes the file that was shown.
@@ -81,15 +83,15 @@ pub async fn post_approval(
     jar: CookieJar,
     headers: HeaderMap,
     Path(mac): Path<MacAddr>,
-    Form(approved): Form<Approved>,
+    Form(approved): Form<SubmittedApproval>,
 ) -> Response {
-    let Approved { form, seen, name, ip, cluster, template } = approved;
-    if site.find_csrf_token(&jar).as_ref() != Some(&form) || !login::is_own(&headers) {
+    let SubmittedApproval { form, seen, name, ip, cluster, template } = approved;
+    if site.find_csrf_token(&jar).as_ref() != Some(&form) || !login::is_same_origin(&headers) {
         let lines = ["Log in again: this form is from an earlier login or another page.".to_owned()];
         return (StatusCode::FORBIDDEN, Html(form::render_problem("Not approved", &lines, Reader::Anyone)))
             .into_response();
     }
-    let asked = Asked { mac, chosen: Chosen { name, ip, cluster, template }, form };
+    let asked = ApprovalRequest { mac, chosen: FormValues { name, ip, cluster, template }, form };
     let done = site::run_blocking(&site, move |site, cx| {
         let notice = match write_if_unchanged(site, cx, &asked, &seen) {
             Ok(Some(name)) => return Redirect::to(&format!("/?approved={name}")).into_response(),
@@ -104,9 +106,9 @@ pub async fn post_approval(
 }
 
 /// A machine, the values in its form, and the CSRF token of the login.
-struct Asked {
+struct ApprovalRequest {
     mac: MacAddr,
-    chosen: Chosen,
+    chosen: FormValues,
     form: String,
 }
 
@@ -114,7 +116,7 @@ struct Asked {
 fn write_if_unchanged(
     site: &Site,
     cx: &Cx<'_>,
-    asked: &Asked,
+    asked: &ApprovalRequest,
     seen: &str,
 ) -> Result<Option<String>, CliError> {
     let draft = draft_from_form(cx, asked)?;
@@ -128,15 +130,15 @@ fn write_if_unchanged(
     Ok(Some(draft.machine.name.to_string()))
 }
 
-fn draft_from_form(cx: &Cx<'_>, asked: &Asked) -> Result<Draft, CliError> {
-    let Chosen { name, ip, cluster, template } = &asked.chosen;
+fn draft_from_form(cx: &Cx<'_>, asked: &ApprovalRequest) -> Result<Draft, CliError> {
+    let FormValues { name, ip, cluster, template } = &asked.chosen;
     let given = |text: &String| (!text.trim().is_empty()).then(|| text.trim().to_owned());
     let wrong = |what: &str, why: String| {
         CliError::new(error::ErrorKind::Usage, format!("the {what} cannot be used: {why}"))
     };
     let name = given(name).map(|name| name.parse::<MemberName>()).transpose();
     let ip = given(ip).map(|ip| ip.parse::<IpAddr>()).transpose();
-    let wish = Wish {
+    let wish = MemberRequest {
         mac: asked.mac,
         name: name.map_err(|error| wrong("name", error.to_string()))?,
         cluster: given(cluster),
@@ -146,7 +148,7 @@ fn draft_from_form(cx: &Cx<'_>, asked: &Asked) -> Result<Draft, CliError> {
     new_member::draft_member(cx, &wish)
 }
 
-fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) -> String {
+fn render_page(site: &Site, cx: &Cx<'_>, asked: &ApprovalRequest, notice: Option<String>) -> String {
     let fleet = site.fleet().clone();
     let found = reports::list_discovered(cx, &fleet).unwrap_or_default();
     let Some(found) = found.iter().find(|found| found.mac == asked.mac) else {
@@ -160,9 +162,9 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
     let change = if choices.template.is_empty() {
         Change::Wrong(vec!["No rule assigns a template to this machine: choose one above.".to_owned()])
     } else {
-        let asked = Asked { mac: asked.mac, chosen: to_chosen(&choices), form: String::new() };
+        let asked = ApprovalRequest { mac: asked.mac, chosen: to_form_values(&choices), form: String::new() };
         // `draft_from_form` prints problems of the configuration, which are shown on the page instead.
-        let out = cx.out.kept();
+        let out = cx.out.fork_collecting();
         match draft_from_form(&Cx { global: cx.global, out: &out }, &asked) {
             Ok(draft) => Change::Written {
                 path: draft.path.display().to_string(),
@@ -179,9 +181,9 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
     form::render_approval(&Approval { found, choices, change, form: &asked.form, notice })
 }
 
-fn to_chosen(choices: &Choices) -> Chosen {
+fn to_form_values(choices: &Choices) -> FormValues {
     let Choices { name, ip, cluster, template, .. } = choices;
-    Chosen { name: name.clone(), ip: ip.clone(), cluster: cluster.clone(), template: template.clone() }
+    FormValues { name: name.clone(), ip: ip.clone(), cluster: cluster.clone(), template: template.clone() }
 }
 
 /// The values for the form. Values that the user has not set are derived from the configuration and the machine.
@@ -189,7 +191,7 @@ fn fill_choices(
     cx: &Cx<'_>,
     fleet: &nix8s_core::model::Fleet,
     found: &AcceptedReport,
-    chosen: &Chosen,
+    chosen: &FormValues,
 ) -> Choices {
     let or = |text: &str, usual: String| if text.trim().is_empty() { usual } else { text.trim().to_owned() };
     let clusters: Vec<String> = fleet.clusters.keys().map(ToString::to_string).collect();

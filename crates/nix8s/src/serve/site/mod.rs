@@ -51,7 +51,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
-use crate::netboot::reports::Current;
+use crate::netboot::reports::SharedFleet;
 use crate::output::Colour;
 use crate::output::Detail;
 use crate::output::Format;
@@ -59,13 +59,13 @@ use crate::output::Output;
 use crate::report::html::form;
 use crate::report::html::live;
 use crate::report::html::navigation::Reader;
-use crate::serve::board::Shared;
+use crate::serve::board::SharedBoard;
 use crate::serve::listener::serve_requests;
 use crate::serve::login;
 use crate::serve::login::Logins;
 
 /// The content security policy: pages may only run scripts from this server, and only send forms to this server.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'self'; connect-src 'self'; form-action 'self'; \
+const CONTENT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 
 /// The default port.
@@ -80,12 +80,12 @@ const LOGIN_PAUSE: Duration = Duration::from_secs(1);
 /// The data that pages are rendered from.
 pub struct Site {
     global: Global,
-    fleet: Current,
+    fleet: SharedFleet,
     logins: Logins,
     /// When the next password may be checked.
     next_login: tokio::sync::Mutex<Instant>,
     /// The state of the loop, if one runs in this process.
-    board: Option<Shared>,
+    board: Option<SharedBoard>,
     /// Whether the configuration files have errors, so that `fleet` is an earlier configuration. A loop records this in its
     /// `Board` instead.
     pub is_outdated: AtomicBool,
@@ -94,13 +94,13 @@ pub struct Site {
 }
 
 /// A listening socket for the page, before anything is served.
-pub struct Place {
+pub struct SiteListener {
     listener: TcpListener,
     at: SocketAddr,
 }
 
 /// Listens on an address. If the port is 0, the kernel chooses a free one.
-pub fn bind_address(at: SocketAddr) -> Result<Place, CliError> {
+pub fn bind_address(at: SocketAddr) -> Result<SiteListener, CliError> {
     let failed = |error: std::io::Error| {
         CliError::new(ErrorKind::Computer, format!("could not listen on {at}"))
             .because(error)
@@ -109,11 +109,11 @@ pub fn bind_address(at: SocketAddr) -> Result<Place, CliError> {
     let listener = TcpListener::bind(at).map_err(failed)?;
     listener.set_nonblocking(true).map_err(failed)?;
     let at = listener.local_addr().map_err(failed)?;
-    Ok(Place { listener, at })
+    Ok(SiteListener { listener, at })
 }
 
 /// Listens on the given address. Without an address, listens on the default port of localhost, or on a free port if that fails.
-pub fn bind_address_or_default(wanted: Option<SocketAddr>) -> Result<Place, CliError> {
+pub fn bind_address_or_default(wanted: Option<SocketAddr>) -> Result<SiteListener, CliError> {
     match wanted {
         Some(at) => bind_address(at),
         None => bind_address(SocketAddr::from((Ipv4Addr::LOCALHOST, PORT)))
@@ -124,12 +124,12 @@ pub fn bind_address_or_default(wanted: Option<SocketAddr>) -> Result<Place, CliE
 /// Serves the page on its own thread until the process ends. `more` has additional routes.
 pub fn serve_site(
     cx: &Cx<'_>,
-    place: Place,
-    fleet: &Current,
-    board: Option<Shared>,
+    place: SiteListener,
+    fleet: &SharedFleet,
+    board: Option<SharedBoard>,
     more: Router,
 ) -> Result<Arc<Site>, CliError> {
-    let Place { listener, at } = place;
+    let SiteListener { listener, at } = place;
     let state = state_dir::find_state_base(cx.global)?;
     let logins = Logins::open(&state).map_err(|error| {
         let message = format!("could not create the password of the web page in {}", state.display());
@@ -180,7 +180,7 @@ impl Site {
     }
 
     fn find_csrf_token(&self, jar: &CookieJar) -> Option<String> {
-        self.logins.form(jar.get(&self.format_cookie_name())?.value(), Timestamp::now())
+        self.logins.find_csrf_token(jar.get(&self.format_cookie_name())?.value(), Timestamp::now())
     }
 }
 
@@ -195,7 +195,7 @@ where
 {
     let site = Arc::clone(site);
     let done = tokio::task::spawn_blocking(move || {
-        let out = Output::new(Format::Text, Detail::Quiet, Colour::Never).kept();
+        let out = Output::new(Format::Text, Detail::Quiet, Colour::Never).fork_collecting();
         work(&site, &Cx { global: &site.global, out: &out })
     });
     match done.await {
@@ -238,7 +238,7 @@ async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let headers = response.headers_mut();
     for (name, value) in [
-        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),
         (header::CACHE_CONTROL, "no-store"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         // Forms send their origin to this server only.
@@ -295,26 +295,27 @@ fn respond_not_found() -> Response {
 
 /// The new machine to approve after login.
 #[derive(Deserialize)]
-struct Card {
+struct LoginQuery {
     card: Option<MacAddr>,
 }
 
 async fn get_login(
     State(site): State<Arc<Site>>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
-    Query(Card { card }): Query<Card>,
+    Query(LoginQuery { card }): Query<LoginQuery>,
 ) -> Response {
     Html(render_login_form(&site, from, card, false)).into_response()
 }
 
 fn render_login_form(site: &Site, from: SocketAddr, card: Option<MacAddr>, is_wrong: bool) -> String {
-    let refused = (!login::is_private(from.ip())).then_some(form::Unsafe { port: site.at.port() });
+    let refused =
+        (!login::is_loopback(from.ip())).then_some(form::InsecureConnection { port: site.at.port() });
     let place = site.logins.place.display().to_string();
     form::render_login(&form::Login { card, place: &place, refused, is_wrong })
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct LoginForm {
     password: String,
     card: Option<MacAddr>,
 }
@@ -324,14 +325,14 @@ async fn log_in(
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
     jar: CookieJar,
-    Form(Entry { password, card }): Form<Entry>,
+    Form(LoginForm { password, card }): Form<LoginForm>,
 ) -> Response {
-    if !login::is_private(from.ip()) || !login::is_own(&headers) {
+    if !login::is_loopback(from.ip()) || !login::is_same_origin(&headers) {
         return (StatusCode::FORBIDDEN, Html(render_login_form(&site, from, card, false))).into_response();
     }
     let mut next_login = site.next_login.lock().await;
     tokio::time::sleep_until(*next_login).await;
-    match site.logins.enter(&password, Timestamp::now()) {
+    match site.logins.log_in(&password, Timestamp::now()) {
         Ok(Some(value)) => {
             let cookie = Cookie::build((site.format_cookie_name(), value))
                 .http_only(true)
@@ -351,24 +352,24 @@ async fn log_in(
 }
 
 #[derive(Deserialize)]
-struct Leave {
+struct LogoutForm {
     form: String,
 }
 
 async fn log_out(
     State(site): State<Arc<Site>>,
     jar: CookieJar,
-    Form(Leave { form }): Form<Leave>,
+    Form(LogoutForm { form }): Form<LogoutForm>,
 ) -> Response {
     if site.find_csrf_token(&jar) == Some(form)
         && let Some(cookie) = jar.get(&site.format_cookie_name())
     {
-        site.logins.leave(cookie.value());
+        site.logins.log_out(cookie.value());
     }
     (jar.remove(Cookie::build(site.format_cookie_name()).path("/")), Redirect::to("/")).into_response()
 }
 
 /// Copies a configuration so that it can be shared with the web page.
-pub fn share_fleet(fleet: &Fleet) -> Current {
+pub fn share_fleet(fleet: &Fleet) -> SharedFleet {
     Arc::new(Mutex::new(fleet.clone()))
 }

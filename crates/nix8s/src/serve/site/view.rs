@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use jiff::Timestamp;
 use nix8s_boot::known::Discovers;
-use nix8s_boot::known::Life;
+use nix8s_boot::known::InstallState;
 use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
@@ -22,7 +22,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::netboot::reports;
 use crate::netboot::request_log;
-use crate::netboot::request_log::Asked;
+use crate::netboot::request_log::BootRequest;
 use crate::netboot::server;
 use crate::report::history;
 use crate::report::history::Run;
@@ -30,21 +30,21 @@ use crate::report::html::Page;
 use crate::report::html::Planned;
 use crate::report::html::form;
 use crate::report::html::live;
-use crate::report::html::live::Boots;
+use crate::report::html::live::BootingMachine;
 use crate::report::html::live::Home;
 use crate::report::html::navigation::Reader;
 use crate::serve::site::Site;
 
 /// A cluster's last observation, its runs and its plan.
-struct Seen {
+struct ClusterView {
     overview: Overview,
     runs: Vec<Run>,
     has_earlier_runs: bool,
     plan: Option<Arc<Plan>>,
 }
 
-impl Seen {
-    fn page(&self, cx: &Cx<'_>) -> Page<'_> {
+impl ClusterView {
+    fn to_page(&self, cx: &Cx<'_>) -> Page<'_> {
         let plan = self.plan.as_ref().map(|plan| Planned { steps: &plan.steps, forecast: &[] });
         Page {
             overview: &self.overview,
@@ -62,20 +62,21 @@ fn read_cluster(
     cx: &Cx<'_>,
     fleet: &Fleet,
     name: &ClusterName,
-) -> Result<Option<Seen>, CliError> {
+) -> Result<Option<ClusterView>, CliError> {
     let cluster = RecordedCluster { name: name.clone(), state: state_dir::open_to_read(cx, name)? };
     known_clusters::ensure_owned_by_project(cx, Some(fleet), &cluster)?;
     let Some(overview) = cluster.read_overview()? else { return Ok(None) };
     let events = cluster.read_recent_events()?;
-    let runs = if cluster.is_worked_on() {
+    let runs = if cluster.is_locked() {
         // In a simulation, the time is that of the last observation.
         let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
-        history::under_way(&events, now)
+        history::group_into_live_runs(&events, now)
     } else {
         history::group_into_runs(&events)
     };
-    let board = site.board.as_ref().map(|board| board.get()).filter(|board| board.cluster == name.as_str());
-    Ok(Some(Seen {
+    let board =
+        site.board.as_ref().map(|board| board.snapshot()).filter(|board| board.cluster == name.as_str());
+    Ok(Some(ClusterView {
         overview,
         runs,
         has_earlier_runs: history::has_earlier_events(&events),
@@ -88,7 +89,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     let fleet = site.fleet().clone();
     let (mut clusters, mut unseen, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
     if site.is_outdated.load(Ordering::Relaxed)
-        || site.board.as_ref().is_some_and(|it| it.get().wrong.is_some())
+        || site.board.as_ref().is_some_and(|it| it.snapshot().wrong.is_some())
     {
         // The errors themselves are not shown: they quote the files, and the page needs no login.
         wrong.push(
@@ -127,7 +128,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     live::render_home(&Home {
         reader,
         notice: approved.map(|name| format!("{name} is now configured. {next}")),
-        clusters: clusters.iter().map(|seen| seen.page(cx)).collect(),
+        clusters: clusters.iter().map(|seen| seen.to_page(cx)).collect(),
         unseen,
         found: found.iter().map(|found| (found, template(found))).collect(),
         boots,
@@ -139,7 +140,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
 pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &ClusterName) -> String {
     let fleet = site.fleet().clone();
     match read_cluster(site, cx, &fleet, name) {
-        Ok(Some(seen)) => live::render_cluster_page(&seen.page(cx), reader),
+        Ok(Some(seen)) => live::render_cluster_page(&seen.to_page(cx), reader),
         Ok(None) => {
             let lines =
                 ["This cluster has not been checked yet. Run `nix8s apply` to install the cluster."
@@ -151,23 +152,27 @@ pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &Clust
 }
 
 /// What the server sent to a machine, or why it sent nothing.
-fn describe_answer(asked: Asked) -> String {
+fn describe_answer(asked: BootRequest) -> String {
     if asked.got == "nothing" { format!("nothing: {}", asked.why) } else { asked.got }
 }
 
 /// Lists the boot target of each configured machine, and of other machines that have sent a request.
-fn list_boots(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<Vec<Boots>, CliError> {
+fn list_boots(
+    cx: &Cx<'_>,
+    fleet: &Fleet,
+    reports: &[AcceptedReport],
+) -> Result<Vec<BootingMachine>, CliError> {
     let mut asked: BTreeMap<MacAddr, _> =
         request_log::read_requests(cx)?.into_iter().map(|asked| (asked.mac, asked)).collect();
     let fleet = server::read_known_machines(cx, fleet, &BTreeSet::new())?.with_reports(reports);
     let mut all = Vec::new();
     for (mac, known) in &fleet.machines {
         let last = asked.remove(mac);
-        if last.is_none() && matches!(known.life, Life::LeftAlone(_)) {
+        if last.is_none() && matches!(known.life, InstallState::LeftAlone(_)) {
             continue;
         }
-        let (boots, why) = fleet.boots(*mac, Discovers::Yes);
-        all.push(Boots {
+        let (boots, why) = fleet.choose_boot_target(*mac, Discovers::Yes);
+        all.push(BootingMachine {
             name: Some(known.name.to_string()),
             mac: *mac,
             boots: server::describe_boot_target(boots).to_owned(),
@@ -178,7 +183,7 @@ fn list_boots(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<
     }
     let reported_macs: BTreeSet<MacAddr> = reports.iter().map(|found| found.mac).collect();
     let silent = asked.into_values().filter(|asked| !reported_macs.contains(&asked.mac));
-    all.extend(silent.take(live::UNKNOWN_MAX).map(|asked| Boots {
+    all.extend(silent.take(live::UNKNOWN_MAX).map(|asked| BootingMachine {
         name: None,
         mac: asked.mac,
         boots: asked.got.clone(),

@@ -17,10 +17,10 @@ use crate::real::write;
 #[test]
 fn charts_behave_as_they_do_with_helm() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
-    if !lab.has_program_or_skip("helm") {
+    if !lab.provide_program_or_skip("helm") {
         return;
     }
-    lab.cluster(&[]);
+    lab.write_k3s_cluster(&[]);
     install(&lab, Distribution::K3s);
     edit(&lab, |text| text + "policy: { remove: true }\n");
     differential::compare_life_of_charts(&lab);

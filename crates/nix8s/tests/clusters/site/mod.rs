@@ -38,7 +38,8 @@ struct Site {
 
 impl Site {
     fn start(distribution: Distribution, hosts: &[&str]) -> Option<Self> {
-        let lab = Lab::at_site_or_skip(distribution, hosts).filter(|lab| lab.has_program_or_skip("helm"))?;
+        let lab =
+            Lab::at_site_or_skip(distribution, hosts).filter(|lab| lab.provide_program_or_skip("helm"))?;
         write(&lab, "../servers.sh", include_str!("servers.sh"));
         sh(&lab, &format!("bash ~/servers.sh '{MIRROR_PASSWORD}' {PROXY_PASSWORD}"));
         let web = "env -C ~/site/web openssl s_server -quiet -WWW -accept 443 -cert ../server.crt -key ../server.key";
@@ -126,8 +127,10 @@ fn live_at_a_site(distribution: Distribution) {
         set(&site.lab, "version", &distribution.version(FIRST));
         site.carry_bundle();
         apply(&site.lab);
-        let is_current =
-            format!("all(.items[]; .status.nodeInfo.kubeletVersion == {:?})", distribution.on_nodes(FIRST));
+        let is_current = format!(
+            "all(.items[]; .status.nodeInfo.kubeletVersion == {:?})",
+            distribution.node_version(FIRST)
+        );
         site.lab.kubernetes().wait_until("/api/v1/nodes", &is_current);
     }
     pull_through_proxy(&site.lab);

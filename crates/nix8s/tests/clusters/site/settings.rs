@@ -53,7 +53,7 @@ fn kubeadm_applies_changed_settings_to_one_control_plane_at_a_time() {
 
     configure(lab, add_flags);
     apply(lab);
-    is_well(lab, &NODES, &Distribution::Kubeadm.on_nodes(nix8s_lab::FIRST));
+    is_well(lab, &NODES, &Distribution::Kubeadm.node_version(nix8s_lab::FIRST));
     let flags = [
         "--event-ttl=7m",
         "--kube-api-qps=77",
@@ -101,5 +101,5 @@ fn kubeadm_applies_changed_settings_to_one_control_plane_at_a_time() {
     assert_eq!(unchanged.count(), 2);
     configure(lab, add_flags);
     apply(lab);
-    is_well(lab, &NODES, &Distribution::Kubeadm.on_nodes(nix8s_lab::FIRST));
+    is_well(lab, &NODES, &Distribution::Kubeadm.node_version(nix8s_lab::FIRST));
 }

@@ -40,7 +40,7 @@ fn rule_12_a_system_that_does_not_come_up_is_left_by_a_restart() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2"]) else { return };
     let case = Case::new(&lab, "w1", r#"{ "kernel": "6.13", "starts": false }"#);
     exits(&case.switch("n1", LONG), 0);
-    case.host.wait_for_end();
+    case.host.wait_for_power_off();
     case.host.power_on();
     assert_eq!(case.ended("n1").as_deref(), Some("it did not come up"));
     case.is_back();

@@ -21,7 +21,7 @@ const NODE: &str = env!("CARGO_BIN_EXE_nix8s-node");
 fn begin_switch_and_update_program<'lab>(lab: &'lab Lab, name: &str) -> Case<'lab> {
     let case = Case::new(lab, name, r#"{ "release": "26.11" }"#);
     let old = std::env::var("NIX8S_RELEASED").unwrap_or_else(|_| env!("CARGO_BIN_EXE_nix8s").to_owned());
-    case.host.put(old.as_ref(), PROGRAM);
+    case.host.copy_executable(old.as_ref(), PROGRAM);
     exits(&case.switch("n1", LONG), 0);
     // On a file system that is mounted with noatime, running a program does not show that the program is in use.
     case.host.sh(&format!("touch --date='2 months ago' {PROGRAM}"));
@@ -51,7 +51,7 @@ fn the_program_for_machines_runs_without_any_library() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let host = lab.host("w1");
     host.sh("mkdir /empty");
-    host.put(NODE.as_ref(), "/empty/nix8s-node");
+    host.copy_executable(NODE.as_ref(), "/empty/nix8s-node");
     let version = host.sh("chroot /empty /nix8s-node version");
     assert_eq!(version, format!("nix8s-node {}", env!("CARGO_PKG_VERSION")));
 }

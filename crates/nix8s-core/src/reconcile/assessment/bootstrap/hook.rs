@@ -9,22 +9,22 @@ use super::can_run;
 use super::explain_failure;
 use super::find_failure;
 use super::find_skipped_host;
-use super::is_done;
+use super::has_script_run;
 use super::plan_script;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Action;
 use crate::model::MachineName;
-use crate::model::Moment;
 use crate::model::OnFailure;
 use crate::model::Scope;
 use crate::model::Script;
+use crate::model::ScriptTrigger;
 use crate::model::Transition;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 
 /// A hook that is due, and the event that it runs for.
-pub struct Due<'a> {
+pub struct DueHook<'a> {
     /// The hook.
     pub script: &'a Script,
     /// The machine that the hook runs for. `None` for a cluster-scoped hook.
@@ -36,16 +36,16 @@ pub struct Due<'a> {
 /// The transition that an effect starts, if hooks can run before it.
 fn find_started_transition(kind: EffectKind) -> Option<Transition> {
     list_blocking_moments(kind).iter().find_map(|moment| match moment {
-        Moment::Before(transition) => Some(*transition),
+        ScriptTrigger::Before(transition) => Some(*transition),
         _ => None,
     })
 }
 
 /// Lists the triggers whose failed hooks block an effect: the hooks before the effect, and the hooks after the previous
 /// transitions.
-fn list_blocking_moments(kind: EffectKind) -> &'static [Moment] {
-    use Moment::After;
-    use Moment::Before;
+fn list_blocking_moments(kind: EffectKind) -> &'static [ScriptTrigger] {
+    use ScriptTrigger::After;
+    use ScriptTrigger::Before;
     use Transition::Delete;
     use Transition::Drain;
     use Transition::Join;
@@ -102,7 +102,7 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
         return links;
     }
     let machine = links.iter().find_map(|(effect, _)| effect.machine());
-    let Some(view) = machine.and_then(|name| cx.of(name)) else { return links };
+    let Some(view) = machine.and_then(|name| cx.find_view(name)) else { return links };
     let mut all: Vec<PlannedEffect> = Vec::new();
     let goes_on = |(effect, _): &PlannedEffect| {
         !list_blocking_moments(effect.kind()).is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
@@ -126,7 +126,7 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
             }
             Some(Transition::Drain | Transition::Update | Transition::Delete) | None => {}
         }
-        if matches!(effect, Effect::Forget { .. }) && view.history.was_there() {
+        if matches!(effect, Effect::Forget { .. }) && view.history.was_installed_or_joined() {
             append_hooks(&mut all, list_hooks_after(cx, view, Transition::Delete));
         }
         let kind = effect.kind();
@@ -146,7 +146,7 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
     all
 }
 
-fn append_hooks(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
+fn append_hooks(links: &mut Vec<PlannedEffect>, due: Vec<DueHook<'_>>) {
     links.extend(due.into_iter().map(|due| plan_script(due.script, due.machine, &due.key)));
 }
 
@@ -155,7 +155,7 @@ fn count_transitions(view: &MachineView<'_>, transition: Transition) -> u32 {
     match transition {
         Transition::Drain => view.history.drains,
         Transition::Provision | Transition::Join | Transition::Update | Transition::Delete => {
-            view.history.happened(transition)
+            view.history.count_transitions(transition)
         }
     }
 }
@@ -179,7 +179,7 @@ fn format_next_transition_key(
 }
 
 /// Lists the scripts with this trigger.
-pub fn list_hooks<'a>(cx: &Machines<'a>, moment: Moment) -> impl Iterator<Item = &'a Script> {
+pub fn list_hooks<'a>(cx: &Machines<'a>, moment: ScriptTrigger) -> impl Iterator<Item = &'a Script> {
     cx.cluster.bootstrap.scripts.iter().filter(move |script| script.when == moment)
 }
 
@@ -189,8 +189,8 @@ fn list_hooks_before<'a>(
     view: &MachineView<'a>,
     transition: Transition,
     effect: &Effect,
-) -> Vec<Due<'a>> {
-    let moment = Moment::Before(transition);
+) -> Vec<DueHook<'a>> {
+    let moment = ScriptTrigger::Before(transition);
     let mut due = Vec::new();
     for scope in [Scope::Cluster, Scope::Node] {
         for script in list_hooks(cx, moment.clone()).filter(|script| script.scope == scope) {
@@ -200,11 +200,11 @@ fn list_hooks_before<'a>(
             };
             let history = cx.seen.history.script(&script.name, machine);
             let concerned = match scope {
-                Scope::Cluster => script.concerns(view.name) && find_skipped_host(cx, script).is_none(),
+                Scope::Cluster => script.applies_to(view.name) && find_skipped_host(cx, script).is_none(),
                 Scope::Node => can_run(cx, script, view),
             };
-            if concerned && !is_done(history, &key) {
-                due.push(Due { script, machine, key });
+            if concerned && !has_script_run(history, &key) {
+                due.push(DueHook { script, machine, key });
             }
         }
     }
@@ -212,7 +212,11 @@ fn list_hooks_before<'a>(
 }
 
 /// Hooks of a machine after a transition that this chain completes.
-fn list_hooks_after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: Transition) -> Vec<Due<'a>> {
+fn list_hooks_after<'a>(
+    cx: &Machines<'a>,
+    view: &MachineView<'a>,
+    transition: Transition,
+) -> Vec<DueHook<'a>> {
     let key = match transition {
         Transition::Drain | Transition::Delete => count_transitions(view, transition),
         Transition::Provision | Transition::Join | Transition::Update => {
@@ -220,40 +224,44 @@ fn list_hooks_after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: T
         }
     }
     .to_string();
-    let mine = list_hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node);
+    let mine = list_hooks(cx, ScriptTrigger::After(transition)).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
-        can_run(cx, script, view) && !is_done(cx.seen.history.script(&script.name, Some(view.name)), &key)
+        can_run(cx, script, view)
+            && !has_script_run(cx.seen.history.script(&script.name, Some(view.name)), &key)
     });
-    due.map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
+    due.map(|script| DueHook { script, machine: Some(view.name), key: key.clone() }).collect()
 }
 
 /// The transitions whose `post-` hooks are obsolete once the machine is being removed.
-const STAYING: [Transition; 3] = [Transition::Provision, Transition::Join, Transition::Update];
+const OBSOLETE_AFTER_REMOVAL: [Transition; 3] = [Transition::Provision, Transition::Join, Transition::Update];
 
 /// Whether a hook is obsolete because the machine is being removed.
-fn is_overtaken(view: &MachineView<'_>, moment: &Moment) -> bool {
+fn is_hook_obsolete(view: &MachineView<'_>, moment: &ScriptTrigger) -> bool {
     let leaves = matches!(view.situation, Situation::Leave | Situation::LeaveToErase);
-    leaves && matches!(moment, Moment::After(transition) if STAYING.contains(transition))
+    leaves
+        && matches!(moment, ScriptTrigger::After(transition) if OBSOLETE_AFTER_REMOVAL.contains(transition))
 }
 
 /// Lists a machine's `post-` hooks for completed transitions that an earlier run has not started.
-pub fn list_overdue_hooks<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
+pub fn list_overdue_hooks<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<DueHook<'a>> {
     let mut due = Vec::new();
-    for transition in STAYING {
-        if is_overtaken(view, &Moment::After(transition)) {
+    for transition in OBSOLETE_AFTER_REMOVAL {
+        if is_hook_obsolete(view, &ScriptTrigger::After(transition)) {
             continue;
         }
         let Some(happened) = view.history.transitions.get(&transition) else { continue };
         if transition == Transition::Provision && !view.is_provisioned(cx.cluster) {
             continue;
         }
-        for script in list_hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node) {
+        for script in
+            list_hooks(cx, ScriptTrigger::After(transition)).filter(|script| script.scope == Scope::Node)
+        {
             let history = cx.seen.history.script(&script.name, Some(view.name));
             let key = happened.count.to_string();
             let stopped = find_failure(history, script, &key).is_some();
             let known = was_configured_at(cx, script, happened.last);
-            if known && !stopped && !is_done(history, &key) && can_run(cx, script, view) {
-                due.push(Due { script, machine: Some(view.name), key });
+            if known && !stopped && !has_script_run(history, &key) && can_run(cx, script, view) {
+                due.push(DueHook { script, machine: Some(view.name), key });
             }
         }
     }
@@ -272,7 +280,7 @@ fn format_round_key(cx: &Machines<'_>) -> String {
 
 /// Returns the reason to wait if a failed hook with `onFailure: stop` blocks this effect on the machine.
 pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
-    let view = cx.of(machine)?;
+    let view = cx.find_view(machine)?;
     let (script, about) = find_failed_hook(cx, view, list_blocking_moments(kind))?;
     let history = cx.seen.history.script(&script.name, about);
     let failed = history.and_then(|history| history.failed.as_ref())?;
@@ -281,7 +289,7 @@ pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: Effe
 
 /// Finds a failed `post-update` hook. A hook that fails on one machine is likely to fail on the next machine.
 pub fn find_failed_update_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
-    find_failed_hook(cx, view, &[Moment::After(Transition::Update)]).map(|(script, _)| script)
+    find_failed_hook(cx, view, &[ScriptTrigger::After(Transition::Update)]).map(|(script, _)| script)
 }
 
 /// A failed hook that blocks a switch.
@@ -293,23 +301,26 @@ pub fn find_failed_switch_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) ->
 pub fn find_failed_hook<'a>(
     cx: &Machines<'a>,
     view: &MachineView<'a>,
-    moments: &[Moment],
+    moments: &[ScriptTrigger],
 ) -> Option<(&'a Script, Option<&'a MachineName>)> {
     let scripts = cx.cluster.bootstrap.scripts.iter();
-    let stopping =
-        scripts.filter(|script| script.on_failure == OnFailure::Stop && !is_overtaken(view, &script.when));
-    stopping.filter(|script| moments.contains(&script.when) && script.concerns(view.name)).find_map(
+    let stopping = scripts
+        .filter(|script| script.on_failure == OnFailure::Stop && !is_hook_obsolete(view, &script.when));
+    stopping.filter(|script| moments.contains(&script.when) && script.applies_to(view.name)).find_map(
         |script| {
             let (about, key) = match (script.scope, &script.when) {
-                (Scope::Cluster, Moment::Before(_)) => (None, format_round_key(cx)),
+                (Scope::Cluster, ScriptTrigger::Before(_)) => (None, format_round_key(cx)),
                 (Scope::Cluster, _) => return None,
-                (Scope::Node, Moment::Before(transition)) => {
+                (Scope::Node, ScriptTrigger::Before(transition)) => {
                     (Some(view.name), format_next_transition_key(view, *transition, None))
                 }
-                (Scope::Node, Moment::After(transition)) => {
+                (Scope::Node, ScriptTrigger::After(transition)) => {
                     (Some(view.name), count_transitions(view, *transition).to_string())
                 }
-                (Scope::Node, Moment::Absent | Moment::OnError | Moment::Phase { .. }) => return None,
+                (
+                    Scope::Node,
+                    ScriptTrigger::Absent | ScriptTrigger::OnError | ScriptTrigger::Phase { .. },
+                ) => return None,
             };
             let history = cx.seen.history.script(&script.name, about);
             find_failure(history, script, &key).map(|_| (script, about))
@@ -326,7 +337,7 @@ pub fn find_last_transition_time(
     if script.nodes.is_none() || transition == Transition::Delete {
         return cx.seen.history.transitions.get(&transition).copied();
     }
-    let machines = cx.seen.history.machines.iter().filter(|(name, _)| script.concerns(name));
+    let machines = cx.seen.history.machines.iter().filter(|(name, _)| script.applies_to(name));
     machines
         .filter_map(|(_, history)| history.transitions.get(&transition))
         .map(|happened| happened.last)

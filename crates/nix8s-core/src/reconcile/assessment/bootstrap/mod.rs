@@ -39,7 +39,7 @@ pub fn plan_script(script: &Script, machine: Option<&MachineName>, key: &str) ->
 }
 
 /// Whether a script has run for this key, whatever the result.
-pub fn is_done(history: Option<&ScriptHistory>, key: &str) -> bool {
+pub fn has_script_run(history: Option<&ScriptHistory>, key: &str) -> bool {
     history.and_then(|history| history.done.as_ref()).is_some_and(|done| done.key == key)
 }
 
@@ -56,10 +56,10 @@ pub fn find_failure<'a>(
 }
 
 /// Whether a configured script failed for a machine and blocks the steps after it.
-pub fn has_failed(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+pub fn has_failed_script(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     view.history.scripts.iter().any(|(name, history)| {
-        let script = cx.cluster.bootstrap.script(name, Some(view.name));
-        let goes_on = |failed: &ScriptFailed| is_done(Some(history), &failed.key);
+        let script = cx.cluster.bootstrap.find_script(name, Some(view.name));
+        let goes_on = |failed: &ScriptFailed| has_script_run(Some(history), &failed.key);
         let failed = history.failed.as_ref().filter(|failed| !goes_on(failed));
         failed.is_some_and(|failed| script.is_some_and(|script| script.digest == failed.digest))
     })
@@ -89,7 +89,7 @@ pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bo
     let left_alone = matches!(view.situation, Situation::Skip | Situation::Paused | Situation::Away)
         || view.machine.is_some_and(|m| m.skip);
     let reachable = script.place == RunsOn::Local || (view.probe.is_some() && !view.history.lost);
-    !left_alone && reachable && cx.is_named(view.name) && script.concerns(view.name)
+    !left_alone && reachable && cx.is_selected(view.name) && script.applies_to(view.name)
 }
 
 /// The skipped machine on which a script of the cluster would have to run.

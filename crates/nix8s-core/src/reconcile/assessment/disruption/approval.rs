@@ -11,7 +11,7 @@ use super::Situation;
 use crate::approval::Risk;
 use crate::model::MachineName;
 use crate::model::Role;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 use crate::reconcile::assessment::disk::check_required_disks;
@@ -21,14 +21,14 @@ use crate::reconcile::assessment::hardware::find_install_block;
 
 /// How many machines would be affected, if that exceeds the limit.
 pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Option<u32> {
-    let interrupted = candidates.iter().filter(|c| !c.kind.leaves_pods()).map(|c| c.view.name);
+    let interrupted = candidates.iter().filter(|c| !c.kind.keeps_pods_running()).map(|c| c.view.name);
     // Leftovers of earlier memberships are removed in the same plan.
     let cleaned =
-        cx.views.values().filter(|view| view.situation == Situation::Orphan && cx.is_named(view.name));
+        cx.views.values().filter(|view| view.situation == Situation::Orphan && cx.is_selected(view.name));
     let cleaned = cleaned.map(|view| view.name);
     // A removal that has started continues when the machine answers again, whatever else happens.
     let leaving = |view: &&MachineView<'_>| {
-        view.situation == Situation::Leave && view.is_our_cordon() && cx.is_named(view.name)
+        view.situation == Situation::Leave && view.is_our_cordon() && cx.is_selected(view.name)
     };
     let leaving = cx.views.values().filter(leaving).map(|view| view.name);
     let affected: BTreeSet<&MachineName> =
@@ -48,11 +48,11 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
     let removes = c.kind == Disruption::Leave && !joins_again;
     let risk = if removes { Risk::Removes } else { Risk::Interrupts };
     if !cx.approval.allows_on(view.name, risk) {
-        return Some(Reason::denied(view.name, risk));
+        return Some(Reason::for_missing_approval(view.name, risk));
     }
-    let named = cx.approval.allows_another_role(view.name);
+    let named = cx.approval.allows_role_change(view.name);
     if Rule::BlastRadius.forbids(view.changes_role() && view.situation != Situation::Leave && !named) {
-        let is = view.role_now().unwrap_or(Role::None);
+        let is = view.current_role().unwrap_or(Role::None);
         let wanted = view.machine.map_or(Role::None, |m| m.role);
         return Some(Reason::GetsAnotherRole { name, is, wanted });
     }
@@ -71,7 +71,7 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
     {
         return Some(reason);
     }
-    if view.history.lost && matches!(view.reach, Reach::Answered) && !view.is_other_hardware() {
+    if view.history.lost && matches!(view.reach, SshReachability::Answered) && !view.is_other_hardware() {
         return Some(match view.history.replace {
             true => Reason::ReplacedAnswers { name },
             false => Reason::LostAnswers { name },

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Candidate;
-use super::Class;
+use super::ChangeClass;
 use super::Disruption;
 use super::MachineView;
 use super::Machines;
@@ -14,10 +14,10 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Transition;
 use crate::observed::EtcdMember;
-use crate::observed::compute_majority;
+use crate::observed::compute_quorum;
 use crate::observed::list_voters;
 use crate::plan::Reason;
-use crate::plan::Several;
+use crate::plan::TruncatedNames;
 use crate::plan::rule::Rule;
 
 /// The remaining budget for interruptions.
@@ -35,18 +35,18 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    pub(super) fn of(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Self {
+    pub(super) fn new(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Self {
         let worker = |v: &&MachineView<'_>| {
             // A node that only a shutdown has cordoned does not count as down: it still has to get a slot in the budget.
             let awaits_turn =
                 v.is_our_cordon() && candidates.iter().any(|c| c.view.name == v.name && !c.begun);
-            let is_down = v.role_now() == Some(Role::Worker) && v.is_down() && !awaits_turn;
+            let is_down = v.current_role() == Some(Role::Worker) && v.is_down() && !awaits_turn;
             !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_member(v, Role::Worker))
         };
         // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if it runs the desired
         // system.
         let busy = cx.views.values().filter(|v| {
-            (v.is_our_cordon() || v.has_unconfirmed_switch()) && v.role_now() == Some(Role::ControlPlane)
+            (v.is_our_cordon() || v.has_unconfirmed_switch()) && v.current_role() == Some(Role::ControlPlane)
         });
         let is_candidate = |name: &MachineName| candidates.iter().any(|c| c.view.name == name);
         Self {
@@ -60,19 +60,20 @@ impl Budget {
             workers_down: cx.views.values().filter(worker).map(|v| v.name.clone()).collect(),
             paused: cx.views.values().filter(worker).find(|v| v.is_paused()).map(|v| v.name.clone()),
             workers_taken: 0,
-            workers_max: if cx.foresee { u32::MAX } else { cx.cluster.upgrade.workers_max() },
+            workers_max: if cx.foresee { u32::MAX } else { cx.cluster.upgrade.max_unavailable_workers() },
         }
     }
 
     /// Takes a slot from the budget, or returns why there is none.
-    pub(super) fn take(&mut self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
-        let refusal = if c.control_plane { self.control_plane(cx, c) } else { self.worker(c) };
+    pub(super) fn take_slot(&mut self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+        let refusal =
+            if c.control_plane { self.check_control_plane_slot(cx, c) } else { self.check_worker_slot(c) };
         if refusal.is_none() {
             if c.control_plane {
                 self.control_plane_taken = Some(c.view.name.clone());
             } else {
                 self.workers_taken += 1;
-                if !c.kind.leaves_pods() {
+                if !c.kind.keeps_pods_running() {
                     self.workers_down.insert(c.view.name.clone());
                 }
             }
@@ -80,14 +81,14 @@ impl Budget {
         refusal
     }
 
-    fn worker(&self, c: &Candidate<'_, '_>) -> Option<Reason> {
+    fn check_worker_slot(&self, c: &Candidate<'_, '_>) -> Option<Reason> {
         let max = self.workers_max;
         let (name, down) = (c.view.name, self.workers_down.len());
-        let adds = !c.kind.leaves_pods() && !self.workers_down.contains(name);
+        let adds = !c.kind.keeps_pods_running() && !self.workers_down.contains(name);
         let is_free = self.workers_taken < max && (!adds || (down as u32) < max);
         Rule::MaxUnavailable.forbids(!is_free).then(|| {
-            let named = List::of(self.workers_down.iter().filter(|n| *n != name).take(NAMED_MAX));
-            let others = Several { named, more: down.saturating_sub(NAMED_MAX) };
+            let named = List::new(self.workers_down.iter().filter(|n| *n != name).take(NAMED_MAX));
+            let others = TruncatedNames { named, more: down.saturating_sub(NAMED_MAX) };
             let name = name.clone();
             match self.paused.clone() {
                 Some(paused) => Reason::OthersAreDownOrPaused { name, others, max, paused },
@@ -96,7 +97,7 @@ impl Budget {
         })
     }
 
-    fn control_plane(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    fn check_control_plane_slot(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         if cx.foresee {
             return None;
         }
@@ -109,7 +110,7 @@ impl Budget {
             (None, None) if self.join_first && c.kind != Disruption::Leave => {
                 Some(Reason::JoiningComesFirst { name })
             }
-            (None, None) if c.kind == Disruption::System(Class::InPlace) => None,
+            (None, None) if c.kind == Disruption::System(ChangeClass::InPlace) => None,
             (None, None) => check_quorum(cx, c.view, c.kind),
         };
         Rule::EtcdQuorum.refuses(reason)
@@ -130,10 +131,10 @@ fn is_returning_member(view: &MachineView<'_>, role: Role) -> bool {
             | Situation::Silent
             | Situation::NotThereYet
     );
-    let was_member = view.history.happened(Transition::Join) > 0;
+    let was_member = view.history.count_transitions(Transition::Join) > 0;
     is_on_its_way
         && was_member
-        && view.node_absent()
+        && view.is_node_absent()
         && view.machine.is_some_and(|machine| machine.role == role)
 }
 
@@ -150,8 +151,8 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
         };
     };
     let voters = list_voters(members).count();
-    let healthy = cx.others_voting(members, view.name);
-    if cx.member(view.name).is_none_or(|member| member.learner) {
+    let healthy = cx.count_other_healthy_voters(members, view.name);
+    if cx.find_etcd_member(view.name).is_none_or(|member| member.learner) {
         return None;
     }
     if kind == Disruption::Leave && voters == 1 {
@@ -160,7 +161,7 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
     if let Some(other) =
         crate::reconcile::assessment::restarts::find_interrupted_member(cx, view.name, members)
     {
-        let is_switched = cx.of(other).is_some_and(|view| view.history.updating.is_some());
+        let is_switched = cx.find_view(other).is_some_and(|view| view.history.updating.is_some());
         let other = other.clone();
         return Some(match is_switched {
             true => Reason::SwitchedComesBack { name, other },
@@ -173,7 +174,9 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
     }
     // A removed member does not come back, so the other healthy members must be a quorum both after the removal and before it,
     // because the removal itself needs a quorum.
-    if Rule::LeaveBeforeDelete.forbids(kind == Disruption::Leave && cx.via(Some(view.name)).is_none()) {
+    if Rule::LeaveBeforeDelete
+        .forbids(kind == Disruption::Leave && cx.find_healthy_control_plane(Some(view.name)).is_none())
+    {
         let leaves = |m: &EtcdMember| {
             cx.views.values().any(|v| m.name == v.name.as_str() && v.situation == Situation::Leave)
         };
@@ -184,7 +187,7 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
             false => Reason::NoControlPlaneToRemoveIt { name },
         });
     }
-    let needed = compute_majority(members);
+    let needed = compute_quorum(members);
     let spare = if kind == Disruption::Leave && voters <= 2 { healthy >= 1 } else { healthy >= needed };
     if voters >= 3 || (kind == Disruption::Leave && !spare) {
         return (!spare).then_some(Reason::BreaksMajority { name, healthy, voters, needed });

@@ -20,12 +20,12 @@ pub(super) fn check_volume_copies(
     c: &Candidate<'_, '_>,
     Disruptions { granted, behind, .. }: &Disruptions<'_>,
 ) -> Option<Reason> {
-    if cx.foresee || c.kind.leaves_pods() {
+    if cx.foresee || c.kind.keeps_pods_running() {
         return None;
     }
     let goes = |node: &String| {
         let is_it = |name: &MachineName| name.as_str() == node;
-        granted.iter().any(|(name, kind)| is_it(name) && !kind.leaves_pods())
+        granted.iter().any(|(name, kind)| is_it(name) && !kind.keeps_pods_running())
             || cx.views.values().any(|view| is_it(view.name) && view.has_unconfirmed_switch())
     };
     let volumes = c.view.probe.map(|probe| probe.volumes.as_slice()).unwrap_or_default();
@@ -44,7 +44,8 @@ pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a Machi
     let volumes = cx.views.values().filter_map(|view| view.probe).flat_map(|probe| &probe.volumes);
     for volume in volumes.filter(|_| !affected.is_empty()) {
         let old = volume.others.iter().filter(|(_, state)| **state != CopyState::UpToDate);
-        let views = old.filter_map(|(node, _)| cx.of(affected.get(&node.parse::<MachineName>().ok()?)?));
+        let views =
+            old.filter_map(|(node, _)| cx.find_view(affected.get(&node.parse::<MachineName>().ok()?)?));
         let is_back = |view: &&MachineView<'a>| view.situation == Situation::Same && !view.is_our_cordon();
         all.extend(views.filter(is_back).map(|view| (view.name, volume.name.as_str())));
     }

@@ -12,7 +12,7 @@ mod rollout;
 
 use std::collections::BTreeMap;
 
-use super::change::Class;
+use super::change::ChangeClass;
 use super::failure::Refusal;
 use super::machines::Machines;
 use super::situation::Situation;
@@ -23,7 +23,7 @@ use crate::approval::Task;
 use crate::effect::Cause;
 use crate::model::MachineName;
 use crate::model::Role;
-use crate::observed::Reach;
+use crate::observed::SshReachability;
 use crate::plan::Reason;
 
 use budget::Budget;
@@ -57,15 +57,15 @@ pub enum Disruption {
     /// The machine gets a different Kubernetes version.
     Version,
     /// The machine gets a new system with the same Kubernetes version.
-    System(Class),
+    System(ChangeClass),
     /// The user has requested a reboot.
     Reboot,
 }
 
 impl Disruption {
     /// Whether the machine's pods keep running during the disruption.
-    fn leaves_pods(self) -> bool {
-        matches!(self, Self::Renew | Self::Units | Self::System(Class::InPlace))
+    fn keeps_pods_running(self) -> bool {
+        matches!(self, Self::Renew | Self::Units | Self::System(ChangeClass::InPlace))
     }
 
     /// Whether a command with this task may cause the disruption.
@@ -90,7 +90,7 @@ struct Candidate<'c, 'a> {
 /// Decides which machines may be interrupted now.
 pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
     let mut disruptions = Disruptions { behind: copies::list_lagging_machines(cx), ..Disruptions::default() };
-    let candidates = candidates(cx, &mut disruptions);
+    let candidates = list_candidates(cx, &mut disruptions);
     if candidates.is_empty() {
         return disruptions;
     }
@@ -102,11 +102,11 @@ pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
         disruptions.refused.extend(waiting.map(|c| (c.view.name, reason.clone().into())));
     }
     let halted = rollout::find_halt_reason(cx);
-    let order = Order::of(cx, &candidates);
-    let mut budget = Budget::of(cx, &candidates);
+    let order = Order::new(cx, &candidates);
+    let mut budget = Budget::new(cx, &candidates);
     let mut sorted: Vec<&Candidate<'_, 'a>> = candidates.iter().collect();
     sorted.sort_by_key(|c| (!c.begun, order.rank(cx, c), c.view.name));
-    let unproven = rollout::Unproven::of(cx);
+    let unproven = rollout::UnprovenMachines::new(cx);
     let mut foreseen = None;
     for c in sorted {
         if disruptions.refused.contains_key(c.view.name) {
@@ -119,14 +119,14 @@ pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
             .map(Refusal::from)
             .or_else(|| await_window(cx, c))
             .or_else(|| {
-                let reason = order.refusal(cx, c).or_else(|| unproven.refusal(cx, c));
+                let reason = order.check_order(cx, c).or_else(|| unproven.await_health_checks(cx, c));
                 reason.or_else(|| rollout::await_other_units(cx, c, &disruptions)).map(Refusal::from)
             })
             .or_else(|| rollout::await_preparation(cx, c))
             .or_else(|| rollout::defer_later_ranks(cx, c, order.rank(cx, c), &mut foreseen))
             .or_else(|| rollout::await_pause(cx, c))
             .or_else(|| copies::check_volume_copies(cx, c, &disruptions).map(Refusal::from))
-            .or_else(|| budget.take(cx, c).map(Refusal::from));
+            .or_else(|| budget.take_slot(cx, c).map(Refusal::from));
         match refusal {
             None => {
                 disruptions.granted.insert(c.view.name, c.kind);
@@ -141,8 +141,8 @@ pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
 
 fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     match c.kind {
-        Disruption::Version | Disruption::System(_) => unattended::await_console(cx, c.view, true),
-        Disruption::Reboot => unattended::await_console(cx, c.view, false),
+        Disruption::Version | Disruption::System(_) => unattended::check_console_need(cx, c.view, true),
+        Disruption::Reboot => unattended::check_console_need(cx, c.view, false),
         Disruption::Leave | Disruption::Renew | Disruption::Units | Disruption::Components => None,
     }
 }
@@ -150,22 +150,27 @@ fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
 /// Makes a disruption wait for the maintenance window. A node whose update is stopped halfway is uncordoned. Removals that have
 /// begun are exempt because they cannot be undone, and lost machines because they have nothing to interrupt.
 fn await_window(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
-    let is_exempt = c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.node_absent());
-    let window = unattended::await_window(cx, c.view).filter(|_| !is_exempt)?;
+    let is_exempt =
+        c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.is_node_absent());
+    let window = unattended::check_maintenance_window(cx, c.view).filter(|_| !is_exempt)?;
     // The next window would not help a machine that was given up.
     rollout::await_preparation(cx, c).filter(|refusal| refusal.cause() == Cause::GivenUp).or(Some(window))
 }
 
-fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -> Vec<Candidate<'c, 'a>> {
+fn list_candidates<'c, 'a>(
+    cx: &'c Machines<'a>,
+    disruptions: &mut Disruptions<'a>,
+) -> Vec<Candidate<'c, 'a>> {
     let mut candidates = Vec::new();
     for view in cx.views.values() {
         let is_in_task = |kind: &Disruption| cx.approval.task.is_none_or(|task| kind.belongs_to(task));
-        let Some(kind) =
-            kind_of(cx, view).filter(is_in_task).or_else(|| find_reboot(view).filter(is_in_task))
+        let Some(kind) = find_needed_disruption(cx, view)
+            .filter(is_in_task)
+            .or_else(|| find_reboot(view).filter(is_in_task))
         else {
             continue;
         };
-        if !cx.is_named(view.name) {
+        if !cx.is_selected(view.name) {
             let reason = Reason::HasSomethingToDo { name: view.name.clone() };
             disruptions.refused.insert(view.name, reason.into());
             continue;
@@ -176,8 +181,8 @@ fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -
         if is_from_shutdown && kind != Disruption::Leave {
             continue;
         }
-        let role = view.role_now().or_else(|| view.machine.map(|m| m.role));
-        let control_plane = role == Some(Role::ControlPlane) || cx.member(view.name).is_some();
+        let role = view.current_role().or_else(|| view.machine.map(|m| m.role));
+        let control_plane = role == Some(Role::ControlPlane) || cx.find_etcd_member(view.name).is_some();
         candidates.push(Candidate {
             view,
             kind,
@@ -197,8 +202,8 @@ fn has_cordon_of_shutdown(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// Finds the disruption that a machine needs, if any.
-fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
-    let answers = matches!(view.reach, Reach::Answered);
+fn find_needed_disruption(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
+    let answers = matches!(view.reach, SshReachability::Answered);
     if view.has_unconfirmed_switch() {
         return None;
     }
@@ -213,12 +218,12 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
             Some(Disruption::Leave)
         }
         // Restarts do not help a kubelet whose configuration is wrong.
-        Situation::NotReady if !super::restarts::is_exhausted(view) => {
-            upkeep_of(cx, view).filter(|kind| *kind == Disruption::Components)
+        Situation::NotReady if !super::restarts::has_reached_restart_limit(view) => {
+            find_needed_upkeep(cx, view).filter(|kind| *kind == Disruption::Components)
         }
         Situation::Update | Situation::Same | Situation::NotReady => {
-            upkeep_of(cx, view).or(match view.class {
-                Class::Same => None,
+            find_needed_upkeep(cx, view).or(match view.class {
+                ChangeClass::Same => None,
                 class => {
                     Some(if changes_version(view) { Disruption::Version } else { Disruption::System(class) })
                 }
@@ -253,13 +258,14 @@ fn find_reboot(view: &MachineView<'_>) -> Option<Disruption> {
 
 /// The upkeep that a machine needs. An update that has drained the machine is finished first, and upkeep that
 /// was given up does not block updates.
-fn upkeep_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
+fn find_needed_upkeep(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     if view.is_our_cordon() || cx.approval.task.is_some() {
         None
     } else if upkeep::plan_unfinished_upgrade(cx, view).is_some() {
         Some(Disruption::Components)
     } else {
-        let units = || view.node_seen().and(upkeep::restart_stale_units(cx, view)).map(|_| Disruption::Units);
+        let units =
+            || view.node_seen().and(upkeep::plan_stale_unit_restart(cx, view)).map(|_| Disruption::Units);
         upkeep::is_renewal_due(cx, view)
             .then_some(Disruption::Renew)
             .or_else(units)
@@ -270,9 +276,9 @@ fn upkeep_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
 /// Whether the wanted system has another Kubernetes version than the node reports or the machine runs.
 fn changes_version(view: &MachineView<'_>) -> bool {
     let Some(wanted) = view.wanted.and_then(|w| w.version.as_ref()) else { return false };
-    let running = view.running().and_then(|r| r.version.as_ref());
+    let running = view.running_system().and_then(|r| r.version.as_ref());
     // During an upgrade over several minor releases, some machines are ahead of the current step.
-    if view.class == Class::Same && view.node_seen().is_some_and(|node| node.version > *wanted) {
+    if view.class == ChangeClass::Same && view.node_seen().is_some_and(|node| node.version > *wanted) {
         return false;
     }
     view.node_seen().is_some_and(|node| node.version != *wanted || running.is_some_and(|r| r != wanted))

@@ -31,9 +31,10 @@ pub(super) struct Order<'a> {
 }
 
 impl<'a> Order<'a> {
-    pub(super) fn of(cx: &Machines<'a>, candidates: &[Candidate<'_, 'a>]) -> Self {
+    pub(super) fn new(cx: &Machines<'a>, candidates: &[Candidate<'_, 'a>]) -> Self {
         let able = |c: &&Candidate<'_, 'a>| {
-            !c.view.wanted_is_bad() && crate::reconcile::assessment::failure::is_updatable(cx, c.view)
+            !c.view.has_wanted_system_failed()
+                && crate::reconcile::assessment::failure::is_updatable(cx, c.view)
         };
         let first = cx.first_server();
         let system = |control_plane: bool| {
@@ -53,19 +54,19 @@ impl<'a> Order<'a> {
         let unconfirmed = || {
             cx.views.values().find(|v| {
                 let worker =
-                    v.machine.is_some_and(|m| m.role == Role::Worker && !m.skip) && cx.is_named(v.name);
-                worker && v.has_unconfirmed_switch() && !v.wanted_is_bad()
+                    v.machine.is_some_and(|m| m.role == Role::Worker && !m.skip) && cx.is_selected(v.name);
+                worker && v.has_unconfirmed_switch() && !v.has_wanted_system_failed()
             })
         };
         let comes_before_workers = |view: &&MachineView<'a>| {
-            let systems = view.running().zip(view.wanted);
+            let systems = view.running_system().zip(view.wanted);
             view.is_control_plane_node()
                 && systems.is_some_and(|(running, wanted)| running.changes_settings_of_workers(wanted))
         };
         Self {
             control_plane_before_workers: cx.views.values().find(comes_before_workers).map(|view| view.name),
-            lowest_control_plane: cx.lowest_control_plane(),
-            control_plane_in_doubt: cx.control_plane_in_doubt(),
+            lowest_control_plane: cx.lowest_control_plane_version(),
+            control_plane_in_doubt: cx.find_possible_rollback(),
             control_plane_to_upgrade: cx
                 .views
                 .values()
@@ -102,14 +103,14 @@ impl<'a> Order<'a> {
         }
     }
 
-    pub(super) fn refusal(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    pub(super) fn check_order(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         Rule::Order.refuses(match cx.foresee {
-            true => self.refusal_by_version(cx, c),
-            false => self.by_kind(cx, c),
+            true => self.check_version_skew(cx, c),
+            false => self.check_order_by_kind(cx, c),
         })
     }
 
-    fn by_kind(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    fn check_order_by_kind(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         let name = c.view.name.clone();
         match (c.kind, c.control_plane) {
             (Disruption::Leave | Disruption::Renew | Disruption::Units | Disruption::Components, _) => None,
@@ -119,7 +120,7 @@ impl<'a> Order<'a> {
             }
             (Disruption::Version, false) => match self.control_plane_to_upgrade {
                 Some(who) => Some(Reason::VersionsGoToControlPlanes { name, other: who.clone() }),
-                None => self.refusal_by_version(cx, c),
+                None => self.check_version_skew(cx, c),
             },
             (Disruption::System(_) | Disruption::Reboot, _) if c.begun => None,
             (Disruption::System(_) | Disruption::Reboot, true) => {
@@ -140,7 +141,7 @@ impl<'a> Order<'a> {
         }
     }
 
-    fn refusal_by_version(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    fn check_version_skew(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         if c.kind != Disruption::Version || c.control_plane {
             return None;
         }

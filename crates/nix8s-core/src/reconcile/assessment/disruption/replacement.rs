@@ -13,26 +13,27 @@ use crate::reconcile::assessment::situation::find_other_member;
 /// Makes a removal wait until the replacement has joined. Members that the user has marked with `node delete` do not wait.
 pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.delete;
-    if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_there(c.view) {
+    if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_node_ready(c.view) {
         return None;
     }
-    let role = c.view.role_now()?;
-    let there = cx.views.values().filter(|view| view.role_now() == Some(role) && is_there(view));
-    let there = there.filter(|view| leaves(view) || is_wanted(view, role)).count();
-    let wanted = cx.views.values().filter(|view| is_wanted(view, role)).count();
-    let next = cx.views.values().find(|view| is_wanted(view, role) && can_join_as_replacement(cx, view))?;
+    let role = c.view.current_role()?;
+    let there = cx.views.values().filter(|view| view.current_role() == Some(role) && is_node_ready(view));
+    let there = there.filter(|view| leaves(view) || is_configured_as(view, role)).count();
+    let wanted = cx.views.values().filter(|view| is_configured_as(view, role)).count();
+    let next =
+        cx.views.values().find(|view| is_configured_as(view, role) && can_join_as_replacement(cx, view))?;
     Rule::MaxUnavailable
         .forbids(there <= wanted)
         .then(|| Reason::LeavesWhenReplaced { name: c.view.name.clone(), next: next.name.clone() })
 }
 
 /// Whether the machine's node is Ready.
-fn is_there(view: &MachineView<'_>) -> bool {
+fn is_node_ready(view: &MachineView<'_>) -> bool {
     view.node_seen().is_some_and(|node| node.ready)
 }
 
 /// Whether the machine is configured with this role, and is neither skipped nor leaving.
-fn is_wanted(view: &MachineView<'_>, role: Role) -> bool {
+fn is_configured_as(view: &MachineView<'_>, role: Role) -> bool {
     view.machine.is_some_and(|machine| machine.role == role && !machine.skip)
         && !matches!(view.situation, Situation::Leave | Situation::Away)
 }
@@ -52,5 +53,5 @@ fn can_join_as_replacement(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     );
     // The machine reuses the hardware of a member that has already left.
     let is_freed = || view.situation == Situation::Unmanaged && find_other_member(view, cx).is_none();
-    (is_coming || is_freed()) && view.node_absent()
+    (is_coming || is_freed()) && view.is_node_absent()
 }

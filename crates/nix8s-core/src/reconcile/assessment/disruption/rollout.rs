@@ -1,7 +1,7 @@
 //! How a rollout proceeds, and when it stops: health checks, failed systems, pauses, preparations.
 
 use super::Candidate;
-use super::Class;
+use super::ChangeClass;
 use super::Disruption;
 use super::Disruptions;
 use super::MachineView;
@@ -16,7 +16,7 @@ use crate::model::Role;
 use crate::observed::Cordon;
 use crate::plan::Fault;
 use crate::plan::Reason;
-use crate::plan::Several;
+use crate::plan::TruncatedNames;
 use crate::plan::rule::Rule;
 use crate::reconcile::assessment::failure::find_blocker;
 use crate::reconcile::assessment::upkeep::has_failed_units;
@@ -25,20 +25,21 @@ use crate::reconcile::assessment::upkeep::has_failed_units;
 /// wanted systems.
 pub(super) fn find_halt_reason(cx: &Machines<'_>) -> Option<Reason> {
     let failed = cx.views.values().filter(|v| {
-        !is_leaving(v) && (v.wanted_is_bad() || gave_up_switching(cx, v) || failed_update(cx, v))
+        !is_leaving(v)
+            && (v.has_wanted_system_failed() || gave_up_switching(cx, v) || has_failed_update_hook(cx, v))
     });
     let failed: Vec<&MachineView<'_>> = failed.collect();
     let is_over = failed.len() as u32 > cx.cluster.upgrade.failure_budget;
     let first = failed.first().filter(|_| Rule::RollHalts.forbids(is_over))?;
     let fault = match (
-        first.why_bad(),
+        first.health_check_error(),
         crate::reconcile::assessment::bootstrap::hook::find_failed_switch_hook(cx, first),
     ) {
         (Some(why), _) => Fault::HealthCheck { why: why.to_owned() },
         (None, Some(script)) => Fault::Script { script: script.name.clone() },
         (None, None) => Fault::Switch,
     };
-    let on = Several { named: List::of([first.name]), more: failed.len() - 1 };
+    let on = TruncatedNames { named: List::new([first.name]), more: failed.len() - 1 };
     Some(Reason::RolloutStops { first: first.name.clone(), on, fault })
 }
 
@@ -88,11 +89,11 @@ fn gave_up_switching(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let gave_up = |kind| {
         find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
     };
-    view.class != Class::Same && (gave_up(EffectKind::Switch) || gave_up(EffectKind::UpgradeComponents))
+    view.class != ChangeClass::Same && (gave_up(EffectKind::Switch) || gave_up(EffectKind::UpgradeComponents))
 }
 
 /// Whether a `post-update` hook with `onFailure: stop` has failed for the machine.
-fn failed_update(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+fn has_failed_update_hook(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     !cx.foresee && crate::reconcile::assessment::bootstrap::hook::find_failed_update_hook(cx, view).is_some()
 }
 
@@ -107,7 +108,7 @@ pub(super) fn check_wanted_system(
     }
     let name = c.view.name.clone();
     let wanted = c.view.wanted.and_then(|w| w.version.as_ref());
-    if let (Some(runs), Some(wanted)) = (c.view.kubelet(), wanted)
+    if let (Some(runs), Some(wanted)) = (c.view.kubelet_version(), wanted)
         && wanted.minor < runs.minor
     {
         return Some(Reason::MachineGoesBack { name, runs: runs.clone(), wanted: wanted.clone() });
@@ -119,14 +120,14 @@ pub(super) fn check_wanted_system(
         return Some(reason);
     }
     // The Node may not report the rollback yet, so the version comes from the running system.
-    let runs = c.view.running().and_then(|system| system.version.as_ref());
+    let runs = c.view.running_system().and_then(|system| system.version.as_ref());
     if let (Some(runs), Some(wanted)) = (runs, wanted)
         && wanted.minor > runs.minor + 1
     {
         let (next, wanted) = (runs.next_minor(), wanted.clone());
         return Some(Reason::StepsBetween { name, runs: runs.clone(), next, wanted });
     }
-    if let Some(why) = Rule::FailedSystems.refuses(c.view.why_bad()) {
+    if let Some(why) = Rule::FailedSystems.refuses(c.view.health_check_error()) {
         return Some(Reason::FailedBefore { name, why: why.to_owned() });
     }
     halted.cloned()
@@ -147,7 +148,7 @@ pub(super) fn await_other_units(
 
 /// The machines that run a new system which has not passed its health checks yet. The rollout waits while one control plane, or
 /// `maxUnavailable` machines, are in this state.
-pub(super) struct Unproven<'a> {
+pub(super) struct UnprovenMachines<'a> {
     /// Machines whose system has not passed its health checks.
     waiting: Vec<&'a MachineName>,
     /// The control planes among `waiting`.
@@ -156,32 +157,32 @@ pub(super) struct Unproven<'a> {
     failed_units: Option<&'a MachineName>,
 }
 
-impl<'a> Unproven<'a> {
-    pub(super) fn of(cx: &Machines<'a>) -> Self {
+impl<'a> UnprovenMachines<'a> {
+    pub(super) fn new(cx: &Machines<'a>) -> Self {
         let waits_for_gates = |v: &&MachineView<'a>| {
-            let proven = match v.running() {
+            let proven = match v.running_system() {
                 Some(runs) => v.history.good.as_ref() == Some(&runs.path),
                 // A healthy machine may occasionally be unreachable, which says nothing about the new system of the other
                 // machines.
                 None => v.history.good.is_some() && !v.history.untried && v.history.updating.is_none(),
             };
             let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
-            let bad = v.running().is_some_and(|r| v.history.bad.contains_key(&r.path));
+            let bad = v.running_system().is_some_and(|r| v.history.bad.contains_key(&r.path));
             // nix8s on another computer may have been killed during the switch, and the machine may still roll back. The quorum
             // budget already counts an unhealthy member as down.
             let may_be_switching = v.probe.is_none()
-                && cx.member(v.name).is_some_and(|member| member.healthy)
+                && cx.find_etcd_member(v.name).is_some_and(|member| member.healthy)
                 && v.history.updating.is_none()
                 && v.node_seen().is_some_and(|n| n.control_plane && n.ready && n.cordon != Cordon::None);
             let waits = bad
                 || may_be_switching
                 || v.has_unconfirmed_switch()
                 || v.has_unchecked_reboot()
-                || (v.class == Class::Same && ill && !proven);
+                || (v.class == ChangeClass::Same && ill && !proven);
             waits && !is_leaving(v) && v.situation != Situation::Paused && v.machine.is_some_and(|m| !m.skip)
         };
         let waiting: Vec<&MachineView<'a>> = cx.views.values().filter(waits_for_gates).collect();
-        let is_control_plane = |v: &&&MachineView<'a>| v.role_now() == Some(Role::ControlPlane);
+        let is_control_plane = |v: &&&MachineView<'a>| v.current_role() == Some(Role::ControlPlane);
         Self {
             control_planes: waiting.iter().filter(is_control_plane).map(|v| v.name).collect(),
             waiting: waiting.into_iter().map(|v| v.name).collect(),
@@ -193,7 +194,7 @@ impl<'a> Unproven<'a> {
         }
     }
 
-    pub(super) fn refusal(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    pub(super) fn await_health_checks(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         if c.begun || c.kind == Disruption::Leave || cx.foresee {
             return None;
         }
@@ -207,7 +208,7 @@ impl<'a> Unproven<'a> {
         // that have not recovered from their own renewal.
         if c.kind == Disruption::Renew {
             let renewed = |name: &&&MachineName| {
-                cx.of(name)
+                cx.find_view(name)
                     .is_some_and(|view| view.history.restarts.is_some() && view.history.renewed.is_some())
             };
             let who = self.waiting.iter().filter(other).find(renewed)?;
@@ -215,7 +216,7 @@ impl<'a> Unproven<'a> {
         }
         // A machine does not wait for itself: it may get a new system while its current system is unproven.
         let others = self.waiting.iter().filter(other).count() as u32;
-        let too_many = others >= cx.cluster.upgrade.workers_max();
+        let too_many = others >= cx.cluster.upgrade.max_unavailable_workers();
         let control_plane = self.control_planes.iter().find(other);
         let who = control_plane.or_else(|| self.waiting.iter().find(other).filter(|_| too_many))?;
         Rule::RollHalts.refuses(Some(Reason::ComesAfterChecks { name, other: (*who).clone() }))

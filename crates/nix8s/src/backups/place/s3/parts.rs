@@ -17,18 +17,18 @@ use rusty_s3::actions::CreateMultipartUpload;
 use rusty_s3::actions::UploadPart;
 
 use super::S3;
-use super::SIGNED;
+use super::SIGNED_URL_LIFETIME;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The description of the task in error messages.
-const DOING: &str = "upload the backup to";
+const UPLOAD_ACTION: &str = "upload the backup to";
 
 /// A part of a file, copied to a file of its own while it is sent, because curl only sends whole files.
 struct Part(PathBuf);
 
 impl Part {
-    fn of(file: &Path, from: u64, size: u64) -> io::Result<Self> {
+    fn copy_from_file(file: &Path, from: u64, size: u64) -> io::Result<Self> {
         let part = Self(file.with_extension("sent"));
         let mut whole = File::open(file)?;
         whole.seek(SeekFrom::Start(from))?;
@@ -48,17 +48,18 @@ impl S3<'_> {
     /// Uploads a file in parts of this size. If that fails, the uploaded parts are removed, because they would cost
     /// money.
     pub fn put_in_parts(&self, file: &Path, name: &str, size: u64) -> Result<(), CliError> {
-        let key = self.key(name);
-        let url = CreateMultipartUpload::new(&self.bucket, self.signer()?, &key).sign(SIGNED);
-        let body = self.send_request(DOING, url.as_str(), "request = \"POST\"\n")?.body;
+        let key = self.format_object_key(name);
+        let url = CreateMultipartUpload::new(&self.bucket, self.require_credentials()?, &key)
+            .sign(SIGNED_URL_LIFETIME);
+        let body = self.send_request(UPLOAD_ACTION, url.as_str(), "request = \"POST\"\n")?.body;
         // Servers disagree on the name and the namespace of the element around `UploadId`: rclone's differs from Amazon's.
         let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
         let (id, _) = id.ok_or_else(|| self.explain_rejected_upload(&body))?;
         self.upload_parts(file, &key, id, size).inspect_err(|_| {
-            let url =
-                AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id).sign(SIGNED);
+            let url = AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id)
+                .sign(SIGNED_URL_LIFETIME);
             // The first error is the one that is reported.
-            let _ = self.send_request(DOING, url.as_str(), "request = \"DELETE\"\n");
+            let _ = self.send_request(UPLOAD_ACTION, url.as_str(), "request = \"DELETE\"\n");
         })
     }
 
@@ -69,21 +70,23 @@ impl S3<'_> {
         let whole = fs::metadata(file).map_err(cannot)?.len();
         let mut tags: Vec<String> = Vec::new();
         for (number, from) in (1..).zip((0..whole).step_by(usize::try_from(size).unwrap_or(usize::MAX))) {
-            let part = Part::of(file, from, size).map_err(cannot)?;
-            let upload = UploadPart::new(&self.bucket, self.signer()?, key, number, id);
+            let part = Part::copy_from_file(file, from, size).map_err(cannot)?;
+            let upload = UploadPart::new(&self.bucket, self.require_credentials()?, key, number, id);
             let path = quote_value(&part.0.display().to_string());
             let more = format!("upload-file = {path}\n");
-            tags.push(self.send_request(DOING, upload.sign(SIGNED).as_str(), &more)?.etag);
+            tags.push(
+                self.send_request(UPLOAD_ACTION, upload.sign(SIGNED_URL_LIFETIME).as_str(), &more)?.etag,
+            );
         }
         let tags = tags.iter().map(String::as_str);
-        let all = CompleteMultipartUpload::new(&self.bucket, self.signer()?, key, id, tags);
-        let url = all.sign(SIGNED);
+        let all = CompleteMultipartUpload::new(&self.bucket, self.require_credentials()?, key, id, tags);
+        let url = all.sign(SIGNED_URL_LIFETIME);
         // Joining the parts may take minutes, in which the service sends next to nothing.
         let more = format!(
             "speed-time = 900\nheader = \"Content-Type: application/xml\"\ndata = {}\n",
             quote_value(&all.body())
         );
-        let body = self.send_request(DOING, url.as_str(), &more)?.body;
+        let body = self.send_request(UPLOAD_ACTION, url.as_str(), &more)?.body;
         // The answer may start before the result is known, so its status is not enough.
         if body.contains("<CompleteMultipartUploadResult") {
             Ok(())

@@ -26,8 +26,8 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::chart_download::fetch_chart;
-use crate::operations::objects::source::Made;
-use crate::operations::objects::source::Places;
+use crate::operations::objects::source::RenderContext;
+use crate::operations::objects::source::RenderedObject;
 use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::explain_parse_error;
 use crate::operations::objects::source::explain_read_error;
@@ -36,10 +36,10 @@ use crate::operations::objects::source::run_for_stdout;
 use crate::operations::objects::source::verify_digest;
 
 /// Downloads and verifies a chart, and decrypts its values.
-pub fn prepare_input(chart: &Chart, places: &Places) -> Result<ChartInput, SetError> {
-    let path = match Remote::of(chart) {
+pub fn prepare_input(chart: &Chart, places: &RenderContext) -> Result<ChartInput, SetError> {
+    let path = match Remote::for_chart(chart) {
         Some(remote) => fetch_chart(chart, &remote, places)?,
-        None => places.at(&chart.chart),
+        None => places.resolve_path(&chart.chart),
     };
     if !path.exists() {
         let missing = format!("the chart {} does not exist", path.display());
@@ -55,15 +55,19 @@ pub fn prepare_input(chart: &Chart, places: &Places) -> Result<ChartInput, SetEr
         verify_digest(&path.display().to_string(), &archive, wanted)?;
     }
     let (merged, is_secret) = merge_values(chart, places)?;
-    let (values, values_file) =
-        (merged.values.unwrap_or_else(|| json!({})), merged.values_file.map(|file| places.at(&file)));
+    let (values, values_file) = (
+        merged.values.unwrap_or_else(|| json!({})),
+        merged.values_file.map(|file| places.resolve_path(&file)),
+    );
     let in_file = values_file.as_deref().map(read_and_decrypt).transpose()?;
     // The digest covers the parsed values, so that a changed comment does not cause an upgrade.
     let in_file = in_file
         .map(|(text, _)| read::parse_objects(text.expose()).unwrap_or_else(|_| vec![text.expose().into()]));
     let files = digest_files(&path).map_err(|why| explain_read_error(&path, &why))?;
     Ok(ChartInput {
-        digest: digest::of(json!([files, in_file, values, chart.api_versions]).to_string().as_bytes()),
+        digest: digest::short_sha256(
+            json!([files, in_file, values, chart.api_versions]).to_string().as_bytes(),
+        ),
         path: path.display().to_string(),
         values_file: values_file.map(|file| file.display().to_string()),
         values,
@@ -86,7 +90,7 @@ fn is_left_by_tool(name: &str) -> bool {
 /// A digest of an archive or a directory.
 fn digest_files(path: &Path) -> io::Result<String> {
     if path.is_file() {
-        return digest::sha256_of(fs::File::open(path)?);
+        return digest::sha256_from_reader(fs::File::open(path)?);
     }
     let mut lines = Vec::new();
     for entry in fs::read_dir(path)? {
@@ -106,7 +110,7 @@ pub fn render_chart(
     set: &ObjectSet,
     cluster: &Cluster,
     input: &mut ChartInput,
-) -> Result<Vec<Made>, SetError> {
+) -> Result<Vec<RenderedObject>, SetError> {
     let namespace = set.namespace.as_deref().unwrap_or("default");
     let command = helm::render_chart_offline(chart, input, namespace, &cluster.version);
     let rendered = run_helm(&command, input)
@@ -124,13 +128,13 @@ pub fn render_chart(
         .create_namespace
         .then(|| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }));
     input.prerequisites = created.into_iter().chain(crds).collect();
-    let mark_generated = |(object, second)| Made {
+    let mark_generated = |(object, second)| RenderedObject {
         generated: list_generated_pointers(&object, &second),
         was_encrypted: input.is_secret,
         object,
     };
-    let templates = templates?.filter(|(object, _)| !Hook::is_left_out(object)).map(mark_generated);
-    Ok(input.prerequisites.iter().cloned().map(Made::from).chain(templates).collect())
+    let templates = templates?.filter(|(object, _)| !Hook::is_never_run(object)).map(mark_generated);
+    Ok(input.prerequisites.iter().cloned().map(RenderedObject::from).chain(templates).collect())
 }
 
 fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetError> {
@@ -144,11 +148,11 @@ fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetErro
 /// Merges nix8s's default values, the user's values file and the user's inline values into one document for Helm; later values
 /// take precedence. The values file stays separate if there are no defaults and the file is not encrypted and refers to no secret.
 /// Also returns whether the values contain a secret.
-fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetError> {
+fn merge_values(chart: &Chart, places: &RenderContext) -> Result<(Chart, bool), SetError> {
     let mut is_secret = false;
     let mut values = chart.usual.clone().unwrap_or_else(|| json!({}));
     if let Some(file) = &chart.values_file {
-        let path = places.at(file);
+        let path = places.resolve_path(file);
         let (content, was_encrypted) = read_and_decrypt(&path)?;
         if chart.usual.is_none() && !was_encrypted && !content.expose().contains("${secret:") {
             manifest_limits::ensure_within_limits(content.expose())
@@ -181,8 +185,8 @@ mod tests {
 
     use super::*;
 
-    fn places(directory: &Path) -> Places {
-        Places {
+    fn places(directory: &Path) -> RenderContext {
+        RenderContext {
             project: directory.to_owned(),
             charts: directory.to_owned(),
             secrets: crate::context::vault::references::Resolver::default(),

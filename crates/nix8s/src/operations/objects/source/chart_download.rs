@@ -11,19 +11,19 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
 
-use super::Places;
+use super::RenderContext;
 use super::SetError;
 use super::build_download;
 use super::run_download;
 
 /// Returns the path of a chart's archive, and downloads the archive unless it is cached. The content of a version never changes.
-pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Result<PathBuf, SetError> {
+pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &RenderContext) -> Result<PathBuf, SetError> {
     let Some(version) = &chart.version else {
         return Err("the chart has no version, and the newest version can change at any time: set `version`"
             .to_owned()
             .into());
     };
-    let key = digest::of(helm::pull_chart(remote, version, "").argv.join("\n").as_bytes());
+    let key = digest::short_sha256(helm::pull_chart(remote, version, "").argv.join("\n").as_bytes());
     let directory = places.charts.join(format!("{}-{version}-{key}", chart.release));
     if let Some(archive) = find_archive(&directory) {
         return Ok(archive);
@@ -55,7 +55,7 @@ pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Resul
 fn build_commands(
     remote: &Remote<'_>,
     version: &str,
-    places: &Places,
+    places: &RenderContext,
     into: &str,
     index: &str,
 ) -> Result<Vec<Command>, SetError> {

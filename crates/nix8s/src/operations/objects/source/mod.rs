@@ -42,10 +42,10 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// How long downloading a file may take.
-const FETCH: Duration = Duration::from_secs(60);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The directories and secrets that objects are made from.
-pub struct Places {
+pub struct RenderContext {
     /// The project directory, to which paths are relative.
     pub project: PathBuf,
     /// The directory for downloaded charts.
@@ -56,7 +56,7 @@ pub struct Places {
 
 /// A Kubernetes object that was read or rendered from its source.
 #[derive(Debug)]
-pub struct Made {
+pub struct RenderedObject {
     /// The object.
     pub object: Value,
     /// The paths of the values that change each time the object is rendered.
@@ -65,7 +65,7 @@ pub struct Made {
     pub was_encrypted: bool,
 }
 
-impl From<Value> for Made {
+impl From<Value> for RenderedObject {
     fn from(object: Value) -> Self {
         Self { object, generated: Vec::new(), was_encrypted: false }
     }
@@ -111,7 +111,11 @@ impl From<CliError> for SetError {
 }
 
 /// Renders the objects of a set from its source.
-pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
+pub fn render_set(
+    set: &ObjectSet,
+    cluster: &Cluster,
+    places: &RenderContext,
+) -> Result<Vec<RenderedObject>, SetError> {
     render_with_input(set, cluster, places, &KnownCharts::new(), &mut None)
 }
 
@@ -120,14 +124,14 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
 pub fn render_with_input(
     set: &ObjectSet,
     cluster: &Cluster,
-    places: &Places,
+    places: &RenderContext,
     known: &KnownCharts,
     input: &mut Option<ChartInput>,
-) -> Result<Vec<Made>, SetError> {
-    let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
-    let mut all: Vec<Made> = match &set.source {
-        ObjectSource::File(path) => read_manifest(&places.at(path))?,
-        ObjectSource::Directory(path) => read_directory(&places.at(path))?,
+) -> Result<Vec<RenderedObject>, SetError> {
+    let plain = |objects: Vec<Value>| objects.into_iter().map(RenderedObject::from).collect();
+    let mut all: Vec<RenderedObject> = match &set.source {
+        ObjectSource::File(path) => read_manifest(&places.resolve_path(path))?,
+        ObjectSource::Directory(path) => read_directory(&places.resolve_path(path))?,
         ObjectSource::Url { url, sha256 } => {
             let content = run_download(&build_download(
                 places.secrets.resolve_with(url, reference::resolve_url)?.expose(),
@@ -137,7 +141,7 @@ pub fn render_with_input(
             plain(parse_text(url, &content)?)
         }
         ObjectSource::Kustomization(path) => {
-            let path = places.at(path);
+            let path = places.resolve_path(path);
             kustomization::refuse_emptied_files(&path)?;
             plain(parse_text(
                 "the kustomization",
@@ -212,7 +216,7 @@ pub fn list_referenced_secrets(cluster: &Cluster, project: &Path) -> BTreeSet<St
     names
 }
 
-impl Places {
+impl RenderContext {
     /// Resolves the references in a document, and returns whether the document now has a secret.
     fn resolve_references(&self, document: &mut Value) -> Result<bool, SetError> {
         let mut has_secret = false;
@@ -224,16 +228,16 @@ impl Places {
     }
 
     /// Resolves a path from the configuration against the project directory.
-    pub fn at(&self, path: &str) -> PathBuf {
+    pub fn resolve_path(&self, path: &str) -> PathBuf {
         user_file::resolve_in_project(&self.project, path)
     }
 }
 
-fn read_manifest(path: &Path) -> Result<Vec<Made>, SetError> {
+fn read_manifest(path: &Path) -> Result<Vec<RenderedObject>, SetError> {
     let (content, was_encrypted) = read_and_decrypt(path)?;
     let objects = read::parse_objects(content.expose())
         .map_err(|why| explain_parse_error(path, &why, was_encrypted))?;
-    Ok(objects.into_iter().map(|object| Made { was_encrypted, ..object.into() }).collect())
+    Ok(objects.into_iter().map(|object| RenderedObject { was_encrypted, ..object.into() }).collect())
 }
 
 /// Reads a file that is within the size limit. The file may be a device that never ends.
@@ -323,7 +327,7 @@ pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), Str
 }
 
 /// Reads the manifests in a directory as kubectl does: sorted by name, and without subdirectories.
-fn read_directory(path: &Path) -> Result<Vec<Made>, SetError> {
+fn read_directory(path: &Path) -> Result<Vec<RenderedObject>, SetError> {
     let list = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<PathBuf>>>();
     let mut files = list().map_err(|why| explain_read_error(path, &why))?;
     let is_manifest = |file: &PathBuf| {
@@ -359,9 +363,9 @@ fn build_download(url: &str, options: &[&str]) -> Command {
     let settings = format!(
         "url = {}\nfail\nsilent\nshow-error\nlocation\nproto = \"=http,https\"\nmax-time = {}\n",
         nix8s_core::tool::curl::quote_value(url),
-        FETCH.as_secs()
+        DOWNLOAD_TIMEOUT.as_secs()
     );
-    Command::here([&["curl", "--config", "-"], options].concat(), FETCH).reading(settings)
+    Command::local([&["curl", "--config", "-"], options].concat(), DOWNLOAD_TIMEOUT).with_stdin(settings)
 }
 
 /// Runs a program that downloads something, and returns its output.
@@ -448,7 +452,7 @@ mod tests {
 
     #[test]
     fn endless_files_and_downloads_are_refused_at_the_limit() {
-        let download = run_download(&Command::here(["yes"], FETCH)).unwrap_err();
+        let download = run_download(&Command::local(["yes"], DOWNLOAD_TIMEOUT)).unwrap_err();
         let file = read_manifest(Path::new("/dev/zero")).unwrap_err();
         assert!([download, file].iter().all(|error| error.message.ends_with("exceeds the limit of 32 MiB")));
     }
