@@ -383,3 +383,13 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
         assert_eq!(plan.contains("is read-only"), data.unwrap().is_full, "{plan}");
     }
 }
+
+#[test]
+fn the_space_that_a_crashed_etcd_has_freed_does_not_hide_a_full_disk() {
+    let mut world = ready(K3s, &FOUR);
+    let space = DiskSpace { path: "/var/lib".to_owned(), free: 64_000_000, size: 1 << 35 };
+    world.probe("cp2").space = vec![space];
+    assert!(world.plan().waits.is_empty());
+    world.probe("cp2").etcd = None;
+    assert_eq!(world.plan().waits[0].cause, nix8s_core::effect::Cause::DiskFull);
+}
