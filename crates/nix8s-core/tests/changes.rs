@@ -22,12 +22,12 @@ enum Way {
     /// nix8s changes Kubernetes objects, files on the machines, or the members.
     Reconciled,
     /// The key configures only nix8s itself, or how a new machine gets its first system.
-    OfNix8s,
+    Nix8sOnly,
 }
 
 use Way::Blocked;
 use Way::BlockedWithKubeadm;
-use Way::OfNix8s;
+use Way::Nix8sOnly;
 use Way::Reconciled;
 use Way::Rollout;
 
@@ -55,26 +55,26 @@ const ROWS: &[(&str, Way, &str)] = &[
     ("ha.interface", Rollout, r#""eno2""#),
     ("ha.port", Rollout, "6443"),
     ("ha.vrrpId", Rollout, "7"),
-    ("ha.firstServer", OfNix8s, ""),
-    ("secrets.file", OfNix8s, ""),
-    ("secrets.provider", OfNix8s, ""),
-    ("secrets.recipients", OfNix8s, ""),
-    ("secrets.token", OfNix8s, ""),
-    ("secrets.agentToken", OfNix8s, ""),
+    ("ha.firstServer", Nix8sOnly, ""),
+    ("secrets.file", Nix8sOnly, ""),
+    ("secrets.provider", Nix8sOnly, ""),
+    ("secrets.recipients", Nix8sOnly, ""),
+    ("secrets.token", Nix8sOnly, ""),
+    ("secrets.agentToken", Nix8sOnly, ""),
     ("secrets.sshPubKey", Rollout, r#""ssh-ed25519 AAAA""#),
-    ("maintenance", OfNix8s, ""),
-    ("notify", OfNix8s, ""),
+    ("maintenance", Nix8sOnly, ""),
+    ("notify", Nix8sOnly, ""),
     ("secrets.encryptionAtRest", BlockedWithKubeadm, "true"),
     ("secrets.files", Reconciled, r#"{ "a": { "content": "${secret:a}" } }"#),
     ("pki", Blocked, r#"{ "caCert": "./ca.crt", "caKey": "./ca.key" }"#),
-    ("provisioner", OfNix8s, ""),
-    ("systemsFrom", OfNix8s, ""),
-    ("build", OfNix8s, ""),
-    ("upgrade", OfNix8s, ""),
-    ("gates", OfNix8s, ""),
-    ("backup", OfNix8s, ""),
-    ("extraImages", OfNix8s, ""),
-    ("scripts", OfNix8s, ""),
+    ("provisioner", Nix8sOnly, ""),
+    ("systemsFrom", Nix8sOnly, ""),
+    ("build", Nix8sOnly, ""),
+    ("upgrade", Nix8sOnly, ""),
+    ("gates", Nix8sOnly, ""),
+    ("backup", Nix8sOnly, ""),
+    ("extraImages", Nix8sOnly, ""),
+    ("scripts", Nix8sOnly, ""),
     ("etcd", Rollout, r#"{ "snapshot": { "interval": "6h" } }"#),
     ("registries", Rollout, r#"{ "docker.io": { "mirror": "https://mirror.example.com" } }"#),
     ("proxy", Rollout, r#"{ "url": "http://proxy.example.com:3128" }"#),
@@ -88,20 +88,20 @@ const ROWS: &[(&str, Way, &str)] = &[
     ("localStorage", Reconciled, r#"{ "path": "/srv/volumes" }"#),
     ("helm", Reconciled, r#"{ "charts": { "web": { "chart": "./web" } } }"#),
     ("manifests", Reconciled, r#"{ "resources": { "web": { "file": "./web.yaml" } } }"#),
-    ("members.*.node.extends", OfNix8s, ""),
+    ("members.*.node.extends", Nix8sOnly, ""),
     ("members.*.node.role", Reconciled, ""),
     ("members.*.role", Reconciled, ""),
     ("members.*.ip", Reconciled, ""),
     ("members.*.name", Reconciled, ""),
-    ("members.*.provisioner", OfNix8s, ""),
-    ("members.*.skip", OfNix8s, ""),
+    ("members.*.provisioner", Nix8sOnly, ""),
+    ("members.*.skip", Nix8sOnly, ""),
     ("machine.system", Rollout, r#""aarch64-linux""#),
     ("machine.network", Rollout, r#"{ "publicIp": "198.51.100.7" }"#),
-    ("machine.install.enable", OfNix8s, ""),
-    ("machine.install.disk", OfNix8s, ""),
+    ("machine.install.enable", Nix8sOnly, ""),
+    ("machine.install.disk", Nix8sOnly, ""),
     ("machine.install.disks", Blocked, r#"{ "etcd": "/dev/disk/by-id/b" }"#),
     ("machine.install.profile", Blocked, r#""lvm""#),
-    ("machine.install.bootSize", OfNix8s, ""),
+    ("machine.install.bootSize", Nix8sOnly, ""),
     ("machine.install.swapSize", Blocked, r#""8G""#),
     ("machine.install.rootSize", Blocked, r#""100G""#),
     ("machine.install.filesystem.type", Blocked, r#""xfs""#),
@@ -119,11 +119,11 @@ const ROWS: &[(&str, Way, &str)] = &[
     ("machine.nixos", Rollout, r#"{ "services": { "fstrim": { "enable": true } } }"#),
     ("machine.nixosModules", Rollout, r#"["./a.nix"]"#),
     ("machine.stateVersion", Rollout, r#""26.05""#),
-    ("machine.power", OfNix8s, ""),
-    ("machine.skipHardwareChecks", OfNix8s, ""),
+    ("machine.power", Nix8sOnly, ""),
+    ("machine.skipHardwareChecks", Nix8sOnly, ""),
     ("machine.terraform", Reconciled, ""),
-    ("machine.lima", OfNix8s, ""),
-    ("machine.external", OfNix8s, ""),
+    ("machine.lima", Nix8sOnly, ""),
+    ("machine.external", Nix8sOnly, ""),
     ("machine.ssh", Rollout, r#"{ "authorizedKeys": ["ssh-ed25519 AAAA"] }"#),
 ];
 
@@ -182,7 +182,7 @@ fn observe_way(before: &Cluster, after: &Cluster) -> Way {
     } else if json!(before) != json!(after) {
         Reconciled
     } else {
-        OfNix8s
+        Nix8sOnly
     }
 }
 

@@ -246,9 +246,7 @@ pub fn share_request<T>(
     let is_reachable = exchange_record(cx, &cluster)?;
     let result = request()?;
     if !(is_reachable && exchange_record(cx, &cluster)?) {
-        cx.out.print_message(
-            "No control plane could record this command, so run the next `apply` on this computer.",
-        );
+        cx.out.print_message("This request is saved only on this computer, so run the next `apply` here.");
     }
     Ok(result)
 }

@@ -19,7 +19,7 @@ use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
-/// How long a new node may be not Ready without that being a problem: its pod network has to start first.
+/// How long after its join a node is reported as starting instead of as not Ready: its pod network has to start first.
 const NEW_NODE_GRACE: SignedDuration = SignedDuration::from_mins(1);
 
 /// What to do about a node that is not Ready.

@@ -89,7 +89,7 @@ forms! {
     /// The time between two backups.
     SCHEDULE = "a duration of at least 10m such as 24h", check_schedule;
     /// A duration from zero to a year.
-    PAUSE = "a duration such as 0s, 90s or 5m", |t| check_duration(t, Duration::ZERO, "s");
+    DURATION_OR_ZERO = "a duration such as 0s, 90s or 5m", |t| check_duration(t, Duration::ZERO, "s");
     /// A percentage of machines.
     PERCENTAGE = "a percentage such as 25%", |t| require(parse_percentage(t).is_some());
     /// A number of bytes, greater than zero.

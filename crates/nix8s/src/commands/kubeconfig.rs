@@ -38,7 +38,7 @@ Examples:
 /// Fetch the admin kubeconfig, or issue a kubeconfig for a user
 ///
 /// The admin kubeconfig is read from the first control plane that answers, and saved in the state directory. Existing files are replaced
-/// atomically; only their owner can read them.
+/// atomically; only their owner can read them. This command needs real machines, and refuses --simulate.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct KubeconfigArgs {

@@ -29,13 +29,13 @@ use crate::output::Format;
 /// Refuses `--simulate` for a command that works only with real machines.
 pub fn refuse_simulated(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     if cx.global.simulate {
-        let message = format!("`{command}` is for real machines: simulated machines run no programs");
+        let message = format!("`{command}` works only with real machines");
         let error = CliError::new(ErrorKind::Usage, message);
         let is_about_one = ["exec", "ssh", "logs", "node hardware"].contains(&command);
         return Err(if is_about_one {
             error.hint("`nix8s node show NODE --simulate` shows a simulated machine.")
         } else {
-            error
+            error.hint("Remove --simulate to work on the real cluster.")
         });
     }
     Ok(())

@@ -143,7 +143,12 @@ fn format_sentence(group: &Group<'_>) -> String {
         several => {
             let shared = escape_controls(group.shared.trim_end_matches('.'));
             let rest = shared.strip_prefix("NODE ").or(shared.strip_prefix("NODE: ")).unwrap_or(&shared);
-            format!("{}: {}", names::format_list(several, Detail::Normal), rewrite_for_several(rest))
+            let list = names::format_list(several, Detail::Normal);
+            // A shortened list does not show how many machines it has.
+            let is_shortened = several.len() > names::NAMES_MAX;
+            let who =
+                if is_shortened { format!("{} ({list})", pluralise(several.len(), "machine")) } else { list };
+            format!("{who}: {}", rewrite_for_several(rest))
         }
     }
 }

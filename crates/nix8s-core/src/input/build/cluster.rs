@@ -198,7 +198,7 @@ fn read_version(
                     "this nix8s does not provide {distribution} {version}, only 1.{oldest} to 1.{newest}"
                 );
                 let help = Some(
-                    "use one of these versions, or a flake whose package or nixpkgs provides your version"
+                    "use one of these versions; for another version, set the Kubernetes package in a flake project"
                         .to_owned(),
                 );
                 let path = &path.key("version");

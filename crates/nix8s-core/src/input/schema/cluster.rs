@@ -147,14 +147,14 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
     key_with_default("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
     key_with_default("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). A Kubernetes upgrade always starts with the control planes."),
     key_with_default("drainTimeout", Kind::Text(&form::MINUTES), "5m", "The time limit for a drain. nix8s cancels a drain that times out, and retries the drain later."),
-    key_with_default("pause", Kind::Text(&form::PAUSE), "10s", "How long to wait between two machines of a rollout."),
+    key_with_default("pause", Kind::Text(&form::DURATION_OR_ZERO), "10s", "How long to wait between two machines of a rollout."),
     key_with_default("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
     key_with_default("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
     key_with_default("failureBudget", Kind::Int(0, 100_000), "0", "How many machines may fail their health checks before the rollout stops (rule 7)."),
     deprecated_key("maxParallel", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "upgrade.maxUnavailable"),
     deprecated_key("serversFirst", Kind::Flag, "upgrade.controlPlanesFirst"),
     deprecated_key("rollbackOnFailure", Kind::Flag, "upgrade.rollback"),
-    deprecated_key("pauseBetweenNodes", Kind::Text(&form::PAUSE), "upgrade.pause"),
+    deprecated_key("pauseBetweenNodes", Kind::Text(&form::DURATION_OR_ZERO), "upgrade.pause"),
     deprecated_key("healthCheckTimeout", Kind::Text(&form::MINUTES), "gates.timeout"),
 ]]);
 
@@ -165,7 +165,7 @@ pub const GATES: Kind = Kind::Table(&[&[
     key("http", Kind::List(&HTTP_CHECK), "URLs that must answer."),
     key("script", Kind::List(&SCRIPT_CHECK), "Commands that must succeed, for each machine. The commands get the same environment variables as scripts, such as NODE and KUBECONFIG."),
     key("promql", Kind::List(&PROMQL_CHECK), "Prometheus queries whose result must be within limits."),
-    key_with_default("soak", Kind::Text(&form::PAUSE), "30s", "How long all health checks must keep passing."),
+    key_with_default("soak", Kind::Text(&form::DURATION_OR_ZERO), "30s", "How long all health checks must keep passing."),
     key_with_default("retries", Kind::Int(1, 100), "3", "The number of attempts before a health check counts as failed."),
     key_with_default("timeout", Kind::Text(&form::MINUTES), "3m", "The time limit for each attempt of the health checks."),
 ]]);

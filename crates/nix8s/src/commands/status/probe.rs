@@ -56,7 +56,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         Format::Text => {
             let mut text = render_overviews(cx, &overviews);
             if !text.is_empty() {
-                text.insert_str(0, "The last recorded state, before the health checks below:\n");
+                text.insert_str(0, "The state at the end of the last run, which may be outdated. The current health checks follow below.\n");
             }
             for (cluster, asked) in &all {
                 if !text.is_empty() {
