@@ -25,13 +25,13 @@ fn rule_12_a_system_that_was_booted_and_not_confirmed_is_undone_by_a_boot() {
     case.is_back();
     // One such reboot is not held against the system; a second one is.
     let stderr = exits(&case.confirm("n1"), 4);
-    assert!(stderr.contains("which may happen once"), "{stderr}");
+    assert!(stderr.contains("(first time)"), "{stderr}");
     exits(&case.switch("n2", LONG), 0);
     case.host.wait_for_boot();
     case.host.sh(notes_that_it_is_up);
     case.host.crash();
     let stderr = exits(&case.confirm("n2"), 6);
-    assert!(stderr.contains("for the second time"), "{stderr}");
+    assert!(stderr.contains("(second time)"), "{stderr}");
     case.is_back();
 }
 
