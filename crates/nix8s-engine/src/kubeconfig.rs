@@ -259,7 +259,7 @@ mod tests {
         for (text, why) in [
             ("", "it has no current-context"),
             ("no kubeconfig", "it is not a kubeconfig: it is not a map"),
-            ("current-context: a\ncontexts: []\n", "it has no such context"),
+            ("current-context: a\ncontexts: []\n", "it has no entry for its current context"),
         ] {
             assert_eq!(
                 rewrite_for_client(text, "https://10.0.0.1:6443", "prod").unwrap_err().to_string(),

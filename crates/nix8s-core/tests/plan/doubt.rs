@@ -44,7 +44,7 @@ fn a_machine_with_another_address_in_the_configuration_is_not_called_lost() {
     world.machine("cp1").ip = Some("10.0.0.98".parse().unwrap());
     world.new_kernel();
     let plan = world.planned();
-    assert!(plan.contains("cp1 is 10.0.0.1 in etcd") && !plan.contains("switch:cp1"), "{plan}");
+    assert!(plan.contains("cp1 has the address 10.0.0.1 in etcd") && !plan.contains("switch:cp1"), "{plan}");
 }
 
 /// An upgrade of three control planes; the last one has just booted its new system.

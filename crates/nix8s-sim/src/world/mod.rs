@@ -199,7 +199,8 @@ impl World {
 
     /// Returns a random number generator for one purpose. Every call returns a different generator.
     pub fn random(&mut self, purpose: &str) -> Random {
-        Random::new(self.seed ^ self.next_id().wrapping_mul(0x2545_f491_4f6c_dd1d), purpose)
+        self.common.count += 1;
+        Random::new(self.seed ^ self.common.count.wrapping_mul(0x2545_f491_4f6c_dd1d), purpose)
     }
 
     /// A number that was not used before.

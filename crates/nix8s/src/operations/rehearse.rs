@@ -225,7 +225,10 @@ mod tests {
         assert!(error.message.contains("which is a bug in nix8s: rule r4"), "{error}");
         let replay = |seed| format!("replay {seed}");
         let text = rehearsal::render(&rehearsal, &replay, Detail::Verbose, Paint::PLAIN);
-        assert!(text.contains("broken seed 6, in the world: rule r4 was broken on cp1"), "{text}");
+        assert!(
+            text.contains("broken seed 6, on the simulated machines: rule r4 was broken on cp1"),
+            "{text}"
+        );
         assert!(text.contains("The worst run\n  seed 6: bug after 0s"), "{text}");
         assert!(!text.contains("observed no broken rule"), "{text}");
         assert!(text.contains("  seed 7: waits-outside\n    replay 7"), "{text}");

@@ -151,8 +151,8 @@ fn a_server_for_one_cluster_leaves_the_machines_of_another_to_their_disks() {
         "$NIX8S" secrets generate lab >/dev/null 2>&1
         "$NIX8S" pxe serve --files files --cluster lab >served 2>&1 &
         until_in served Page:
-        curl --silent 'http://10.77.0.1:8080/boot/52-54-00-00-00-{01,21}' | grep -o 'lab-one boots its installer\|other-cp: its own disk'
+        curl --silent 'http://10.77.0.1:8080/boot/52-54-00-00-00-{01,21}' | grep -o 'lab-one boots its installer\|other-cp boots its own disk'
     "#;
     let Some(output) = place.run(&[], script) else { return };
-    assert_eq!(output, "lab-one boots its installer\nother-cp: its own disk\n");
+    assert_eq!(output, "lab-one boots its installer\nother-cp boots its own disk\n");
 }

@@ -349,5 +349,5 @@ fn a_member_name_of_several_clusters_is_refused_even_if_one_is_installed() {
     }
     assert_eq!(project.run(&["node", "show", "prod-w1", "--simulate"]).code, 0);
     let never = project.run(&["node", "show", "dev-w1", "--simulate"]);
-    assert!(never.code == 64 && never.stderr.contains("no state of dev-w1 yet"), "{}", never.all());
+    assert!(never.code == 64 && never.stderr.contains("dev-w1 is configured, but"), "{}", never.all());
 }

@@ -49,7 +49,7 @@ fn without_its_name_nothing_is_forgotten() {
     assert_snapshot!("reset_refused", refused.steady());
     let other = project.run(&["reset", "prod", "--simulate", "--confirm", "pord"]);
     assert_eq!(other.code, 4);
-    assert!(other.stderr.contains("--confirm has \"pord\""), "{}", other.all());
+    assert!(other.stderr.contains("must be prod, but is \"pord\""), "{}", other.all());
     assert_eq!(
         project.run(&["reset", "prod", "--confirm", "prod"]).code,
         64,

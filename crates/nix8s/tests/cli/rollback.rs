@@ -114,5 +114,5 @@ fn a_rollback_does_not_cross_a_change_of_the_unlock_method() {
     run_checked(&project, "apply --yes --simulate");
     edit_configuration(&project, "unlock: ssh", "unlock: tpm");
     run_checked(&project, "apply --yes --simulate");
-    assert!(run(&project, ROLLBACK).stderr.contains("another unlock method"));
+    assert!(run(&project, ROLLBACK).stderr.contains("disk unlock method"));
 }

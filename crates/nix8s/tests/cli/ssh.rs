@@ -210,10 +210,10 @@ fn what_a_machine_is_made_of_becomes_a_file_of_the_project() {
 fn flags_that_ssh_logs_and_exec_cannot_honour_are_refused() {
     let project = Project::new(crate::project::SMALL);
     for (args, why) in [
-        (&["ssh", "w1", "--simulate"][..], "run no programs"),
+        (&["ssh", "w1", "--simulate"][..], "only with real machines"),
         (&["ssh", "w1", "-o", "json"], "not JSON"),
         (&["logs", "w1", "-o", "json"], "not JSON"),
-        (&["exec", "--simulate", "--", "id"], "run no programs"),
+        (&["exec", "--simulate", "--", "id"], "only with real machines"),
         (&["exec", "--role", "none", "--", "id"], "no such machines"),
         (&["exec"], "required"),
         (&["node", "hardware", "w1", "--simulate"], "run no programs"),

@@ -335,7 +335,7 @@ async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
             "it uses insecure-skip-tls-verify, which nix8s does not support",
         ),
         ("server: ", "proxy-url: http://p, server: ", "it uses proxy-url, which nix8s does not support"),
-        ("current-context: prod", "current-context: test", "it has no such context"),
+        ("current-context: prod", "current-context: test", "it has no entry for its current context"),
     ] {
         let wrong = good.replacen(from, to, 1);
         let why = client::from_kubeconfig(wrong.as_bytes(), None).await.err().map(|why| why.to_string());
