@@ -40,7 +40,7 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(600);
 const JOIN_ERROR_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The pause between two checks for the Node of a control plane. Control planes join one at a time, so the pauses add up.
-const JOIN_POLL: Duration = Duration::from_millis(500);
+const JOIN_POLL: Duration = Duration::from_secs(1);
 
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {

@@ -216,7 +216,7 @@ fn flags_that_ssh_logs_and_exec_cannot_honour_are_refused() {
         (&["exec", "--simulate", "--", "id"], "only with real machines"),
         (&["exec", "--role", "none", "--", "id"], "no such machines"),
         (&["exec"], "required"),
-        (&["node", "hardware", "w1", "--simulate"], "run no programs"),
+        (&["node", "hardware", "w1", "--simulate"], "only with real machines"),
         (&["ssh", "wq"], "there is no machine \"wq\""),
     ] {
         let ran = project.run(args);
