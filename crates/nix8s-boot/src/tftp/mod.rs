@@ -136,7 +136,7 @@ mod tests {
         let mut repeated = 0;
         for seconds in 1..=6 {
             transfers.retransmit_overdue(Duration::from_secs(seconds), &mut |to, _| {
-                repeated += u32::from(to.port() == 1)
+                repeated += u32::from(to.port() == 1);
             });
         }
         assert_eq!((repeated, transfers.all.len()), (3, 1));

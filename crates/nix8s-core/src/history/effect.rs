@@ -105,7 +105,7 @@ impl History {
             Effect::PowerOff { machine } => self.machine_mut(machine).is_powered_off = true,
             Effect::Join { machine, .. } => self.machine_mut(machine).joining = true,
             Effect::Switch { machine, system, .. } => {
-                self.machine_mut(machine).updating = Some(system.clone())
+                self.machine_mut(machine).updating = Some(system.clone());
             }
             Effect::CheckGates { machine, system } => self.record_switch(machine, system, at),
             Effect::ApplyMachines { new, changes, .. } => self.record_vm_changes(new, changes, at),
@@ -228,7 +228,7 @@ impl History {
                 self.machine_mut(machine).reboot.take_if(|_| *restarts);
             }
             Effect::Confirm { machine, system } => {
-                self.record_activation(machine, system, Action::Switch, at)
+                self.record_activation(machine, system, Action::Switch, at);
             }
             Effect::Uncordon { machine } => {
                 self.last_roll_step = Some(at);

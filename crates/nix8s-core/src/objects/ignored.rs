@@ -38,11 +38,11 @@ fn set_part(parent: &mut Value, part: &PathSegment, value: Option<&Value>) {
     }
     match (parent, part, value) {
         (Value::Object(map), PathSegment::Key(key), Some(value)) => {
-            drop(map.insert(key.clone(), value.clone()))
+            drop(map.insert(key.clone(), value.clone()));
         }
         (Value::Object(map), PathSegment::Key(key), None) => drop(map.remove(key)),
         (Value::Array(items), PathSegment::Named(_) | PathSegment::Item(_), Some(value)) => {
-            items.push(value.clone())
+            items.push(value.clone());
         }
         (Value::Array(items), PathSegment::Named(name), None) => items.retain(|item| item["name"] != *name),
         (Value::Array(items), PathSegment::Item(index), None) => items.truncate(*index),

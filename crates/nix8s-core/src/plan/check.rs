@@ -230,7 +230,11 @@ impl<'a> Check<'a> {
         for name in names {
             match self.probe(name) {
                 None => {
-                    self.report_violation(Rule::InitialisedOnce, &step.id, format!("{name} was not observed"))
+                    self.report_violation(
+                        Rule::InitialisedOnce,
+                        &step.id,
+                        format!("{name} was not observed"),
+                    );
                 }
                 Some(probe) if probe.datastore => {
                     self.report_violation(

@@ -35,7 +35,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         ClusterExistence::Yes => plan_joins(cx, out),
         ClusterExistence::No => plan_initialisation(cx, out),
         ClusterExistence::LeftOut(first) => {
-            out.add_wait(Some(first), Reason::WouldBegin { name: first.clone() })
+            out.add_wait(Some(first), Reason::WouldBegin { name: first.clone() });
         }
         ClusterExistence::Waiting(reason) => {
             if let Some(reason) = explain_lost_quorum(cx).or_else(|| explain_lost_data(cx)) {
@@ -272,7 +272,7 @@ fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         match find_blocker(cx, Some(view.name), EffectKind::Join) {
             Some(refusal) => out.add_refusal(Some(view.name), refusal),
             None => {
-                out.add_wait(Some(view.name), explain_blocked_join(cx, view, next.map(|(j, _)| j), changing))
+                out.add_wait(Some(view.name), explain_blocked_join(cx, view, next.map(|(j, _)| j), changing));
             }
         }
     }

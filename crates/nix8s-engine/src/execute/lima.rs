@@ -30,7 +30,7 @@ pub async fn start_machine(world: &World, name: &MachineName, settings: &VmSetti
         let ports = lima::parse_ports(&listed.stdout, name);
         let ports = ports.ok_or_else(|| permanent(format!("Lima reports no SSH port for {name}")))?;
         update_record(world, |record| {
-            drop(record.machines.insert(name.clone(), build_record_entry(ports, settings)))
+            drop(record.machines.insert(name.clone(), build_record_entry(ports, settings)));
         })?;
     }
     let known = read_record(world)?.machines.remove(name).unwrap_or_default().settings;

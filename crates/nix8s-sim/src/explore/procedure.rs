@@ -179,7 +179,7 @@ async fn restore_cluster(life: &mut Life, backup: Option<&str>) -> Result<(), Pr
         0 if control_planes.len() > 1 => {
             // The other control planes work, and only the user's computer cannot reach them.
             life.sim.with_world(|world| {
-                control_planes[1..].iter().for_each(|name| world.disconnect(name, FAULT_COOLDOWN, 0))
+                control_planes[1..].iter().for_each(|name| world.disconnect(name, FAULT_COOLDOWN, 0));
             });
             attempt_once(life, &request(BTreeSet::new()), backup, Death::Never).await?;
             life.sim.shared().sleep_ms(FAULT_COOLDOWN).await;
@@ -194,7 +194,7 @@ async fn restore_cluster(life: &mut Life, backup: Option<&str>) -> Result<(), Pr
         }
         2 => lost = switch_off_control_planes(life, control_planes.len() / 2),
         3 => {
-            life.sim.with_world(|world| control_planes.iter().for_each(|name| world.delete_kubernetes(name)))
+            life.sim.with_world(|world| control_planes.iter().for_each(|name| world.delete_kubernetes(name)));
         }
         _ => {}
     }

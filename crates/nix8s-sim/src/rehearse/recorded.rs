@@ -195,7 +195,7 @@ impl WorldBuilder<'_> {
                 self.assume(Some(name), "its reachability was never recorded, so it is assumed to answer");
             }
             Some(SshReachability::Refused | SshReachability::Locked | SshReachability::TimedOut) => {
-                host.power = false
+                host.power = false;
             }
             Some(SshReachability::Denied { .. }) => {
                 self.assume(
@@ -204,7 +204,7 @@ impl WorldBuilder<'_> {
                 );
             }
             Some(SshReachability::WrongKey { .. } | SshReachability::UnknownKey { .. }) => {
-                host.key_known = false
+                host.key_known = false;
             }
         }
         if let Some(id) = self.etcd.filter(|_| history.joined.is_some()) {

@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &BundleArgs) -> Result<Exit, CliError> {
     let (systems, charts, images) = (manifest.systems, manifest.charts.len(), &manifest.images);
     match cx.out.format {
         Format::Json => {
-            cx.out.print_json(&BundleOutput { cluster: &cluster.name, path, systems, charts, images })
+            cx.out.print_json(&BundleOutput { cluster: &cluster.name, path, systems, charts, images });
         }
         Format::Text => {
             let [systems, charts, images] =

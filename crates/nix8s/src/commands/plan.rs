@@ -161,7 +161,7 @@ fn print_plans(
             cx.out.print_data(&render_markdown(&headlines, &text, cx.global.simulate));
         }
         Format::Text => {
-            cx.out.print_report(&(plans::join_texts(texts, cx.out.detail, cx.out.paint) + &notes))
+            cx.out.print_report(&(plans::join_texts(texts, cx.out.detail, cx.out.paint) + &notes));
         }
         Format::Json => cx.out.print_json(&PlanOutput { version: VERSION, plans: documents, gone }),
     }

@@ -225,7 +225,7 @@ impl Run {
                 self.select_spans(effect).push(span);
             }
             What::Done { effect, note, .. } => {
-                self.close_span(effect, event.at, End::Done { note: note.clone() })
+                self.close_span(effect, event.at, End::Done { note: note.clone() });
             }
             What::Failed { effect, failure } => {
                 let end = End::Failed {
@@ -258,7 +258,7 @@ impl Run {
                 self.add_mark(event, "its node is Ready again", News::Good);
             }
             What::MarkedDelete { lost: false, .. } => {
-                self.add_mark(event, "requested: remove it", News::Good)
+                self.add_mark(event, "requested: remove it", News::Good);
             }
             What::MarkedDelete { replace: true, .. } => {
                 self.add_mark(event, "requested: replace it", News::Good);
@@ -286,15 +286,15 @@ impl Run {
             }
             What::HooksKnown { .. } | What::BackupFound { .. } => {}
             What::Imported { .. } => {
-                self.add_mark(event, "imported the changes of another computer", News::Good)
+                self.add_mark(event, "imported the changes of another computer", News::Good);
             }
             What::Rebuild { .. } => self.add_mark(event, "requested: install its system again", News::Good),
             What::Reboot { batch: Some(_), .. } => self.add_mark(event, "requested: reboot", News::Good),
             What::Reboot { batch: None, .. } => {
-                self.add_mark(event, "requested: cancel the reboot", News::Good)
+                self.add_mark(event, "requested: cancel the reboot", News::Good);
             }
             What::HoldBegan { .. } => {
-                self.add_mark(event, "requested: return to earlier systems", News::Good)
+                self.add_mark(event, "requested: return to earlier systems", News::Good);
             }
             What::HoldEnded => self.add_mark(event, "the configured systems apply again", News::Good),
             What::Renew { .. } => self.add_mark(event, "requested: renew its certificates", News::Good),

@@ -108,7 +108,7 @@ pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &HookOwne
         match of {
             HookOwner::Cluster => cx.draft.push(&["clusters", &cluster, "scripts"], script),
             HookOwner::Machine(name) => {
-                cx.draft.push(&["clusters", &cluster, "members", name, "scripts"], script)
+                cx.draft.push(&["clusters", &cluster, "members", name, "scripts"], script);
             }
         }
     }

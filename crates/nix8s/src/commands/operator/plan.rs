@@ -39,7 +39,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let all = list_clusters(cx, args.namespace.as_deref(), args.cluster.as_deref())?;
     match cx.out.format {
         Format::Text => {
-            all.iter().for_each(|cluster| cx.out.print_data(&render_cluster(cluster, cx.out.paint)))
+            all.iter().for_each(|cluster| cx.out.print_data(&render_cluster(cluster, cx.out.paint)));
         }
         Format::Json => {
             let clusters = all.iter().map(|it| OperatorCluster {
