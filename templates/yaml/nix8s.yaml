@@ -1,5 +1,5 @@
 # One declaration of machines and clusters. `nix8s validate` says what is wrong with it, `nix8s plan` what would be
-# done. Everything here may be changed later: nix8s compares this file with what there is, and carries out the difference.
+# done. After you edit this file, nix8s compares it with the machines, and changes them to match.
 #
 #   nix8s apply --simulate      carries it out on simulated machines: try it before you touch a real one
 #

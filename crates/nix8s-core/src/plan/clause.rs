@@ -15,8 +15,8 @@ use crate::model::format_seconds;
 sentences! {
     /// The evidence that the machine at an address is not the machine that was installed.
     Sign
-    OtherUuid { name: MachineName, is: String, had: String } "another machine answers: its UUID is {is}, {name} had {had}";
-    OtherNetworkCard { mac: MacAddr } "another machine answers: none of its network cards has {mac}";
+    OtherUuid { name: MachineName, is: String, had: String } "its UUID is {is}, but {name} had {had}";
+    OtherNetworkCard { mac: MacAddr } "none of its network cards has {mac}";
     OtherMark { whose: String } "it is installed as {whose}";
     NoMark { os: String } "it runs {os}, but was installed by nix8s before";
 }

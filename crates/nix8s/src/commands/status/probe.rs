@@ -56,7 +56,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         Format::Text => {
             let mut text = render_overviews(cx, &overviews);
             if !text.is_empty() {
-                text.insert_str(0, "The state at the end of the last run, which may be outdated. The current health checks follow below.\n");
+                text.insert_str(0, "The table shows the state after the last run. The health checks below the table are current.\n");
             }
             for (cluster, asked) in &all {
                 if !text.is_empty() {

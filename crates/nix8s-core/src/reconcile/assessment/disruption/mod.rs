@@ -217,7 +217,7 @@ fn find_needed_disruption(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<D
         Situation::Update | Situation::Same | Situation::NotReady if view.changes_role() => {
             Some(Disruption::Leave)
         }
-        // Restarts do not help a kubelet whose configuration is wrong.
+        // Restarts come first. After their limit, an update may repair a kubelet whose configuration is wrong.
         Situation::NotReady if !super::restarts::has_reached_restart_limit(view) => {
             find_needed_upkeep(cx, view).filter(|kind| *kind == Disruption::Components)
         }
