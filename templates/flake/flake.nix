@@ -71,7 +71,7 @@
       # One address for the API, which moves to another control plane when one is down. It must be free.
       ha.vip = "192.168.1.10";
 
-      # The machines. Each name starts with the cluster's name, such as home-server1. If you delete a member,
+      # The machines. nix8s adds the cluster's name: server1 becomes home-server1. If you delete a member,
       # nix8s plans to drain and remove that machine.
       # The disk is erased when the machine is installed; nix8s asks first. `ls -l /dev/disk/by-id` on the machine
       # shows its name, which contains its serial number.

@@ -25,7 +25,7 @@ pub const RESTART_SETTLE_TIME: SignedDuration = SignedDuration::from_mins(3);
 /// Restarts before healing is given up: if three did not help, ten will not either.
 const RESTARTS_MAX: u32 = 3;
 
-/// Until when a machine that is not Ready may recover without a restart.
+/// Returns when a control plane that has lost its etcd data is removed from etcd, so that it can join again.
 pub fn compute_recovery_deadline(view: &MachineView<'_>, now: Timestamp) -> Timestamp {
     view.history.not_ready_since.unwrap_or(now).checked_add(NOT_READY_GRACE).unwrap_or(now)
 }

@@ -72,9 +72,9 @@ pub fn plan_unfinished_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Opt
     let wanted =
         view.wanted.filter(|wanted| view.running_system().is_some_and(|runs| runs.path == wanted.path))?;
     // A worker reports its version once its kubelet has started, which takes a moment.
-    let starts =
+    let may_be_starting =
         view.history.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::NOT_READY_GRACE);
-    if !view.is_control_plane_node() && starts {
+    if !view.is_control_plane_node() && may_be_starting {
         return None;
     }
     super::release::plan_component_upgrade(cx, view, wanted)
