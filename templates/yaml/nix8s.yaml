@@ -85,7 +85,7 @@ clusters:
     etcd:
       snapshot: { interval: 6h, retention: 5 }
 
-    # Backups, which survive the loss of the machines: here, on another computer or in a bucket.
+    # Backups survive the loss of the machines. Store them on this or another computer, or in a bucket.
     # backup: { schedule: 24h, to: [/srv/backups] }
 
     # Secrets (join tokens, keys) are made by nix8s and kept in an encrypted file, secrets/home.yaml. They do not

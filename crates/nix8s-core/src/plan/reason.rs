@@ -243,7 +243,7 @@ add_upkeep_reasons! {
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "no control plane has its etcd data any more (known members: {members}): once the control planes are installed, restore \
+        "no control plane has its etcd data any more, although this cluster existed ({members} had joined it): once the control planes are installed, restore \
          a backup (`nix8s restore {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] NoDataIsLeft { cluster: String }
         "{cluster} has existed before, and no control plane has its data: once the machines are installed, restore a backup (`nix8s restore \

@@ -33,7 +33,8 @@ Examples:
 never checked the cluster. With --probe, `status` exits with 1 if \
 a health check fails or cannot run.";
 
-const PROBE_HINT: &str = "This is the last recorded state. `nix8s status --probe` checks the machines now.";
+const PROBE_HINT: &str =
+    "This is the last recorded state. `nix8s status --probe` also runs the health checks now.";
 
 /// Show machines with their stages, failures, and reasons for waiting
 #[derive(Debug, clap::Args)]
