@@ -1,8 +1,11 @@
 //! Ctrl-C and termination signals. A run finishes its running steps first; any other command ends at once, with its programs.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::LazyLock;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::thread;
@@ -26,12 +29,19 @@ static STOP_REQUESTED: AtomicBool = AtomicBool::new(false);
 /// The signals that the command handles itself, as a mask.
 static CAUGHT_SIGNALS: AtomicU64 = AtomicU64::new(0);
 
+/// The number of the last signal that has arrived, or 0. The signal handler sets the number before any thread wakes up.
+static LAST_SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+
 /// Makes a signal that ends nix8s also end the programs that nix8s has started, such as a long evaluation by Nix.
 pub fn end_programs_on_signal() -> Result<(), CliError> {
     // A signal that the caller ignores stays ignored, as with nohup. If that cannot be found out, SIGHUP is left alone.
     let ignored = read_ignored_signals().unwrap_or(mask_of(SIGHUP));
     let ending = [SIGHUP, SIGINT, SIGTERM].into_iter().filter(|signal| ignored & mask_of(*signal) == 0);
-    let mut signals = Signals::new(ending).map_err(explain_failure)?;
+    let mut signals = Signals::new(ending.clone()).map_err(explain_failure)?;
+    for signal in ending {
+        signal_hook::flag::register_usize(signal, Arc::clone(&LAST_SIGNAL), signal as usize)
+            .map_err(explain_failure)?;
+    }
     let (has_dropped, wait_for_drop) = mpsc::channel::<()>();
     thread::spawn(move || {
         // Each thread has its own capabilities, and this thread starts before the boot server drops them. If dropping them
@@ -52,7 +62,10 @@ pub fn end_programs_on_signal() -> Result<(), CliError> {
 /// Delivers these signals to the caller. They no longer end nix8s.
 pub fn catch_signals(signals: &[i32]) -> io::Result<Signals> {
     let caught = Signals::new(signals)?;
-    CAUGHT_SIGNALS.fetch_or(signals.iter().fold(0, |mask, signal| mask | mask_of(*signal)), Ordering::SeqCst);
+    // The caller has missed a signal that arrived earlier. That signal must still end nix8s, even if its thread wakes up late.
+    let missed = LAST_SIGNAL.load(Ordering::SeqCst);
+    let taken_over = signals.iter().filter(|signal| **signal as usize != missed);
+    CAUGHT_SIGNALS.fetch_or(taken_over.fold(0, |mask, signal| mask | mask_of(*signal)), Ordering::SeqCst);
     Ok(caught)
 }
 
