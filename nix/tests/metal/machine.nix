@@ -317,7 +317,7 @@ in
     ];
   "machine/a profile that is not nix8s's" = t.warns {
     member.profiles = [ "storage" ];
-  } "profiles: storage is no profile of nix8s";
+  } "profiles: storage is not a nix8s profile";
   "machine/the user has the last word" =
     let
       config = t.config {
