@@ -113,14 +113,14 @@ done
 echo "$found"
 "#;
 
-/// Prints what it left on a machine. If the unit that handles a switch after a boot ran too early, systemd repeats it
-/// within seconds.
+/// Prints what nix8s has left on a machine. Lock files may stay, because a lock ends with its process. If the unit that handles a switch
+/// after a boot ran too early, systemd repeats the unit within seconds.
 const LEFT_THERE: &str = r#"
 systemctl list-timers --all --no-legend 'nix8s-*'
 systemctl list-units --no-legend 'nix8s-activate*' 'nix8s-roll-back*'
 for path in /var/lib/nix8s/switch/armed.json /run/systemd/system/k3s.service.d/nix8s-leaves.conf; do [ ! -e $path ] || echo $path; done
 find /var/lib/nix8s /nix/var/nix/gcroots/nix8s /etc/ssh -name '.*' 2> /dev/null || true
-find /run -maxdepth 1 -name 'nix8s*' ! -name nix8s-switch.lock
+find /run -maxdepth 1 -name 'nix8s*' ! -name 'nix8s-*.lock'
 for try in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15; do
   found=$(pgrep -fa '[o]n-node') || exit 0
   sleep 1
