@@ -29,17 +29,22 @@ impl SopsFiles {
     }
 }
 
-/// Decrypts a file and prints it.
-pub fn decrypt(places: &SopsFiles, file: &str) -> Command {
-    let mut argv = places.build_argv_prefix();
+/// Builds the command that prints a decrypted file.
+pub fn build_decrypt_command(files: &SopsFiles, file: &str) -> Command {
+    let mut argv = files.build_argv_prefix();
     argv.extend(["decrypt", "--input-type", "yaml", "--output-type", "yaml", file].map(str::to_owned));
     Command::local(argv, SHORT_TIMEOUT)
 }
 
-/// Encrypts a string as the content of a file with this name, and prints it. Recipients that are given override
-/// the rules in `.sops.yaml`.
-pub fn encrypt(places: &SopsFiles, file: &str, recipients: &[String], plain: Redacted) -> Command {
-    let mut argv = places.build_argv_prefix();
+/// Builds the command that encrypts `plain` as the content of `file`, and prints the result. If there are `recipients`, they
+/// override the rules in `.sops.yaml`.
+pub fn build_encrypt_command(
+    files: &SopsFiles,
+    file: &str,
+    recipients: &[String],
+    plain: Redacted,
+) -> Command {
+    let mut argv = files.build_argv_prefix();
     argv.push("encrypt".to_owned());
     if !recipients.is_empty() {
         argv.extend(["--age".to_owned(), recipients.join(",")]);
@@ -93,7 +98,7 @@ impl SopsFailure {
     pub fn advice(self) -> Option<&'static str> {
         match self {
             Self::NotInstalled => {
-                Some("Install sops, or set `secrets.provider: age`, which needs no program.")
+                Some("Install sops, or set `secrets.provider: age`, which needs no external program.")
             }
             Self::NoIdentity => Some(
                 "Check that your identity is among the file's recipients. Anyone who can decrypt the file can add you: `sops updatekeys FILE`.",
@@ -102,7 +107,7 @@ impl SopsFailure {
                 Some("The file was changed without sops: restore the last good version from version control.")
             }
             Self::NoRecipients => {
-                Some("Name recipients in `secrets.recipients`, or give `.sops.yaml` a rule for this file.")
+                Some("List recipients in `secrets.recipients`, or add a rule for this file to `.sops.yaml`.")
             }
             Self::Other => None,
         }
@@ -117,11 +122,12 @@ mod tests {
 
     #[test]
     fn command_lines_are_those_of_sops() {
-        let places =
+        let files =
             SopsFiles { identity: Some("/c/keys.txt".to_owned()), config: Some("/p/.sops.yaml".to_owned()) };
-        assert_snapshot!(decrypt(&places, "secrets/a.yaml").argv.join(" "), @"env SOPS_DISABLE_VERSION_CHECK=true SOPS_AGE_KEY_FILE=/c/keys.txt SOPS_CONFIG=/p/.sops.yaml sops decrypt --input-type yaml --output-type yaml secrets/a.yaml");
+        assert_snapshot!(build_decrypt_command(&files, "secrets/a.yaml").argv.join(" "), @"env SOPS_DISABLE_VERSION_CHECK=true SOPS_AGE_KEY_FILE=/c/keys.txt SOPS_CONFIG=/p/.sops.yaml sops decrypt --input-type yaml --output-type yaml secrets/a.yaml");
         let recipients = ["age1a".to_owned(), "age1b".to_owned()];
-        let command = encrypt(&SopsFiles::default(), "secrets/a.yaml", &recipients, "hunter2".into());
+        let command =
+            build_encrypt_command(&SopsFiles::default(), "secrets/a.yaml", &recipients, "hunter2".into());
         assert_snapshot!(command.argv.join(" "), @"env SOPS_DISABLE_VERSION_CHECK=true sops encrypt --age age1a,age1b --input-type yaml --output-type yaml --filename-override secrets/a.yaml");
         assert_eq!(command.stdin.unwrap().expose(), "hunter2");
     }

@@ -15,27 +15,25 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Decrypts a file.
-pub fn decrypt_file(path: &Path, places: &SopsFiles) -> Result<Redacted, CliError> {
-    run_sops(&sops::decrypt(places, &path.display().to_string()))
+pub fn decrypt_file(path: &Path, files: &SopsFiles) -> Result<Redacted, CliError> {
+    run_sops(&sops::build_decrypt_command(files, &path.display().to_string()))
 }
 
 /// Encrypts a string for a file with this name.
 pub fn encrypt_text(
     path: &Path,
-    places: &SopsFiles,
+    files: &SopsFiles,
     recipients: &[String],
     plain: &Redacted,
 ) -> Result<String, CliError> {
-    let command = sops::encrypt(places, &path.display().to_string(), recipients, plain.clone());
+    let command = sops::build_encrypt_command(files, &path.display().to_string(), recipients, plain.clone());
     let text = run_sops(&command)?;
     // If another program is called sops and does not encrypt, the secrets would end up in the repository.
     let leaks = plain.expose().lines().any(|line| line.len() >= 40 && text.expose().contains(line.trim()));
     if leaks || !sops::is_encrypted(text.expose()) {
         let message = "the output of sops is not encrypted, so it was not written";
-        return Err(CliError::new(ErrorKind::NoProgram, message).hint(
-            "Is the `sops` on your PATH the one from \
-                                                               getsops?",
-        ));
+        return Err(CliError::new(ErrorKind::NoProgram, message)
+            .hint("Check that `sops` on your PATH is the getsops binary."));
     }
     Ok(text.expose().to_owned())
 }
@@ -48,7 +46,7 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
         Ok(Err(error)) => {
             return Err(CliError::new(ErrorKind::NoProgram, "could not run sops").because(error));
         }
-        Err(_) => return Err(CliError::new(ErrorKind::ProgramFailed, "sops does not answer")),
+        Err(_) => return Err(CliError::new(ErrorKind::ProgramFailed, "sops is not responding")),
     };
     if output.status == 0 {
         return Ok(Redacted::new(output.stdout));
@@ -57,7 +55,7 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
     let (kind, message) = match why {
         SopsFailure::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
         SopsFailure::NoIdentity => (ErrorKind::Secrets, "no available key decrypts the file".to_owned()),
-        SopsFailure::Changed => (ErrorKind::Secrets, "it was changed without sops".to_owned()),
+        SopsFailure::Changed => (ErrorKind::Secrets, "the file was modified without sops".to_owned()),
         SopsFailure::NoRecipients => {
             (ErrorKind::Configuration, "sops has no recipient for the secrets file".to_owned())
         }
