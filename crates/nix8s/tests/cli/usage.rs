@@ -207,8 +207,8 @@ fn what_cannot_be_simulated_is_not_reported_as_simulated() {
 #[test]
 fn operator_exec_refuses_what_it_would_not_honour() {
     for (words, why) in [
-        (&["-o", "json", "--", "status"][..], "do not reach the command"),
-        (&["--", "reset", "prod"], "would not be kept"),
+        (&["-o", "json", "--", "status"][..], "are not passed to the command"),
+        (&["--", "reset", "prod"], "would be lost"),
     ] {
         let ran = Project::new(SMALL).run(&[&["operator", "exec", "prod"], words].concat());
         assert!(ran.code == 64 && ran.all().contains(why), "{}", ran.all());

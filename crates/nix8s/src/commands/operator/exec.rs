@@ -19,7 +19,7 @@ Examples:
   nix8s operator exec prod -- restore prod --from newest
   kubectl nix8s exec -n edge prod -- recover prod --lost cp2 --lost cp3
 
-The command runs on this computer, with the configuration, secrets and state of the cluster. The operator pauses meanwhile.";
+The command runs on this computer, with the configuration, secrets and state of the cluster. The operator pauses until the command exits.";
 
 /// Run a nix8s command on a cluster that the operator manages
 #[derive(Debug, Clone, clap::Args)]
@@ -42,21 +42,35 @@ pub struct ExecArgs {
 /// Checks the flags, and runs the command.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "operator exec")?;
-    if args
-        .command
-        .iter()
-        .find(|word| !word.as_encoded_bytes().starts_with(b"-"))
-        .is_some_and(|word| word == "reset")
-    {
-        let message =
-            "`reset` is not possible with `operator exec`: the state that it moves aside would not be kept";
+    if find_subcommand(&args.command).is_some_and(|name| name == "reset") {
+        let message = "`reset` cannot run through `operator exec`, because the state that `reset` moves aside would be lost";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let Global { output, color, verbose, ask_sudo_password, .. } = *cx.global;
     if output != Format::Text || color != Colour::Auto || verbose || ask_sudo_password {
-        return Err(CliError::new(ErrorKind::Usage, "flags before `--` do not reach the command")
+        return Err(CliError::new(ErrorKind::Usage, "flags before `--` are not passed to the command")
             .hint("Put --output, --color, --verbose and --ask-sudo-password after `--`."));
     }
     let ExecArgs { cluster, namespace, default_git_repo, command } = args.clone();
     execute_command(cx, &Request { cluster, namespace, default_git_repo, command })
+}
+
+/// Returns the name of the nix8s command in `words`, which may begin with global flags and their values.
+fn find_subcommand(words: &[OsString]) -> Option<String> {
+    let parser = clap::Command::new("nix8s").no_binary_name(true).allow_external_subcommands(true);
+    let matches = <Global as clap::Args>::augment_args(parser).try_get_matches_from(words).ok()?;
+    matches.subcommand_name().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_value_of_a_global_flag_is_not_mistaken_for_the_command() {
+        let find = |line: &str| find_subcommand(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        assert_eq!(find("-o json reset prod").as_deref(), Some("reset"));
+        assert_eq!(find("--state-dir reset status").as_deref(), Some("status"));
+        assert_eq!(find("exec prod -- kubeadm reset").as_deref(), Some("exec"));
+    }
 }
