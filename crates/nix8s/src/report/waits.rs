@@ -162,10 +162,21 @@ fn rewrite_for_several(text: &str) -> String {
 
 fn start_group(wait: &Wait) -> Group<'_> {
     let shared = match &wait.machine {
-        Some(machine) => wait.text.replace(machine.as_str(), "NODE"),
+        Some(machine) => replace_name_with_placeholder(&wait.text, machine),
         None => wait.text.clone(),
     };
     Group { cause: wait.cause, machines: wait.machine.iter().collect(), first: wait, shared }
+}
+
+/// Replaces the machine's name with `NODE`, but not inside longer names: `w1` is also the start of `w10`.
+fn replace_name_with_placeholder(text: &str, machine: &MachineName) -> String {
+    let ends_name = |c: char| !c.is_ascii_alphanumeric() && c != '-';
+    text.split_inclusive(ends_name)
+        .map(|word| match word.trim_end_matches(ends_name) == machine.as_str() {
+            true => word.replacen(machine.as_str(), "NODE", 1),
+            false => word.to_owned(),
+        })
+        .collect()
 }
 
 /// Groups the waits that have the same cause and sentence. The groups are sorted by cause, and then by first appearance.
@@ -201,6 +212,16 @@ mod tests {
             until: None,
             reason: None,
         }
+    }
+
+    #[test]
+    fn a_name_that_begins_with_the_name_of_the_waiting_machine_is_kept() {
+        let waits =
+            ["w1", "w2"].map(|name| wait(name, Cause::Earlier, &format!("{name} is updated after w10")));
+        assert_eq!(
+            render_lines(&waits, Detail::Normal, Paint::PLAIN),
+            ["earlier  w1, w2: is updated after w10"]
+        );
     }
 
     #[test]
