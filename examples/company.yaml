@@ -1,5 +1,5 @@
 # A cluster in a company's network: a registry mirror, an HTTP proxy, internal time servers, a private certificate
-# authority and binary cache, single sign-on and an audit log. docs/guides/registries.md, docs/guides/proxy.md and docs/guides/sign-on.md explain it.
+# authority and binary cache, single sign-on and an audit log. See docs/guides/registries.md, docs/guides/proxy.md and docs/guides/sign-on.md.
 x-company-ca: &company-ca |
   -----BEGIN CERTIFICATE-----
   MIIBeDCCAR+gAwIBAgIUBWUQJr5n5Hm0e1eZblsQOQmG0fowCgYIKoZIzj0EAwIw

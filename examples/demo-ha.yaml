@@ -1,11 +1,11 @@
-# Three control planes, three workers, one address for the API: what `make demo` takes from bare metal to Ready.
+# Three control planes, three workers and a virtual IP for the API. `make demo` installs this cluster on simulated machines.
 #
 #   nix8s --config examples/demo-ha.yaml plan --simulate
 #   nix8s --config examples/demo-ha.yaml apply --simulate
 #
-# To use it for real, change the addresses and the disks, and leave --simulate out.
+# For real machines, change the addresses and the disks, and omit --simulate.
 
-# Templates: hardware and operating system, without saying which machine it is.
+# The NixOS release, and the templates for the hardware and operating system of each kind of machine.
 nixpkgs: nixos-26.11
 
 nodes:
@@ -13,7 +13,7 @@ nodes:
     network:
       interface: eno1
     install:
-      # Disks by what they are, not by the order in which the kernel found them.
+      # A path under /dev/disk/by-id does not depend on the order in which the kernel detects disks.
       disk: /dev/disk/by-id/nvme-SAMSUNG_MZVL2512HCJQ
     hardware:
       cpu:
@@ -24,7 +24,7 @@ nodes:
     extends: machine
     role: control-plane
     install:
-      # etcd waits for every write: it gets a disk of its own.
+      # etcd is sensitive to write latency, so it gets a dedicated disk.
       profile: etcd-optimized
       disks:
         etcd: /dev/disk/by-id/nvme-INTEL_SSDPE21D280GA
@@ -33,31 +33,31 @@ nodes:
     extends: machine
     role: worker
     kubernetes:
-      # Kept on the Node objects for ever, not only when a machine registers.
+      # nix8s keeps these labels in sync on the Node, also after the machine has registered.
       labels:
         example.com/pool: general
 
 clusters:
   demo:
     distribution: k3s
-    # The package of this minor release is taken; another patch level would be a warning.
+    # A minor release, which allows any patch release.
     version: "1.35"
     domain: k8s.example.com
 
     ha:
-      # keepalived moves this address between the control planes; machines and kubectl use it.
+      # The virtual IP that machines and kubectl connect to. keepalived moves it between the control planes.
       vip: 192.168.10.10
       interface: eno1
 
     upgrade:
-      # Workers that may be down at once, counting those that are down already.
+      # How many workers may be down at once, including workers that are already down.
       maxUnavailable: 1
       drainTimeout: 5m
-      # How long to watch a machine after it came back, before the next one goes.
+      # How long to wait after updating a machine, before updating the next machine.
       pause: 10s
 
     gates:
-      # What must hold on a machine, for so long, before it counts as good; otherwise it rolls back.
+      # Health checks that must keep passing for the `soak` time. If a check fails, nix8s rolls the machine back.
       ready: true
       soak: 30s
 
@@ -70,19 +70,19 @@ clusters:
       worker3:
         node: worker
         ip: 192.168.10.23
-        # Anything of the template may be set again for one machine. Maps are merged, lists replaced.
+        # A member can override any setting of its template. Maps are merged, and lists are replaced.
         kubernetes:
           labels:
             example.com/zone: b
 
-# How machines get their first system: over SSH, from whatever Linux answers there.
+# Install NixOS over SSH, from any Linux that is running on the machine.
 provisioning:
   nixos-anywhere:
     ssh:
       user: root
       keyFile: ~/.ssh/id_ed25519
 
-# What may happen without a person (`run`, `apply --yes`).
+# The actions that `run` and `apply --yes` may take without asking.
 policy:
   interrupt: true
   remove: true

@@ -1,4 +1,4 @@
-# Every key that nix8s knows, set at least once: a reference, not a cluster that anyone should want.
+# Every configuration key, set at least once. This file is a reference, not a realistic cluster.
 # A test fails when a key is added to nix8s and not to this file.
 nixpkgs: nixos-26.05
 
@@ -86,7 +86,7 @@ nodes:
     external: { run: [./ipmi.sh], settings: { cipher: 17 }, timeout: 5m }
     x-rack: b7
 
-  # Raw disko in place of install, on a template that takes everything else from base.
+  # A custom disko layout instead of `install`. The template inherits all other settings from `base`.
   custom:
     extends: base
     network: { mac: "02:00:00:00:00:23", interfaces: null, vlans: null, bonds: null, bridges: null }
@@ -223,7 +223,7 @@ clusters:
       autoBootstrap: true
       values: { publishing: { externalIPs: [10.0.0.11] } }
     localStorage: { enable: true, path: /srv/volumes }
-    # Cozystack has its own.
+    # Disabled, because Cozystack includes its own monitoring.
     monitoring: { enable: false, targets: ["10.0.0.2:9108"] }
     linstor: { enable: true, install: true, storage: { poolName: data, type: lvm, copies: 2 } }
     metallb:
@@ -309,7 +309,7 @@ clusters:
         node: { extends: cloned, install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } } }
         ip: 10.0.0.21
         install: { disk: /dev/disk/by-id/nvme-other }
-      # Everything of a template may be set on a member: here all that is left of the keys.
+      # A member can set any key of a template. This member sets all remaining keys.
       all:
         node: cloned
         ip: 10.0.0.22

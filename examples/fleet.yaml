@@ -73,7 +73,7 @@ clusters:
       cp: { node: server, ip: 10.30.0.11 }
       w1: { node: worker, ip: 10.30.0.21 }
 
-  # NixOS machines without Kubernetes: installed, kept up to date, rolled back like the others.
+  # NixOS machines without Kubernetes. nix8s installs, updates and rolls them back like any other machine.
   edge:
     version: "1.36"
     members:

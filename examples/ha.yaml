@@ -1,5 +1,5 @@
-# Three control planes behind a virtual address, workers with GPUs and with storage: the HA example of the earlier nix8s 0.6, unchanged.
-# The warnings are about what the example leaves open; fleet.yaml shows how to say it.
+# Three control planes behind a virtual IP, with GPU and storage workers. This is the unchanged HA example from nix8s 0.6.
+# `nix8s validate` prints warnings for this file. For an example in the current style, see fleet.yaml.
 nodes:
   server-nvme:
     network:

@@ -1,9 +1,9 @@
-# Machines in a cloud: nix8s writes the Terraform files, creates the servers and installs them. HCLOUD_TOKEN has to be set.
+# Machines on Hetzner Cloud: nix8s writes the Terraform files, then creates and installs the servers. Set HCLOUD_TOKEN first.
 nixpkgs: nixos-26.11
 
 nodes:
   cloud:
-    # Some server types of this cloud boot with BIOS, others with UEFI. GRUB works with both.
+    # Some Hetzner server types boot with BIOS, others with UEFI. GRUB works with both.
     boot: { loader: grub }
     install: { disk: /dev/sda }
     terraform: { server_type: cpx32 }

@@ -1,5 +1,5 @@
-# The full cluster of cozystack-bootstrap: every way of installing, every disk profile that it has, Cozystack on top.
-# Where that tool was wrong, a comment says what is used instead.
+# The full example from cozystack-bootstrap, with all of its installation methods and disk profiles, and Cozystack.
+# Comments mark the values that had to be corrected.
 nodes:
   base:
     profiles: [base, kubernetes]
@@ -51,7 +51,7 @@ nodes:
       drbd:
         enable: true
 
-  # For machines whose disks are laid out already.
+  # For machines whose disks are already partitioned.
   worker-minimal:
     extends: base
     role: worker
@@ -62,7 +62,7 @@ nodes:
 clusters:
   prod-cluster:
     distribution: kubeadm
-    # That tool has 1.29, on which Cozystack no longer runs.
+    # cozystack-bootstrap uses 1.29, which Cozystack no longer supports.
     version: "1.33"
     domain: k8s.example.com
 
@@ -79,7 +79,7 @@ clusters:
       version: latest
 
     members:
-      # The complete node of cozystack-bootstrap: LVM, encryption, bonds and VLANs.
+      # The complete node example from cozystack-bootstrap: LVM, encryption, bonds and VLANs.
       cp1:
         node: control-plane-nvme
         provisioner: nixos-anywhere
@@ -92,7 +92,7 @@ clusters:
             etcd: /dev/nvme0n1
             data: [/dev/sdb]
           bootSize: 1G
-          # No swap: the kubelet of kubeadm clusters does not start with it, and that tool switched it off again.
+          # No swap: with kubeadm, the kubelet does not start if swap is on. cozystack-bootstrap also disabled swap.
           swapSize: none
           encryption:
             enable: true
@@ -110,7 +110,7 @@ clusters:
           vlans:
             management: { id: 100, interface: bond0, addresses: [10.0.100.10/24] }
             storage: { id: 200, interface: bond0, addresses: [10.0.200.10/24] }
-            # 10.0.30.10: that tool's 10.0.300.10 is not an address.
+            # cozystack-bootstrap has 10.0.300.10 here, which is not a valid address.
             kubernetes: { id: 300, interface: bond0, addresses: [10.0.30.10/24] }
         extensions:
           drbd: { enable: true }

@@ -1,5 +1,5 @@
-# The hybrid cluster of cozystack-bootstrap: machines that are installed over SSH, over the network in another data centre,
-# that run NixOS already, and that were installed by hand.
+# The hybrid example from cozystack-bootstrap. One cluster combines machines installed over SSH, machines installed by network
+# boot in another data centre, machines that already run NixOS, and machines installed by hand.
 nodes:
   base:
     profiles: [base, kubernetes]
@@ -47,8 +47,8 @@ clusters:
         network: { mac: "aa:bb:cc:dd:ee:50" }
         install: { disk: /dev/sda }
 
-      # Machines that have a system keep their disks. How these are laid out only they know: `nix8s node hardware legacy-node`
-      # writes it down, if it is not configured here.
+      # Machines that already run NixOS keep their disk layout. Configure the file systems here, or run
+      # `nix8s node hardware legacy-node` to generate a NixOS module from the machine.
       legacy-node:
         node: worker
         provisioner: nixos-rebuild

@@ -1,4 +1,4 @@
-# The minimal cluster of cozystack-bootstrap: one control plane, one worker, Cozystack on top.
+# The minimal example from cozystack-bootstrap: one control plane, one worker and Cozystack.
 nodes:
   base:
     profiles: [base, kubernetes]

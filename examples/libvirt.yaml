@@ -1,4 +1,4 @@
-# Machines on a KVM host of your own, by Terraform files of your own: libvirt/main.tf.
+# Virtual machines on your own KVM host, created by your own Terraform files (libvirt/main.tf).
 nixpkgs: nixos-26.11
 
 nodes:

@@ -1,5 +1,5 @@
-# A cluster of Lima virtual machines for development: the Lima example of the earlier nix8s 0.6, unchanged.
-# On Linux, take addresses in 192.168.104.0/24 and leave `network` out.
+# A development cluster on Lima virtual machines. This is the unchanged Lima example from nix8s 0.6.
+# On Linux, use addresses in 192.168.104.0/24 and omit `network`.
 nodes:
   lima-node:
     install:

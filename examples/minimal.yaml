@@ -1,4 +1,4 @@
-# One control plane and one worker: the smallest cluster, and the minimal example of the earlier nix8s 0.6, unchanged.
+# A minimal cluster with one control plane and one worker. This is the unchanged minimal example from nix8s 0.6.
 # nix8s warns about the MAC address: two machines share the template that contains it.
 nodes:
   standard:

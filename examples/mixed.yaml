@@ -1,5 +1,5 @@
-# One cluster of machines from everywhere: bare metal over SSH, by network boot and from a USB stick, a cloud, and this computer.
-# All of them have to reach each other: the machine in the cloud needs a VPN to the others, and the one of Lima is in their network.
+# One cluster with five provisioners: bare metal (over SSH, by network boot and from a USB stick), a cloud server and a local Lima VM.
+# All machines must be able to reach each other: the cloud server needs a VPN to the other machines, and the Lima VM is bridged.
 nixpkgs: nixos-26.11
 
 nodes:
@@ -9,7 +9,7 @@ nodes:
 clusters:
   mixed:
     version: "1.36"
-    # One machine has a public address.
+    # Encrypt pod traffic, because one machine has a public address.
     network: { mesh: wireguard }
     members:
       cp1: { node: metal, role: control-plane, ip: 192.168.1.11, provisioner: nixos-anywhere }

@@ -1,4 +1,4 @@
-# Two clusters whose machines are at different sites, and have their cluster addresses in a VPN. docs/guides/networks.md explains them.
+# Two clusters whose machines are at different sites and communicate over a VPN. See docs/guides/networks.md.
 nodes:
   on-tailscale:
     install: { disk: { type: nvme } }

@@ -1,4 +1,4 @@
-# Virtual machines of libvirt for nix8s, which sets the variables and reads the output.
+# libvirt virtual machines for nix8s. nix8s sets the variables and reads the output.
 
 terraform {
   required_providers {
@@ -45,13 +45,13 @@ resource "libvirt_cloudinit_disk" "first_boot" {
   name      = "${each.key}.iso"
   user_data = var.user_data[each.key]
 
-  # It matters until NixOS is installed. A new one would replace the machine.
+  # user_data is only needed until NixOS is installed. Without this rule, a change would replace the machine.
   lifecycle {
     ignore_changes = [user_data]
   }
 }
 
-# The machines boot with BIOS: the provider attaches the disk of cloud-init by IDE, where cloud-init misses it under UEFI.
+# The machines boot with BIOS, because the provider attaches the cloud-init disk by IDE, and cloud-init cannot find it under UEFI.
 resource "libvirt_domain" "machine" {
   for_each  = var.machines
   name      = each.key
