@@ -53,7 +53,7 @@ edit 's/version: "1\.35"/version: "1.36"/
 s/^  machine:$/  machine:\n    boot:\n      kernelParams: [panic=30]/'
 run plan --simulate
 
-chapter "Six machines are more than policy lets one run touch. We mean it, so we say so."
+chapter "The policy does not allow one run to interrupt six machines, so the command approves them explicitly."
 run plan --simulate --max-affected 6
 run apply --simulate --yes --max-affected 6 --faults some
 

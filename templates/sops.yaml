@@ -1,6 +1,6 @@
-# Who can read the encrypted files below secrets/, for sops (`secrets.provider: sops`), and for nix8s where the
-# configuration names no `recipients`. Each person and each runner has an identity of their own: a new one is one more
-# line here and there, then `nix8s secrets generate`.
+# The age keys that can decrypt the files in secrets/. sops (`secrets.provider: sops`) reads this file, and so does nix8s
+# if the configuration has no `secrets.recipients`. Give each person and each CI runner a separate key. To add a key,
+# list it here and in `secrets.recipients` (if set), then run `nix8s secrets generate`.
 creation_rules:
   - path_regex: ^secrets/.*\.yaml$
     key_groups:

@@ -278,13 +278,13 @@ in
 {
   assertions = [
     (refuse (!network.dhcp && node.ip != null && main.name == null && !(main ? match))
-      ": ${toString node.ip} is a static address, and no interface is configured for it. Set mac or interface."
+      ": ${toString node.ip} is a static address, but no interface is configured for it. Set mac or interface."
     )
     (refuse (
       !network.dhcp && node.ip == null && own main.name == [ ]
     ) ".dhcp: it is false, and there is no address. Set the member's ip, or remove dhcp.")
     (refuse (named == null && builtins.length bondNames > 1)
-      ".interface: there are several bonds, and none is configured for the machine's address. Set it to one of them."
+      ".interface: there are several bonds, but none is configured for the machine's address. Set it to one of them."
     )
     (refuse (base == null && !(main ? match) && unsaid != [ ])
       ".vlans: ${lib.concatStringsSep ", " unsaid} has no interface. Set its interface, or network.mac."
@@ -319,7 +319,7 @@ in
       unknown = lib.subtractLists bonding.known (builtins.attrNames (bonds.${bond}.options or { }));
     in
     refuse (unknown != [ ])
-      ".bonds.${bond}.options: ${lib.concatStringsSep ", " unknown} is not an option of bonds. Options: ${lib.concatStringsSep ", " bonding.known}"
+      ".bonds.${bond}.options: ${lib.concatStringsSep ", " unknown} is not a bonding option. Options: ${lib.concatStringsSep ", " bonding.known}"
   ) bondNames
   ++ map (
     bond:

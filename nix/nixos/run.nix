@@ -31,13 +31,13 @@ let
       user = mkOption {
         type = types.str;
         default = "root";
-        description = "The user whose SSH configuration, keys and age identity are used. There is no ssh-agent.";
+        description = "The user whose SSH configuration, keys and age identity the service uses. The service has no ssh-agent.";
         example = "deploy";
       };
       environmentFile = mkOption {
         type = types.nullOr types.str;
         default = null;
-        description = "A file with environment variables such as secrets, NAME=value on each line, readable only for root (`EnvironmentFile=` in systemd.exec(5)).";
+        description = "A root-only file with secrets or other variables, one NAME=value per line (`EnvironmentFile=` in systemd.exec(5)).";
         example = "/run/secrets/nix8s.env";
       };
       boot.enable = lib.mkEnableOption "the boot server for the cluster's machines (`nix8s pxe serve`). Open UDP 67, 69 and 4011 and TCP 8080 and 8443 in the firewall";
@@ -182,7 +182,7 @@ in
       type = types.package;
       default = package pkgs.stdenv.hostPlatform.system;
       defaultText = lib.literalMD "`packages.nix8s` of the flake of nix8s";
-      description = "The program.";
+      description = "The nix8s package to use.";
     };
     clusters = mkOption {
       type = types.attrsOf (types.submodule cluster);

@@ -129,7 +129,7 @@ in
     }
     {
       assertion = !(ssh.user == "root" && ssh.rootLogin == "no");
-      message = "${path}.rootLogin: root may not log in, and nix8s logs in as root here. Set ssh.user to another user with sudo, or remove rootLogin.";
+      message = "${path}.rootLogin: root login is disabled, but nix8s logs in to this machine as root. Set ssh.user to another user with sudo, or remove rootLogin.";
     }
     {
       assertion = ssh.user != "root" || ssh.rootLogin == "no" || sshd.settings.PermitRootLogin != "no";

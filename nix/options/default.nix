@@ -29,7 +29,7 @@ let
           type = lib.types.attrsOf (lib.types.listOf lib.types.deferredModule);
           default = { };
           example = lib.literalExpression "{ prod-server1 = [ ./modules/rack.nix ]; }";
-          description = "NixOS modules for single machines, by name; for modules of other projects. What a template or a member names under `nixosModules` comes after these.";
+          description = "NixOS modules from other projects, by machine name. Imported before the `nixosModules` of templates and members.";
         };
       };
   };

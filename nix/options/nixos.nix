@@ -43,7 +43,7 @@ in
   options.cozystack.disko = mkOption {
     type = types.nullOr schema.any;
     default = null;
-    description = "An older spelling of `nix8s.install` (`profile`, `disks`, `partitions` …), and of `nix8s.disko` (`rawConfig`, or what disko has).";
+    description = "The legacy form of `nix8s.install` (`profile`, `disks`, `partitions` …) and `nix8s.disko` (`rawConfig` or `devices`).";
     example.profile = "simple";
   };
 
@@ -62,18 +62,18 @@ in
     };
     extensions = mkOption {
       type = schema.table (known [ "nvidia" ] template.extensions);
-      description = "What is enabled in addition to Kubernetes.";
+      description = "The extensions to enable in addition to Kubernetes.";
       example.monitoring.enable = true;
     };
     disko = mkOption {
       type = types.nullOr schema.any;
-      description = "The user's own layout of the disks, as disko has it; null: the profile's.";
+      description = "A custom disk layout in disko's format. If null, the layout comes from `nix8s.install`.";
       example.devices.disk.main.device = "/dev/disk/by-id/nvme-system";
     };
     node = {
       ip = mkOption {
         type = types.nullOr types.str;
-        description = "The machine's address, or one of each version of IP with a comma between them; null: it is found when the machine is there.";
+        description = "The machine's IP address, or an IPv4 and an IPv6 address separated by a comma. If null, the address is detected at run time.";
         example = "192.168.1.11";
       };
       interface = mkOption {
@@ -90,7 +90,7 @@ in
       # nixpkgs has no package whose version could be used.
       default = "ghcr.io/kube-vip/kube-vip:v1.1.2";
       example = "registry.example.com/kube-vip:v1.1.2";
-      description = "The image of kube-vip; the same on all machines of a cluster.";
+      description = "The kube-vip container image. Use the same image on all machines of a cluster.";
     };
   };
 

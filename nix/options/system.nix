@@ -7,7 +7,7 @@ let
     type = types.attrsOf schema.any;
     default = { };
     example.firmware = "1.2";
-    description = "Further values that belong to this part of the system.";
+    description = "Additional values to include in the digest of this part of the system.";
   };
 in
 {
@@ -17,7 +17,7 @@ in
       type = types.nullOr types.str;
       default = null;
       example = "v1.34.1+k3s1";
-      description = "The version of Kubernetes in this system, of the package that is in it; null: there is none.";
+      description = "The version of the Kubernetes package in this system, or null if the system has no Kubernetes.";
     };
     settings = {
       fixed = mkOption {
@@ -56,7 +56,7 @@ in
     system = mkOption {
       type = types.raw;
       readOnly = true;
-      description = "Digests of the system's parts and its Kubernetes version: from two of these nix8s tells what a change interrupts.";
+      description = "The Kubernetes version and the digests of the system's parts. nix8s compares these to determine the impact of a change.";
     };
   };
 }

@@ -1,9 +1,9 @@
-# One declaration of machines and clusters. `nix8s validate` says what is wrong with it, `nix8s plan` what would be
-# done. After you edit this file, nix8s compares it with the machines, and changes them to match.
+# Your machines and clusters. After you edit this file, run `nix8s validate` to check for errors, `nix8s plan` to
+# preview the changes, and `nix8s apply` to apply them to the machines.
 #
-#   nix8s apply --simulate      carries it out on simulated machines: try it before you touch a real one
+#   nix8s apply --simulate      installs the cluster on simulated machines; try this before you use real machines
 #
-# The keys are those of `nix8s.yaml`; `nix8s explain clusters.members` and the like say what each means.
+# The keys are the same as in `nix8s.yaml`. To look up a key, run for example `nix8s explain ha.vip`.
 {
   description = "Clusters";
 
@@ -12,21 +12,21 @@
     nixpkgs.url = "github:NixOS/nixpkgs/nixos-26.11";
     flake-parts.url = "github:hercules-ci/flake-parts";
     flake-parts.inputs.nixpkgs-lib.follows = "nixpkgs";
-    # Your clone of nix8s. To share this project with other computers, name a Git server that has the clone.
+    # Your clone of nix8s. To use this project on other computers, push the clone to a Git server and use that URL.
     nix8s.url = "git+file:///path/to/nix8s";
     nix8s.inputs.nixpkgs.follows = "nixpkgs";
   };
 
   outputs = inputs: inputs.flake-parts.lib.mkFlake { inherit inputs; } {
-    # Brings the options below, and makes of them the output `nix8s`, which the program reads, and a NixOS
-    # configuration for each machine: nixosConfigurations.home-server1 and so on.
+    # Defines the options below. From these options, the module generates the flake output `nix8s`, which nix8s reads,
+    # and a NixOS configuration for each machine, such as nixosConfigurations.home-server1.
     imports = [ inputs.nix8s.flakeModules.default ];
 
     systems = [ "x86_64-linux" "aarch64-linux" ];
 
-    # ── nodes: templates, which say what hardware and operating system a kind of machine has ──────────────────────
+    # ── nodes: templates for the hardware and operating system of each kind of machine ────────────────────────────
     nix8s.nodes = {
-      # What all machines have in common. Other templates take it over with `extends`; maps are merged key by key.
+      # Settings for all machines. Other templates inherit them with `extends`; maps are merged key by key.
       base = {
         network = {
           interface = "eno1";
@@ -37,44 +37,44 @@
           nameservers = [ "192.168.1.1" ];
         };
         install = {
-          # simple, lvm, zfs, raid, etcd-optimized, thin; or lay it out yourself under `disko`.
+          # The disk layout: simple, lvm, zfs, raid, etcd-optimized or thin. For a custom layout, use `disko`.
           profile = "simple";
         };
-        # The release of NixOS that the machines are installed with. It stays as it is, whatever they run later.
+        # The NixOS release that the machines are first installed with. Do not change it when you upgrade.
         stateVersion = "26.11";
-        # NixOS modules of your own have the last word on everything.
+        # Your own NixOS modules, which override the other settings.
         # nixosModules = [ ./modules/base.nix ];
       };
 
-      # A control plane runs the API server and etcd. Three of them survive the loss of one.
+      # A control plane runs the API server and etcd. A cluster with three control planes tolerates one failure.
       server = {
         extends = "base";
         role = "control-plane";
       };
 
-      # A worker runs what you deploy.
+      # A worker runs your workloads.
       worker = {
         extends = "base";
         role = "worker";
-        # Labels and taints stay as they are written here, whatever happens to the node.
+        # nix8s keeps the Node's labels and taints in sync with these settings.
         kubernetes.labels."example.com/pool" = "general";
       };
     };
 
-    # ── clusters: which machine does what ─────────────────────────────────────────────────────────────────────────
+    # ── clusters: the settings and machines of each cluster ───────────────────────────────────────────────────────
     nix8s.clusters.home = {
-      # k3s or kubeadm, and the version of Kubernetes. A higher version here is an upgrade: one machine at a
-      # time, one minor version at a time.
+      # The distribution (k3s, kubeadm or k0s) and the Kubernetes version. To upgrade, raise the version by one minor
+      # release. nix8s then upgrades one machine at a time.
       distribution = "k3s";
       version = "1.36";
 
-      # One address for the API, which moves to another control plane when one is down. It must be free.
+      # The API's virtual IP, which fails over between the control planes. Choose an unused address.
       ha.vip = "192.168.1.10";
 
-      # The machines. nix8s adds the cluster's name: server1 becomes home-server1. If you delete a member,
-      # nix8s plans to drain and remove that machine.
-      # The disk is erased when the machine is installed; nix8s asks first. `ls -l /dev/disk/by-id` on the machine
-      # shows its name, which contains its serial number.
+      # The machines. Each name is prefixed with the cluster's name: server1 becomes home-server1. If you delete a
+      # member, nix8s plans to drain and remove that machine.
+      # The installation erases `install.disk`; nix8s asks first. To find the disk's path, which contains the serial
+      # number, run `ls -l /dev/disk/by-id` on the machine.
       members = {
         server1 = { node = "server"; ip = "192.168.1.11"; install.disk = "/dev/disk/by-id/nvme-example-1"; };
         server2 = { node = "server"; ip = "192.168.1.12"; install.disk = "/dev/disk/by-id/nvme-example-2"; };
@@ -89,37 +89,37 @@
         };
       };
 
-      # How changes roll through the cluster. Control planes are always taken one by one.
+      # Rollout settings. Control planes are always updated one at a time.
       upgrade = {
         maxUnavailable = 1;
         drainTimeout = "5m";
       };
 
-      # What must hold on a machine after each change; otherwise it is rolled back, and the rest is left alone.
+      # Health checks that run after each change. If a check fails, nix8s rolls the machine back and stops the rollout.
       gates = {
         ready = true;
         soak = "30s";
       };
 
-      # Snapshots of etcd, kept on the control planes.
+      # etcd snapshots, stored on the control planes.
       etcd.snapshot = { interval = "6h"; retention = 5; };
 
       # Backups survive the loss of the machines. Store them on this or another computer, or in a bucket.
       # backup = { schedule = "24h"; to = [ "/srv/backups" ]; };
 
-      # Secrets (join tokens, keys) are made by nix8s and kept in an encrypted file, secrets/home.yaml. They do not
-      # belong in this file: a flake is copied to the Nix store, which every user of the computer can read. Who can
-      # decrypt them, as recipients of age; if none is named, only you can.
+      # nix8s generates the secrets (join tokens, keys) and stores them encrypted in secrets/home.yaml. Do not put
+      # secrets in flake.nix: a flake is copied to the Nix store, which every user of the computer can read.
+      # `recipients` lists the age keys that can decrypt the secrets (default: the keys in .sops.yaml, or your key).
       # secrets.recipients = [ "RECIPIENT" ];
     };
 
-    # ── provisioning: how machines get their first system ─────────────────────────────────────────────────────────
-    # Over SSH, from any Linux or from an installer. Others: nixos-rebuild, for machines that run NixOS already, and
-    # manual, for those that you install by hand.
+    # ── provisioning: how NixOS is installed on the machines ──────────────────────────────────────────────────────
+    # Installs over SSH, from any Linux or installer. Other provisioners include nixos-rebuild (machines that already
+    # run NixOS) and manual (machines that you install yourself).
     nix8s.provisioning.nixos-anywhere.ssh.user = "root";
 
-    # What `apply --yes` may do without asking. Removing a machine needs `remove`, and erasing an installed
-    # machine always needs `--erase NODE`.
+    # The actions that `apply --yes` may take without asking. Removing a machine needs `remove`, and erasing an
+    # installed machine always needs `--erase NODE`.
     nix8s.policy = {
       interrupt = true;
       remove = false;

@@ -1,4 +1,4 @@
-# Written by the operator from a KubernetesCluster; or by hand.
+# The operator generates this file from a KubernetesCluster. You can also write it by hand.
 {
   name = "production-cluster";
   vip = "192.168.1.100";

@@ -1,16 +1,16 @@
-# One declaration of machines and clusters. `nix8s validate` says what is wrong with it, `nix8s plan` what would be
-# done. After you edit this file, nix8s compares it with the machines, and changes them to match.
+# Your machines and clusters. After you edit this file, run `nix8s validate` to check for errors, `nix8s plan` to
+# preview the changes, and `nix8s apply` to apply them to the machines.
 #
-#   nix8s apply --simulate      carries it out on simulated machines: try it before you touch a real one
+#   nix8s apply --simulate      installs the cluster on simulated machines; try this before you use real machines
 #
 # Commented-out settings are optional. Remove the `#` to use such a setting.
 
 # The release of NixOS that the machines run.
 nixpkgs: nixos-26.11
 
-# ── nodes: templates, which say what hardware and operating system a kind of machine has ────────────────────────────
+# ── nodes: templates for the hardware and operating system of each kind of machine ──────────────────────────────────
 nodes:
-  # What all machines have in common. Other templates take it over with `extends`; maps are merged key by key.
+  # Settings for all machines. Other templates inherit them with `extends`; maps are merged key by key.
   base:
     network:
       interface: eno1
@@ -20,42 +20,42 @@ nodes:
       gateway: 192.168.1.1
       nameservers: [192.168.1.1]
     install:
-      # simple, lvm, zfs, raid, etcd-optimized, thin; or lay it out yourself under `disko`.
+      # The disk layout: simple, lvm, zfs, raid, etcd-optimized or thin. For a custom layout, use `disko`.
       profile: simple
       # encryption: { unlock: tpm }
     # ssh:
     #   user: root
     #   keyFile: ~/.ssh/id_ed25519
 
-  # A control plane runs the API server and etcd. Three of them survive the loss of one.
+  # A control plane runs the API server and etcd. A cluster with three control planes tolerates one failure.
   server:
     extends: base
     role: control-plane
 
-  # A worker runs what you deploy.
+  # A worker runs your workloads.
   worker:
     extends: base
     role: worker
-    # Labels and taints stay as they are written here, whatever happens to the node.
+    # nix8s keeps the Node's labels and taints in sync with these settings.
     kubernetes:
       labels: { example.com/pool: general }
 
-# ── clusters: which machine does what ───────────────────────────────────────────────────────────────────────────────
+# ── clusters: the settings and machines of each cluster ─────────────────────────────────────────────────────────────
 clusters:
   home:
-    # k3s, kubeadm or k0s, and the version of Kubernetes. A higher version here is an upgrade: one machine at a time,
-    # one minor version at a time.
+    # The distribution (k3s, kubeadm or k0s) and the Kubernetes version. To upgrade, raise the version by one minor
+    # release. nix8s then upgrades one machine at a time.
     distribution: k3s
     version: "1.36"
 
-    # One address for the API, which moves to another control plane when one is down. It must be free.
+    # The API's virtual IP, which fails over between the control planes. Choose an unused address.
     ha:
       vip: 192.168.1.10
 
-    # The machines. nix8s adds the cluster's name: server1 becomes home-server1. If you delete a member,
-    # nix8s plans to drain and remove that machine.
-    # The disk is erased when the machine is installed; nix8s asks first. `ls -l /dev/disk/by-id` on the machine shows
-    # its name, which contains its serial number.
+    # The machines. Each name is prefixed with the cluster's name: server1 becomes home-server1. If you delete a
+    # member, nix8s plans to drain and remove that machine.
+    # The installation erases `install.disk`; nix8s asks first. To find the disk's path, which contains the serial
+    # number, run `ls -l /dev/disk/by-id` on the machine.
     members:
       server1: { node: server, ip: 192.168.1.11, install: { disk: /dev/disk/by-id/nvme-example-1 } }
       server2: { node: server, ip: 192.168.1.12, install: { disk: /dev/disk/by-id/nvme-example-2 } }
@@ -69,38 +69,38 @@ clusters:
         kubernetes:
           labels: { example.com/disk: fast }
 
-    # How changes roll through the cluster.
+    # Rollout settings.
     upgrade:
-      # Workers that may be down at the same time. Control planes are always taken one by one.
+      # How many workers may be down at once. Control planes are always updated one at a time.
       maxUnavailable: 1
       drainTimeout: 5m
 
-    # What must hold on a machine after each change; otherwise it is rolled back, and the rest is left alone.
+    # Health checks that run after each change. If a check fails, nix8s rolls the machine back and stops the rollout.
     gates:
       ready: true
       soak: 30s
       # http: [{ url: "http://192.168.1.10:10256/healthz", expect: 200 }]
 
-    # Snapshots of etcd, kept on the control planes.
+    # etcd snapshots, stored on the control planes.
     etcd:
       snapshot: { interval: 6h, retention: 5 }
 
     # Backups survive the loss of the machines. Store them on this or another computer, or in a bucket.
     # backup: { schedule: 24h, to: [/srv/backups] }
 
-    # Secrets (join tokens, keys) are made by nix8s and kept in an encrypted file, secrets/home.yaml. They do not
-    # belong in this file. `recipients` lists the age keys that can decrypt them; by default, only yours.
+    # nix8s generates the secrets (join tokens, keys) and stores them encrypted in secrets/home.yaml. Do not put secrets
+    # in nix8s.yaml. `recipients` lists the age keys that can decrypt them (default: the keys in .sops.yaml, or your key).
     # secrets: { recipients: [RECIPIENT] }
 
-# ── provisioning: how machines get their first system ───────────────────────────────────────────────────────────────
+# ── provisioning: how NixOS is installed on the machines ────────────────────────────────────────────────────────────
 provisioning:
-  # Over SSH, from any Linux or from an installer. Others: nixos-rebuild (machines that run NixOS already), manual
-  # (machines that you install yourself), pxe, iso, lima and terraform.
+  # Installs over SSH, from any Linux or installer. The other provisioners are nixos-rebuild (machines that already
+  # run NixOS), manual (machines that you install yourself), pxe, iso, lima and terraform.
   nixos-anywhere:
     ssh: { user: root }
 
-# What `apply --yes` may do without asking. Removing a machine needs `remove`, and erasing an installed
-# machine always needs `--erase NODE`.
+# The actions that `apply --yes` may take without asking. Removing a machine needs `remove`, and erasing an
+# installed machine always needs `--erase NODE`.
 policy:
   interrupt: true
   remove: false

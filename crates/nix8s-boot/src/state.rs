@@ -48,7 +48,7 @@ const IGNORED_OFFERS: u32 = 3;
 /// The explanations for ignored offers: `ONE_SERVER` if another DHCP server was seen, and `NO_SERVER` if not.
 const ONE_SERVER: &str = "its firmware seems to receive only the other DHCP server's answers: `nix8s pxe settings` prints the settings for that server";
 const NO_SERVER: &str =
-    "no DHCP server seems to give it an address: start one, or set `provisioning.pxe.dhcp.range`";
+    "no DHCP server seems to assign it an address: start a DHCP server, or set `provisioning.pxe.dhcp.range`";
 
 /// The number of network cards whose unused offers are counted.
 const TRACKED_MACS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
@@ -160,7 +160,7 @@ impl State {
     /// Reports machines that booted an installer and did not report in time.
     pub fn report_late_machines(&mut self, now: Timestamp) -> Vec<News> {
         let timeout = self.settings.boot_timeout.as_secs() / 60;
-        let why = format!("it has not reported for {timeout} minutes: look at its console");
+        let why = format!("it has not reported for {timeout} minutes: check the machine's console");
         let late = self.tokens.mark_late(now).into_iter();
         late.map(|mac| {
             News::new("its installer", "no report to the server", &why)
@@ -215,7 +215,7 @@ impl State {
             boots = Boots::Nothing;
             let name = machine.as_ref().map_or("", MachineName::as_str);
             why = format!(
-                "{why}, and there is neither an image `{name}` nor `{}`: `nix8s pxe images` makes one",
+                "{why}, and there is neither an image `{name}` nor `{}`: run `nix8s pxe images` to build the image",
                 image::GENERIC_IMAGE
             );
         }
@@ -271,7 +271,7 @@ impl State {
             Ok(file) => (file, choice.why.as_str()),
             Err(NoBootFile::Boot) => (describe_no_boot(choice.boots), choice.why.as_str()),
             Err(NoBootFile::Loader) => {
-                ("nothing", "there is no loader for it (docs/guides/network-boot.md#firmware)")
+                ("nothing", "there is no boot loader for its firmware (docs/guides/network-boot.md#firmware)")
             }
             Err(NoBootFile::Tftp) => {
                 ("nothing", "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false")
@@ -383,7 +383,7 @@ impl State {
         let Some(image) = self.find_image(machine, booting.cpu) else {
             let cpu = booting.cpu.map_or_else(|| "it".to_owned(), |cpu| cpu.to_string());
             return Err(format!(
-                "there is no image for {cpu}: `nix8s pxe images` makes one for each `system` of machines with `provisioner: pxe`"
+                "there is no image for {cpu}: run `nix8s pxe images` to build an image for each `system` of the machines with `provisioner: pxe`"
             ));
         };
         if booting.is_secure && !image.header.is_some_and(|header| header.is_signed) {

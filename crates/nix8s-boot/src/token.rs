@@ -70,8 +70,7 @@ pub enum Refused {
     Used,
     /// The token was used for a report with another host key.
     #[error(
-        "two machines have used its token, so neither is trusted: find out who else is on the network, \
-         and reboot the machine"
+        "two machines have used the same token, so neither is trusted: check the network for unknown hosts, and reboot the machine"
     )]
     Contested,
 }

@@ -193,14 +193,16 @@ pub fn find_newest<'n>(
 pub fn find_restore_obstacle(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
     let Manifest { version, cluster: of, distribution, kubernetes, .. } = manifest;
     if *version > FORMAT {
-        return Some("a newer version of nix8s made the backup: use that version to restore it".to_owned());
+        return Some(
+            "the backup was created by a newer version of nix8s: use that version to restore it".to_owned(),
+        );
     }
     if *of != cluster.name {
-        return Some(format!("it is a backup of {of}, not of {}", cluster.name));
+        return Some(format!("the backup is from the cluster {of}, not from {}", cluster.name));
     }
     if *distribution != cluster.distribution {
         return Some(format!(
-            "it is a backup of {distribution}, and {of} is configured for {}",
+            "the backup is from a {distribution} cluster, but {of} is configured for {}",
             cluster.distribution
         ));
     }

@@ -436,7 +436,7 @@ fn an_architecture_that_this_computer_cannot_build_for_is_named() {
     build ok: this computer cannot build for aarch64-linux (prod-w1): each machine builds its own system
     build problem: this computer cannot build for aarch64-linux (prod-w1), and `build` is `local`
         Remove `build: local` to build on the machines, or give Nix a remote builder or emulation for aarch64-linux.
-    build warning: this computer cannot build for aarch64-linux (prod-w1): each machine builds its own system, but not its installer image
+    build warning: this computer cannot build for aarch64-linux (prod-w1): each machine builds its own system, but cannot build its installer image
         To build images for network boot or a USB stick, give Nix a remote builder or emulation for aarch64-linux.
     ");
 }

@@ -308,7 +308,7 @@ fn an_empty_document_is_refused() {
     for design in SourceFormat::ALL {
         let problems = import_document(design, "earlier.json", b"{}").expect_err("there is nothing in it");
         assert_eq!(problems.len(), 1, "{problems:?}");
-        assert_eq!(problems[0].message, "holds nothing to import");
+        assert_eq!(problems[0].message, "contains nothing to import");
     }
 }
 

@@ -164,8 +164,8 @@ fn a_key_in_two_sources_is_refused_and_both_places_are_named() {
         source("nix8s.d/policy.yaml", DocumentPart::Document, "policy: { erase: false, remove: true }\n"),
     ];
     insta::assert_snapshot!(problems_of(&sources).join("\n"), @r#"
-    nix8s.d/more.yaml:2:3 N8S-0011 "a" is given here and at nodes/a.yaml:1:1
-    nix8s.d/policy.yaml:1:11 N8S-0011 "erase" is given here and at policy.yaml:1:1
+    nix8s.d/more.yaml:2:3 N8S-0011 "a" is set both here and at nodes/a.yaml:1:1
+    nix8s.d/policy.yaml:1:11 N8S-0011 "erase" is set both here and at policy.yaml:1:1
     "#);
 }
 

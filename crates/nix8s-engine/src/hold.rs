@@ -29,7 +29,7 @@ pub enum HoldError {
     #[error("{0} no longer has the system of that run")]
     SystemIsGone(MachineName),
     /// The system has another Kubernetes version.
-    #[error("{machine} would go from Kubernetes {runs} to {earlier}")]
+    #[error("the Kubernetes version of {machine} would change from {runs} to {earlier}")]
     OtherVersion {
         /// The first such machine.
         machine: MachineName,
@@ -42,7 +42,7 @@ pub enum HoldError {
     #[error("the earlier system of {0} could not be read: {1}")]
     Unreadable(MachineName, String),
     /// No machine could confirm that the Kubernetes version stays the same.
-    #[error("no machine of that run answers")]
+    #[error("none of the machines of that run is reachable")]
     NoAnswer,
 }
 

@@ -16,13 +16,13 @@ use crate::error::NodeError;
 /// What a machine's k0s is to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Turn {
-    /// Begin the cluster.
+    /// Create a new cluster.
     Begin,
-    /// Join it with a token.
+    /// Join the cluster with the token on stdin.
     Join,
-    /// Go on in the cluster that it is in.
+    /// Stay in the current cluster.
     Stay,
-    /// Stay, and get new certificates for the kubelet.
+    /// Stay in the current cluster, and renew the kubelet's certificates.
     LogInAgain,
 }
 

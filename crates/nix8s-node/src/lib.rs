@@ -47,8 +47,8 @@ use crate::error::NodeError;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s on-node probe       what this machine knows about itself, as JSON
-  nix8s on-node discover    what it is made of: disks, memory, interfaces, GPUs";
+  nix8s on-node probe       print this machine's state as JSON
+  nix8s on-node discover    print its hardware: disks, memory, interfaces, GPUs";
 
 /// The commands that nix8s runs on machines
 #[derive(Debug, clap::Args)]
@@ -93,7 +93,7 @@ enum Verb {
     /// Restarts the units whose secret files have changed
     #[command(after_help = EXAMPLES)]
     StaleUnits {
-        /// Only delete the list of these units
+        /// Check that the units are active and clear the list, instead of restarting them
         #[arg(long)]
         forget: bool,
     },
@@ -103,7 +103,7 @@ enum Verb {
     /// Reads store paths from stdin, and prints the paths that this machine lacks
     #[command(after_help = EXAMPLES)]
     MissingPaths,
-    /// Sends store paths to another machine, as stdin says
+    /// Sends store paths to another machine; reads the request from stdin
     #[command(after_help = EXAMPLES)]
     SendPaths,
     /// Receives store paths from another machine, and checks them against the hashes on stdin
@@ -118,7 +118,7 @@ enum Verb {
         /// The nonce of the switch
         nonce: String,
     },
-    /// Confirms a system whose switch was begun by a run of nix8s that has ended
+    /// Confirms a switch that an earlier nix8s run started
     #[command(after_help = EXAMPLES)]
     ConfirmBoot {
         /// The system
@@ -140,7 +140,7 @@ enum Verb {
     /// Resumes an unconfirmed switch early in the boot
     #[command(after_help = EXAMPLES)]
     Resume,
-    /// Reboots this machine, unless the boot with this ID has ended
+    /// Reboots this machine if its current boot ID matches
     #[command(after_help = EXAMPLES)]
     Reboot {
         /// The boot ID
@@ -170,26 +170,26 @@ enum Verb {
         #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
     },
-    /// Stops a distribution of Kubernetes and removes its state
+    /// Stops a Kubernetes distribution and removes its state
     #[command(after_help = EXAMPLES)]
     Clean {
-        /// Move the data of etcd away first
+        /// Move the etcd data aside first
         #[arg(long)]
         keep_data: bool,
         /// The distribution that runs on this machine
         #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
     },
-    /// Prints a backup of this control plane, encrypted, as stdin says
+    /// Prints an encrypted backup of this control plane; reads the request from stdin
     #[command(after_help = EXAMPLES)]
     BackUp,
-    /// Restores the backup that was sent here into a directory, and counts its keys
+    /// Restores the uploaded backup into a directory, and counts its keys
     #[command(after_help = EXAMPLES)]
     CheckBackup,
-    /// Restores the cluster from the backup that was sent here
+    /// Restores the cluster from the uploaded backup
     #[command(after_help = EXAMPLES)]
     Restore(RecoveryArgs),
-    /// Writes the files with the keys of encrypted objects, from stdin, if they are missing
+    /// Writes missing key files for encryption at rest, from stdin
     #[command(after_help = EXAMPLES)]
     EncryptionKeys {
         /// Only check that existing files have these keys
@@ -205,20 +205,20 @@ enum Verb {
     /// Runs kubeadm to completion, even if the connection breaks
     #[command(after_help = EXAMPLES)]
     Kubeadm {
-        /// Use the kubeadm of this system instead of the running system
+        /// Use kubeadm from this system instead of the running system
         #[arg(long, value_name = "SYSTEM", value_parser = parse_system)]
         of: Option<StorePath>,
-        /// Its arguments
+        /// The arguments for kubeadm
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         arguments: Vec<String>,
     },
-    /// Renews the certificates of a control plane that kubeadm made, and restarts what uses them
+    /// Renews the certificates of a kubeadm control plane, and restarts its components
     #[command(after_help = EXAMPLES)]
     KubeadmRenew,
     /// Creates the key that encrypts Secrets
     #[command(after_help = EXAMPLES)]
     KubeadmEncryptionKey,
-    /// Writes the CA certificate and key on stdin for `kubeadm init`
+    /// Writes the CA certificate and key for `kubeadm init`, from stdin
     #[command(after_help = EXAMPLES)]
     KubeadmOwnAuthority,
     /// Changes the certificate authorities of a kubeadm cluster
@@ -228,23 +228,23 @@ enum Verb {
         #[command(subcommand)]
         verb: KubeadmAuthorities,
     },
-    /// Renews the certificates of k3s, which is restarted for that
+    /// Renews the k3s certificates and restarts k3s
     #[command(after_help = EXAMPLES)]
     K3sRenew,
-    /// Lets k0s begin the cluster, join it with the token on stdin, or stay in it
+    /// Makes k0s create a cluster, join with the token on stdin, or stay in its cluster
     #[command(after_help = EXAMPLES)]
     K0s {
-        /// Whether it initialises the cluster, joins it or stays in it
+        /// The action for k0s
         turn: k0s::Turn,
     },
     /// Prints new certificate authorities for k0s
     #[command(after_help = EXAMPLES)]
     K0sAuthorities {
-        /// Instead, stop k0s and install the CAs that were sent here
+        /// Stop k0s and install the uploaded CAs instead
         #[arg(long)]
         take: bool,
     },
-    /// Changes the certificate authorities that every k3s of the cluster takes over when it starts
+    /// Replaces the certificate authorities of a k3s cluster; servers load them at their next start
     #[command(after_help = EXAMPLES)]
     K3sAuthorities {
         /// Drop the old CAs instead of creating new CAs
@@ -254,10 +254,10 @@ enum Verb {
     /// Runs `kubeadm join` with the arguments on stdin, one on each line
     #[command(after_help = EXAMPLES)]
     KubeadmJoin,
-    /// Runs etcdctl with the keys of this machine's etcd
+    /// Runs etcdctl with this machine's etcd client certificate
     #[command(after_help = EXAMPLES)]
     Etcdctl {
-        /// Its arguments
+        /// The arguments for etcdctl
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -272,10 +272,10 @@ enum KubeadmAuthorities {
         #[arg(long)]
         alone: bool,
     },
-    /// Installs the CAs that were sent here
+    /// Installs the uploaded CAs
     #[command(after_help = EXAMPLES)]
     Take,
-    /// Completes the certificates that kubeadm has written
+    /// Adds certificate chains to the files that kubeadm has written
     #[command(after_help = EXAMPLES)]
     Complete,
 }

@@ -53,7 +53,7 @@ pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), No
         match send_report(&to, &body) {
             Ok(Next::Wait) => return Ok(()),
             Ok(Next::Reboot(why)) => {
-                eprintln!("This machine restarts: {why}.");
+                eprintln!("Rebooting this machine: {why}.");
                 return machine.run(&[&machine.resolve_path(REBOOT).to_string_lossy()]);
             }
             Err(error) if began.elapsed() < RETRY_PERIOD && !is_final(&error) => {

@@ -34,25 +34,25 @@ const GC_ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
 /// How a system is switched to.
 #[derive(Debug, clap::Args)]
 pub struct SwitchArgs {
-    /// The system
+    /// The store path of the system to activate
     #[arg(value_parser = super::parse_system)]
     system: StorePath,
     /// When to reboot
     #[arg(long, value_parser = parse_reboot, default_value = "never")]
     reboot: Reboot,
-    /// Who may confirm: the client that sends this
+    /// The nonce that a client must send to confirm the switch
     #[arg(long, required_unless_present_any = ["without_rollback", "boot_only"])]
     nonce: Option<String>,
     /// Activate without automatic rollback, for a manual rollback
     #[arg(long = "unarmed", conflicts_with = "nonce")]
     without_rollback: bool,
-    /// Only makes it the system that is booted; what runs stays
+    /// Make the system the boot default without activating it
     #[arg(long, conflicts_with_all = ["nonce", "without_rollback"])]
     boot_only: bool,
-    /// What is booted stays as it is, also after the confirmation
+    /// Do not change the boot default, even after confirmation
     #[arg(long, requires = "nonce")]
     test: bool,
-    /// How long it waits for its confirmation, in seconds
+    /// Seconds to wait for confirmation before rolling back
     #[arg(long, default_value_t = switch::BOOT_CONFIRM_TIMEOUT_S)]
     window: u64,
 }

@@ -209,7 +209,7 @@ impl Repository {
             self.redact_url(),
             out.join(", ")
         );
-        Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
+        Err(CliError::new(ErrorKind::Configuration, message).hint("Remove these links from the repository."))
     }
 
     /// Fetches a commit. Over plain SSH, many servers only serve branches and tags with their history, and not a commit by its
@@ -325,9 +325,9 @@ impl Repository {
                 // Redirects are disabled, because the token must not be sent to another address.
                 let may_redirect = self.url.starts_with("http") && !self.url.ends_with(".git");
                 Err(match may_redirect {
-                    true => error.with_output(output).hint(
-                        "Redirections are not followed. GitLab needs `.git` at the end of the address.",
-                    ),
+                    true => error
+                        .with_output(output)
+                        .hint("Redirects are not followed. For GitLab, the URL must end in `.git`."),
                     false => error.with_output(output),
                 })
             }

@@ -11,7 +11,7 @@ use crate::output::Format;
 
 /// Flags that every command takes.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Everywhere")]
+#[command(next_help_heading = "Global options")]
 pub struct Global {
     /// The configuration: a file, a directory, or `-` for stdin [default: nix8s.yaml, .yml, .json or flake.nix, here or
     /// in a parent directory]
@@ -55,11 +55,11 @@ pub struct Global {
 /// The faults of a simulation, for `--faults`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Faults {
-    /// Everything works.
+    /// No faults.
     None,
-    /// Now and then something fails.
+    /// Occasional faults.
     Some,
-    /// Everything that can fail does.
+    /// Frequent faults of every kind.
     Many,
 }
 

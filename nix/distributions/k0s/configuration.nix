@@ -142,7 +142,7 @@ in
       }) (builtins.attrNames cluster.config)
       ++ map (key: {
         assertion = !(isConfigured key);
-        message = "${path}.k0s.config.spec.${key}: it cannot be set: ${refused.settings.${key}}. Remove it.";
+        message = "${path}.k0s.config.spec.${key}: this key cannot be set: ${refused.settings.${key}}. Remove it.";
       }) (builtins.attrNames refused.settings)
       ++ map (flag: {
         assertion = !(refused.flags ? ${nameOf flag});

@@ -172,7 +172,7 @@ in
     }
     {
       assertion = !cluster.cozystack.enable;
-      message = "${path}.cozystack: nix8s supports it with k3s and kubeadm, not with k0s. Use one of these.";
+      message = "${path}.cozystack: nix8s does not support Cozystack with k0s. Use k3s or kubeadm.";
     }
     {
       assertion =

@@ -140,7 +140,7 @@ in
     assertions =
       map (key: {
         assertion = false;
-        message = "${path}.config.${key}: it cannot be set: ${
+        message = "${path}.config.${key}: this key cannot be set: ${
           flags.refused.${nameOf "--${key}"}
         }. Remove it.";
       }) (builtins.filter isRefused (builtins.attrNames configured))

@@ -175,7 +175,7 @@ let
     }
     {
       when = isK0s case && case.platform == "cozystack";
-      says = "c.cozystack: nix8s supports it with k3s and kubeadm, not with k0s";
+      says = "c.cozystack: nix8s does not support Cozystack with k0s";
     }
     {
       when = isK0s case && case.extension == "nvidia";

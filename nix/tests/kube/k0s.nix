@@ -167,7 +167,7 @@ in
       {
         cluster.k0s.config.spec.network.podCIDR = "10.0.0.0/8";
       }
-      "clusters.c.k0s.config.spec.network.podCIDR: it cannot be set: use the cluster's key network.podCidr"
+      "clusters.c.k0s.config.spec.network.podCIDR: this key cannot be set: use the cluster's key network.podCidr"
     )
     (refuses {
       cluster.k0s.extraArgs.control-plane = [ "--single" ];

@@ -61,7 +61,7 @@ in
     } "clusters.c.k3s.extraArgs: --token cannot be set")
     (t.refuses {
       cluster.k3s.config.t = "abc";
-    } "clusters.c.k3s.config.t: it cannot be set: nix8s makes the tokens")
+    } "clusters.c.k3s.config.t: this key cannot be set: nix8s makes the tokens")
   ];
   "a token is refused however k3s spells its flag, and a value is no flag" =
     let

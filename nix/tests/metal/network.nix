@@ -102,7 +102,7 @@ in
     ];
   "network/no interface is configured" =
     t.refuses (network { dhcp = false; })
-      "clusters.c.members.m.network: 10.0.0.11 is a static address, and no interface is configured for it";
+      "clusters.c.members.m.network: 10.0.0.11 is a static address, but no interface is configured for it";
   "network/no address at all" = t.refuses {
     member = {
       ip = "auto";

@@ -74,7 +74,7 @@ in
   } "clusters.c.members.m.ssh.sudo: ops is not root and cannot become root";
   "users/root that may not log in" = t.refuses {
     member.ssh.rootLogin = "no";
-  } "clusters.c.members.m.ssh.rootLogin: root may not log in, and nix8s logs in as root here";
+  } "clusters.c.members.m.ssh.rootLogin: root login is disabled, but nix8s logs in to this machine as root";
   "users/a password that is not set" = t.refuses {
     member.ssh = {
       user = "ops";

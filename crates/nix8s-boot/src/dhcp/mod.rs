@@ -181,7 +181,7 @@ fn explain_missing_address(reserved: Option<Ipv4Addr>) -> Answer {
     match reserved {
         Some(ip) => Answer::from_problem(
             Problem::AddressInUse,
-            format!("another machine has {ip} until its lease ends"),
+            format!("{ip} is leased to another machine until the lease expires"),
         ),
         None => Answer::from_problem(
             Problem::NoAddress,

@@ -120,7 +120,7 @@ async fn accept_report(
     let accepted = Arc::new(AcceptedReport { mac, machine, ip, at, report });
     if !server.reports().has_room(&accepted) {
         let why =
-            "too many unknown machines wait for approval; those that stop answering are forgotten".to_owned();
+            "too many unknown machines are waiting for approval; machines that stop answering are removed from the list".to_owned();
         return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, Problem::Limit, why));
     }
     server.record_change(Change::Reported(Arc::clone(&accepted))).await.map_err(not_stored)?;

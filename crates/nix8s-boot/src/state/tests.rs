@@ -296,7 +296,7 @@ fn offers_that_are_not_taken_are_explained() {
     };
     let class = (option::VENDOR_CLASS, &b"PXEClient:Arch:00007:UNDI:003016"[..]);
     let all = [(); 4].map(|()| ask(MessageType::Discover, &[class]));
-    assert!(all[3].contains("no DHCP server seems to give it an address"), "{all:?}");
+    assert!(all[3].contains("no DHCP server seems to assign it an address"), "{all:?}");
     ask(MessageType::Request, &[class, (option::SERVER_ID, &[10, 0, 0, 2])]);
     assert!(ask(MessageType::Discover, &[class]).contains("nix8s pxe settings"));
 }

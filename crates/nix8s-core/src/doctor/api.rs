@@ -93,14 +93,14 @@ fn examine_dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Opti
     let name = find_host_name(machine)?;
     let addresses = knocked.names.get(name)?;
     let finding = if !addresses.is_empty() {
-        Finding::ok(Check::Dns, format!("{name} is {}", join_with_commas(addresses)))
+        Finding::ok(Check::Dns, format!("{name} resolves to {}", join_with_commas(addresses)))
     } else if has_answered(facts, &machine.name) {
         Finding::ok(Check::Dns, format!("only your OpenSSH configuration resolves {name}, which is enough"))
     } else {
         Finding::problem(
             Check::Dns,
             format!("{name} does not resolve"),
-            "Correct it, or set `ssh.host` to an address; a name from your ~/.ssh/config works too.",
+            "Correct the name, or set `ssh.host` to an IP address. A host name from your ~/.ssh/config works too.",
         )
     };
     Some(finding.with_machine(&machine.name))
@@ -135,7 +135,7 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
                     "something already answers at {}, but this cluster does not exist yet",
                     join_with_commas(&open)
                 ),
-                "If something else uses the address, choose another. If this cluster is answering, check the SSH results of its machines.",
+                "If something else uses the address, choose another. If this cluster is answering, see the ssh checks of its machines.",
             )
         }];
     }
@@ -151,7 +151,7 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
         let advice = match cluster.ha.mode {
             HaMode::External => "Check the load balancer that has this address: nix8s does not manage it.",
             HaMode::Keepalived | HaMode::Haproxy | HaMode::KubeVip | HaMode::None => {
-                "Check which control plane has the address (`ip address` there), and whether this computer is on its network."
+                "Check which control plane has the address (run `ip address` on each), and whether this computer is on its network."
             }
         };
         shut.extend(report_closed_port(place, *door, advice));
@@ -165,7 +165,7 @@ fn examine_ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Ve
         Some(Finding::problem(
             Check::Port,
             "the cluster exists, but its API server does not answer",
-            "No control plane was seen running: see their results over SSH.",
+            "No running control plane was found: see the ssh checks of the control planes.",
         ))
     } else {
         None
@@ -195,7 +195,7 @@ fn examine_kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
             vec![Finding::problem(Check::Kubeconfig, text, fetch)]
         }
         Ok(KubeconfigSeen::Away(names)) => {
-            let text = format!("the API server of {names}, which the kubeconfig names, does not answer");
+            let text = format!("the kubeconfig points to {names}, whose API server does not answer");
             let help = format!(
                 "`nix8s kubeconfig {}` fetches a kubeconfig for another control plane.",
                 cluster.name
@@ -207,7 +207,7 @@ fn examine_kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         Err(why) => vec![Finding::problem(
             Check::Kubeconfig,
             format!("the kubeconfig could not be checked: {why}"),
-            "See the result for the API server's port.",
+            "See the port check of the API server.",
         )],
     }
 }

@@ -47,7 +47,8 @@ fn examine_foreign_architecture(cluster: &Cluster, system: &str, machines: &[&Ma
         return Finding::problem(Check::Build, format!("{cause}, and `build` is `local`"), advice);
     }
     if has(|provisioner| matches!(provisioner, Provisioner::Pxe | Provisioner::Iso)) {
-        let text = format!("{cause}: each machine builds its own system, but not its installer image");
+        let text =
+            format!("{cause}: each machine builds its own system, but cannot build its installer image");
         return Finding::warning(
             Check::Build,
             text,

@@ -35,7 +35,8 @@ fn warn_about_former_authority(cluster: &Cluster) -> Finding {
 }
 
 fn examine_certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding {
-    let (check, advice) = (Check::Certificates, "`nix8s apply` renews them, one machine at a time.");
+    let (check, advice) =
+        (Check::Certificates, "`nix8s apply` renews the certificates, one machine at a time.");
     let date = end.strftime("%Y-%m-%d");
     if end <= now {
         return Finding::problem(check, format!("certificates of {machine} expired on {date}"), advice);
@@ -49,11 +50,15 @@ fn examine_authority(cluster: &Cluster, end: Timestamp, now: Timestamp) -> Findi
     let by_hand = "https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/";
     if end <= now {
         let text = format!("the certificate authority expired on {date}");
-        return Finding::problem(check, text, format!("Replace it by hand: {by_hand}"));
+        return Finding::problem(check, text, format!("Rotate the CA by hand: {by_hand}"));
     }
     let text = format!("the certificate authority expires on {date}");
     if end >= now + AUTHORITY_WARNING {
         return Finding::ok(check, text);
     }
-    Finding::warning(check, text, format!("Replace it before that: `nix8s certs rotate {}`.", cluster.name))
+    Finding::warning(
+        check,
+        text,
+        format!("Rotate the CA before then: `nix8s certs rotate {}`.", cluster.name),
+    )
 }

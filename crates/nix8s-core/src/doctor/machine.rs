@@ -88,7 +88,7 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResu
     let host = machine.ssh.host.as_deref().unwrap_or("an unknown address");
     let (port, user) = (machine.ssh.port, &machine.ssh.user);
     let at = if port == 22 { host.to_owned() } else { format!("{host}, port {port}") };
-    let observation = format!("`nix8s ssh {name}` shows what OpenSSH says.");
+    let observation = format!("`nix8s ssh {name}` shows OpenSSH's error.");
     match &probed.seen.reach {
         SshReachability::Answered => {
             let runs = probed.seen.probe.as_ref().map(|probe| describe_os(&probe.os)).unwrap_or_default();
@@ -101,25 +101,25 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResu
         SshReachability::Refused => problem(
             format!("{name} is up, but nothing listens at {at}"),
             format!(
-                "Start sshd there, or set `ssh.port` to its port; a firewall may also refuse connections. {observation}"
+                "Start sshd on the machine, or set `ssh.port` to its port; a firewall may also refuse connections. {observation}"
             ),
         ),
         SshReachability::TimedOut => {
-            let way = machine.ssh.jump.as_ref().map(|jump| format!(" by way of {jump}")).unwrap_or_default();
+            let way = machine.ssh.jump.as_ref().map(|jump| format!(" via {jump}")).unwrap_or_default();
             let why = probed.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             problem(
                 format!("{name} does not answer at {at}{way}{why}"),
                 format!(
-                    "Check that it is on, that the address is right, and that no firewall drops port {port}. {observation}"
+                    "Check that the machine is on, that the address is correct, and that no firewall drops port {port}. {observation}"
                 ),
             )
         }
         SshReachability::WrongKey { fingerprint } => problem(
-            format!("the SSH host key of {name} is not the known one: it shows {fingerprint}"),
+            format!("the SSH host key of {name} has changed to {fingerprint}"),
             known_hosts::format_changed_key_hint(name, host, fingerprint),
         ),
         SshReachability::UnknownKey { fingerprint } => problem(
-            format!("the SSH host key of {name} is not known yet: it shows {fingerprint}"),
+            format!("the SSH host key of {name} is not known yet: its fingerprint is {fingerprint}"),
             format!(
                 "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
             ),
@@ -129,17 +129,17 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResu
                 return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
             }
             let advice = if message.contains("sudo") {
-                format!("Allow {user} sudo without a password there (`NOPASSWD`), or set another `ssh.user`.")
+                format!("Give {user} passwordless sudo (`NOPASSWD`), or set another `ssh.user`.")
             } else {
                 format!(
-                    "Add your public key to the authorized keys of {user} there, or set `ssh.keyFile`. {observation}"
+                    "Add your public key to the authorized keys of {user} on the machine, or set `ssh.keyFile`. {observation}"
                 )
             };
             problem(format!("{name} refuses the login of {user}: {message}"), advice)
         }
         SshReachability::Unknown if machine.ssh.host.is_none() => problem(
             format!("{name} has no known address: `ip` is auto"),
-            "Set `ssh.host` until it is discovered.".to_owned(),
+            "Set `ssh.host` until the address is discovered.".to_owned(),
         ),
         SshReachability::Unknown => {
             let why = probed.why.as_deref().unwrap_or("the reason is not known");
@@ -182,10 +182,10 @@ fn examine_clock(
     let behind = asked.as_second().saturating_sub(shown);
     let (by, way) = if ahead > behind { (ahead, "ahead of") } else { (behind, "behind") };
     if by <= SKEW_WARNING_S {
-        return Some(Finding::ok(Check::Clock, format!("the clock of {name} is right")));
+        return Some(Finding::ok(Check::Clock, format!("the clock of {name} is in sync")));
     }
     let text = format!("the clock of {name} is {by} s {way} this computer's");
-    let advice = "Synchronise both with a time server (NixOS: `services.timesyncd.enable`; `timedatectl` shows the state): etcd and certificates need it.";
+    let advice = "etcd and certificates need correct clocks. Enable NTP on both (NixOS: `services.timesyncd.enable`), and check with `timedatectl`.";
     Some(if by < SKEW_PROBLEM_S {
         Finding::warning(Check::Clock, text, advice)
     } else {

@@ -33,7 +33,7 @@ pub fn check_node_programs(cluster: &Cluster, programs: &NodePrograms) -> Vec<Fi
 
 /// The message that `nix8s-node` is missing for an architecture.
 pub fn describe_missing(architecture: &str) -> String {
-    format!("this nix8s has no nix8s-node program for {architecture} machines")
+    format!("this nix8s has no nix8s-node binary for {architecture} machines")
 }
 
 /// Says how to add the program for an architecture to the nix8s that is installed below `prefix`.

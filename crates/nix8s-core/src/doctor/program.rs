@@ -83,9 +83,9 @@ impl Program {
                 argv: &["ssh", "-V"],
                 least: Some((
                     &[7, 6],
-                    "`RemoteCommand=none`, without which your configuration could change what is run",
+                    "`RemoteCommand=none`, which stops your SSH configuration from overriding commands",
                 )),
-                purpose: "reaches machines",
+                purpose: "connects to machines",
                 advice: "Install OpenSSH's client (Debian: openssh-client).",
             },
             Self::NixosAnywhere => ProgramRow {
@@ -211,7 +211,7 @@ fn examine_program(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
         (ProgramSeen::Failed(why), _) => Finding::problem(
             Check::Program,
             format!("{name} is installed, but does not work: {why}"),
-            format!("`{}` should work.", argv.join(" ")),
+            format!("Run `{}` to see the error.", argv.join(" ")),
         ),
         (ProgramSeen::There(Some(there)), Some((least, why))) if *there < ProgramVersion(least.to_vec()) => {
             let least = ProgramVersion(least.to_vec());
@@ -224,6 +224,6 @@ fn examine_program(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
             format!("{name} is installed, but does not print its version"),
             format!("`{}` should print {} or newer.", argv.join(" "), ProgramVersion(least.to_vec())),
         ),
-        (ProgramSeen::There(None), None) => Finding::ok(Check::Program, format!("{name} is there")),
+        (ProgramSeen::There(None), None) => Finding::ok(Check::Program, format!("{name} is installed")),
     }
 }

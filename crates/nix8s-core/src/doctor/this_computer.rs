@@ -51,7 +51,7 @@ fn examine_state(facts: &Facts) -> Finding {
         super::StateSeen { unwritable: Some(why), .. } => Finding::problem(
             Check::State,
             format!("the state directory {path} cannot be written: {why}"),
-            "Make it writable for you, or choose another with `--state-dir`.",
+            "Make the directory writable, or choose another with `--state-dir`.",
         ),
         super::StateSeen { held_by: Some(holder), .. } => {
             Finding::ok(Check::State, format!("{path}: {holder}"))
@@ -84,12 +84,13 @@ fn examine_secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         Err(why) => {
             let advice = match cluster.secrets.provider {
                 SecretProvider::Age => {
-                    "Your age identity is read from $SOPS_AGE_KEY_FILE, or else from nix8s/age/keys.txt in your configuration directory; a person who can read the secrets can add you to `secrets.recipients`."
+                    "Your age identity is read from $SOPS_AGE_KEY_FILE, or else from nix8s/age/keys.txt in your configuration directory. \
+                    Ask someone who can read the secrets to add you to `secrets.recipients`."
                 }
                 SecretProvider::Sops => {
-                    "`sops decrypt` of the file should work; `.sops.yaml` lists the keys that can decrypt the file."
+                    "Check that `sops decrypt` can read the file. `.sops.yaml` lists the keys that can decrypt it."
                 }
-                SecretProvider::Env => "`nix8s secrets check` says more.",
+                SecretProvider::Env => "Run `nix8s secrets check` for details.",
             };
             return vec![Finding::problem(
                 Check::Secrets,

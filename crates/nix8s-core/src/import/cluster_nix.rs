@@ -102,7 +102,7 @@ fn import_member(
             addresses.extend(ip.as_str().and_then(|ip| ip.parse::<std::net::Ipv4Addr>().ok()));
             draft.put(&[&to[..], &["ip"]].concat(), ip);
         }
-        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
+        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set the member's ip"),
     }
     Some(name)
 }
@@ -138,7 +138,7 @@ fn note_hard_coded_values(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) 
         "contains the values that the NICO flake hard-codes: disk /dev/sda with 10G for the system and a \
          thin pool on the rest, interface eth0 with /24, {gateway}, DNS 8.8.8.8"
     );
-    let help = "before the first apply, check nodes.metal, and name disks by /dev/disk/by-id/…";
+    let help = "before the first apply, check nodes.metal, and use /dev/disk/by-id/… paths for disks";
     all.add_note(Why::Added, &["nodes"], message, help);
     let message = "nix8s logs in with the SSH key next to cluster.nix: ./machine-ssh-private-key";
     let help = "keep the private key out of the repository";

@@ -58,7 +58,11 @@ const UNSUPPORTED_OPTIONS: &[(&[&str], &str, &str)] = &[
         "add the options to your ssh_config",
     ),
     (&["deployment", "tags"], "nix8s has no tags", "select machines with --node, or with exec --role"),
-    (&["services", "k3s", "package"], "the cluster's `version` selects the k3s package", "set version"),
+    (
+        &["services", "k3s", "package"],
+        "the cluster's `version` selects the k3s package",
+        "set the cluster's `version`",
+    ),
     (&["services", "k3s", "serverAddr"], "nix8s sets the server address itself", "nothing to do"),
     (
         &["services", "k3s", "configPath"],
@@ -168,7 +172,7 @@ fn import_machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut 
             Why::Missing,
             &[],
             message,
-            "set ip and role, and name the machine's file under nixosModules",
+            "set ip and role, and list the machine's file under nixosModules",
         );
     }
     let rest = if file.is_some() { OtherSettings::File } else { OtherSettings::Options };
@@ -278,7 +282,7 @@ fn import_address(
             Why::Missing,
             &["deployment", "targetHost"],
             "the machine's address is not known",
-            "set ip",
+            "set the member's ip",
         ),
     }
     if let Some(host) = is_reached {
@@ -394,7 +398,7 @@ fn import_role(
         Some("server") | None => "control-plane",
         Some(other) => {
             let message = format!("k3s has no role {other:?}; the machine is imported as a control plane");
-            part.add_note(Why::Changed, &["services", "k3s", "role"], message, "set its role");
+            part.add_note(Why::Changed, &["services", "k3s", "role"], message, "set the member's role");
             "control-plane"
         }
     };
@@ -425,7 +429,7 @@ fn drop_tokens(part: &mut Part<'_>) {
         let (why, message) = if key.ends_with("File") {
             (
                 Why::Left,
-                "is not imported: nix8s keeps the cluster's tokens itself, and copies them to the machines",
+                "is not imported: nix8s manages the cluster's tokens itself, and copies them to the machines",
             )
         } else {
             (Why::Secret, "is a secret in the configuration; its value was not imported")

@@ -56,7 +56,7 @@ impl Source {
         let wrong = if !matches!(root.value, Value::Map(_)) {
             Some(format!("must be a map, not {}", root.describe_type()))
         } else if root.entries().is_empty() {
-            Some("holds nothing to import".to_owned())
+            Some("contains nothing to import".to_owned())
         } else {
             None
         };
@@ -94,7 +94,7 @@ impl Source {
     /// Notes a setting that the document contains twice.
     pub fn note_duplicate(&mut self, twice: DuplicateSetting) {
         let DuplicateSetting { path, first, last } = twice;
-        let message = format!("is given twice, as {first} and as {last}; the last is used");
+        let message = format!("is set twice, as {first} and as {last}; the last value is used");
         let help = "check which of the two was meant".to_owned();
         self.notes.push(Note { path, why: Why::Changed, message, help });
     }

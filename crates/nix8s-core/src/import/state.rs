@@ -145,7 +145,7 @@ fn interpret_file<'a>(path: &'a str, text: &str) -> FileMeaning<'a> {
         [mark] if mark.ends_with(".done") => parse_done_marker(mark),
         ["k8s", "join-token" | "cert-key"] | ["join-token" | "cert-key"] => FileMeaning::Secret,
         ["cozystack" | "cluster", ..] => {
-            FileMeaning::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
+            FileMeaning::Left("nix8s reads this state from the cluster itself", "nothing to do")
         }
         ["nodes", _, "state.json" | "config-hash" | "ip" | "provisioner"]
         | ["k8s", "ca-hash"]
@@ -176,7 +176,7 @@ fn parse_done_marker<'a>(mark: &'a str) -> FileMeaning<'a> {
         };
         return joined(says, name);
     }
-    FileMeaning::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
+    FileMeaning::Left("nix8s reads this state from the cluster itself", "nothing to do")
 }
 
 fn parse_role(text: &str) -> Option<Role> {

@@ -113,7 +113,7 @@ fn warn_about_erase_policy(document: &Tree, report: &mut Report) {
         return;
     };
     let above = Path::Root.key("policy");
-    let message = "has no effect: a machine is erased only if you name it".to_owned();
+    let message = "has no effect: nix8s erases a machine only on explicit request".to_owned();
     let help = Some("to erase a machine, use --erase NODE or nix8s node reinstall NODE".to_owned());
     let path = &above.key("erase");
     report.add_warning(Problem { code: code::NO_EFFECT, span: erase.span, path, message, help });

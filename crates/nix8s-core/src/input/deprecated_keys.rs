@@ -249,7 +249,7 @@ fn warn_about_both_spellings(
 ) {
     let to = to.join(".");
     let message = format!(
-        "is an older spelling of {to}, which is also given {} and takes precedence",
+        "is an older spelling of {to}, which is also set {} and takes precedence",
         report.format_span(now)
     );
     let help = Some("remove the older key".to_owned());

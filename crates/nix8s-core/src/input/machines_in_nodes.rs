@@ -48,7 +48,7 @@ pub fn report_and_remove(document: &mut Tree, report: &mut Report) {
     }
     help.extend((machines.len() > SHOWN_MAX).then_some("\n      …"));
     let (span, path) = (ip.key_span, &Path::Root.key("nodes"));
-    let message = "nodes holds templates, and a template has no ip".to_owned();
+    let message = "`nodes` contains templates, and a template cannot have an ip".to_owned();
     report.add_unknown_key(path, Problem { code: code::UNKNOWN_KEY, span, path, message, help: Some(help) });
     let Some(mut nodes) = document.take("nodes") else { return };
     match &mut nodes.tree.value {

@@ -122,7 +122,7 @@ fn merge_entries(into: &mut Tree, from: Tree, path: &Path<'_>, here: &MergeLevel
             merge_entries(&mut entries[at].tree, entry.tree, path, &below, report);
         } else {
             let first = report.format_span(entries[at].key_span);
-            let message = format!("{} is given here and {first}", quote_for_message(&entry.key));
+            let message = format!("{} is set both here and {first}", quote_for_message(&entry.key));
             let help = Some("remove the key from one of the two files".to_owned());
             report.add_error(Problem { code: code::GIVEN_TWICE, span: entry.key_span, path, message, help });
         }

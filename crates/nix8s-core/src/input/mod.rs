@@ -111,8 +111,7 @@ fn read_document(sources: &[Source]) -> (Tree, Report) {
         // Without the content of one file, the other files would describe a smaller fleet.
         if sources.len() > 1 && text::is_blank(&text::decode_lossy(&source.bytes)) {
             let (span, message) = (Span { file, line: 1, column: 1 }, "the file is empty".to_owned());
-            let help =
-                Some("restore the file, or write a comment into it if it is meant to be empty".to_owned());
+            let help = Some("restore the file, or add a comment if the file is meant to be empty".to_owned());
             report.add_error(Problem { code: code::MISSING, span, path: &Path::Root, message, help });
         } else if let Some(tree) = parse_source(file, &source.bytes, &mut report) {
             parts.push((source.at.clone(), tree));

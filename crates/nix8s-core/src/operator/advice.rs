@@ -103,7 +103,7 @@ mod tests {
         the disks of w1 contain data (ext4): erase them with `nix8s.io/approve=erase-foreign/w1`
         /dev/sdb of w1 is configured as a data disk, and contains data that nix8s did not create: remove it from install.disks.data, or erase it with `nix8s.io/approve=erase-all/w1`
         the SSH host key of w1 has changed to SHA256:a: if you changed it, set the Machine's `spec.hostKey` to that key. If not, another machine may be using its address
-        the SSH host key of w1 is not known yet: compare SHA256:a with the one on its console, then set the Machine's `spec.hostKey` to that key
+        the SSH host key of w1 is not known yet: compare SHA256:a with the fingerprint on its console, then set the Machine's `spec.hostKey` to that key
         ");
     }
 

@@ -6,28 +6,28 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-/// What is the case, since when, and why.
+/// One aspect of the object's current state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// What it is about.
+    /// The type of the condition, such as `Ready`.
     #[schemars(length(max = 316), regex(pattern = r"^[A-Za-z][A-Za-z0-9]*$"))]
     #[serde(rename = "type")]
     pub kind: String,
-    /// Whether that is the case.
+    /// The status of the condition: `True`, `False` or `Unknown`.
     pub status: Truth,
-    /// Why, in one word.
+    /// The reason for the status, as one CamelCase word.
     #[schemars(length(max = 1024))]
     #[serde(default)]
     pub reason: String,
-    /// Why, in a sentence.
+    /// A human-readable explanation of the status.
     #[schemars(length(max = 32768))]
     #[serde(default)]
     pub message: String,
-    /// Since when.
+    /// When the status last changed.
     #[serde(default)]
     pub last_transition_time: Timestamp,
-    /// The generation of the spec that it is about.
+    /// The `metadata.generation` that this condition is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 }

@@ -15,15 +15,15 @@ use super::nixos_configuration::LocalRef;
 use super::procedure::ProcedureRequest;
 use super::procedure::ProcedureStatus;
 
-/// What a cluster is made of.
+/// The desired state of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KubernetesClusterSpec {
-    /// The repository with the flake that the systems come from. Without one, nix8s makes them itself.
+    /// The Git repository with the flake that defines the NixOS systems. Without a repository, nix8s generates the systems.
     #[schemars(length(max = 2048), regex(pattern = r"^[^\s-][^\s;$`|&<>\\]*$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git_repo: Option<String>,
-    /// A branch, a tag or a commit; by default the branch that the repository shows first.
+    /// The Git branch, tag or commit. Defaults to the repository's default branch.
     #[schemars(length(max = 255), regex(pattern = r"^[A-Za-z0-9_][A-Za-z0-9_./+@-]*$"))]
     #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
     pub git_ref: Option<String>,
@@ -38,14 +38,14 @@ pub struct KubernetesClusterSpec {
     pub control_plane: ControlPlane,
     /// The workers.
     pub data_plane: DataPlane,
-    /// Leave the cluster as it is: nothing is changed until this is false again.
+    /// Pauses reconciliation: the operator does not change the cluster while this field is true.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
     /// Requests one restore or recovery. The operator shows the plan in `status.procedure`, and waits for `confirm`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub procedure: Option<ProcedureRequest>,
-    /// Settings of nix8s: the keys of nix8s.yaml (`nodes`, `provisioning`, `policy`, …), and under `cluster` those of
-    /// this cluster (`version`, `ha`, `network`, …).
+    /// nix8s settings, with the same keys as nix8s.yaml (`nodes`, `provisioning`, `policy`, …).
+    /// Put this cluster's settings (`version`, `ha`, `network`, …) under `cluster`.
     #[schemars(schema_with = "field_schema::describe_any_map")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub configuration: Map<String, Value>,
@@ -55,14 +55,14 @@ pub struct KubernetesClusterSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ControlPlane {
-    /// Machines by name. If there are any, the selector and the count do not matter.
+    /// The names of the Machines to use. If the list is not empty, `machineSelector` and `count` are ignored.
     #[schemars(length(max = 9), inner(length(min = 1, max = 63)))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<String>,
-    /// Which machines may be chosen.
+    /// The label selector for the Machines that the operator may select.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine_selector: Option<Selector>,
-    /// How many are chosen.
+    /// The number of control planes to select. Defaults to 1.
     #[schemars(range(min = 1, max = 9))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
@@ -72,33 +72,33 @@ pub struct ControlPlane {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataPlane {
-    /// Machines by name. If there are any, the selector and the count do not matter.
+    /// The names of the Machines to use. If the list is not empty, `machineSelector` and `count` are ignored.
     #[schemars(length(max = 10000), inner(length(min = 1, max = 63)))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<String>,
-    /// Which machines may be chosen.
+    /// The label selector for the Machines that the operator may select.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine_selector: Option<Selector>,
-    /// How many are chosen.
+    /// The number of workers to select. Defaults to 0.
     #[schemars(range(min = 0, max = 10000))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
 }
 
-/// What became of a cluster.
+/// The observed state of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KubernetesClusterStatus {
-    /// The generation of the spec that this status is about.
+    /// The `metadata.generation` that this status is based on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Its state in one word.
+    /// The phase of the cluster. If the phase is `Failed`, see `conditions` for the cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The control planes.
+    /// The readiness of the control planes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<Machines>,
-    /// The workers.
+    /// The readiness of the workers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_plane: Option<Machines>,
     /// Ready control planes, such as `2/3`.
@@ -107,25 +107,25 @@ pub struct KubernetesClusterStatus {
     /// Ready workers, such as `4/5`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_plane_ready: Option<String>,
-    /// The Secret with the kubeconfig, under `kubeconfig`.
+    /// The name of the Secret that holds the kubeconfig, in the key `kubeconfig`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kubeconfig_secret: Option<String>,
-    /// The control planes that were chosen. They stay until the spec needs fewer.
+    /// The Machines that were selected as control planes. The selection is kept across reconciliations.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub selected_control_plane_machines: Vec<String>,
-    /// The workers that were chosen.
+    /// The Machines that were selected as workers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub selected_data_plane_machines: Vec<String>,
     /// The NixosConfiguration of each machine.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub applied_machines: BTreeMap<String, String>,
-    /// What would be done next and what it waits for, as `kubectl nix8s plan` prints it.
+    /// The next steps and the blocked steps, as `kubectl nix8s plan` prints them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
     /// The plan, the progress or the result of the latest request in `spec.procedure`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub procedure: Option<ProcedureStatus>,
-    /// The state.
+    /// The conditions of the cluster.
     #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
@@ -176,11 +176,11 @@ impl Phase {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Machines {
-    /// How many are ready.
+    /// The number of ready machines.
     pub ready: u32,
-    /// How many there are to be.
+    /// The desired number of machines.
     pub total: u32,
-    /// Those that are ready.
+    /// The names of the ready machines.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ready_machines: Vec<String>,
 }
@@ -189,13 +189,13 @@ pub struct Machines {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PlanStatus {
-    /// Steps that can be carried out now; long lists are cut.
+    /// The steps that can run now. Long lists are truncated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
-    /// What is blocked, and by what.
+    /// The blocked steps, with the reason for each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub blocked: Vec<String>,
-    /// The annotations that would approve what waits for approval.
+    /// The values to add to the annotation `nix8s.io/approve` to approve the waiting steps.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub approve: Vec<String>,
 }

@@ -12,33 +12,33 @@ use serde_json::Value;
 use super::condition::Condition;
 use super::field_schema;
 
-/// How a machine is reached.
+/// The connection details and settings of the machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MachineSpec {
-    /// Its host name or address, to connect to when there is no ipAddress.
+    /// The host name or address to connect to if `ipAddress` is not set.
     #[schemars(length(max = 253), regex(pattern = r"^[A-Za-z0-9]([A-Za-z0-9.:%_-]*)$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
-    /// Its IP address.
+    /// The IP address of the machine.
     #[schemars(length(max = 45), regex(pattern = r"^[0-9A-Fa-f.:]+$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ip_address: Option<String>,
-    /// The address of its network card, for network boot.
+    /// The MAC address of the machine, for network boot.
     #[schemars(regex(pattern = r"^([0-9A-Fa-f]{2}[:-]){5}[0-9A-Fa-f]{2}$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mac_address: Option<String>,
-    /// The user to log in as; root by default.
+    /// The SSH user. Defaults to root.
     #[schemars(length(max = 32), regex(pattern = r"^[A-Za-z0-9_][A-Za-z0-9_.-]*$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ssh_user: Option<String>,
-    /// The Secret with the private key to log in with, under `ssh-privatekey`.
+    /// The Secret that holds the SSH private key, in the key `ssh-privatekey` unless `key` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ssh_key_secret_ref: Option<SecretRef>,
-    /// The Secret with the password to log in with, under `password` or the named key.
+    /// The Secret that holds the SSH password, in the key `password` unless `key` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ssh_password_secret_ref: Option<SecretRef>,
-    /// Its SSH host key, such as `ssh-ed25519 AAAA…`: no other is accepted.
+    /// The machine's SSH host key, such as `ssh-ed25519 AAAA…`. The operator rejects any other host key.
     #[schemars(length(max = 8192), regex(pattern = r"^[a-z0-9@.-]+ [A-Za-z0-9+/=]+( [^\n]*)?$"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
@@ -52,51 +52,51 @@ pub struct MachineSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SecretRef {
-    /// Its name.
+    /// The name of the Secret.
     #[schemars(length(max = 253))]
     pub name: String,
-    /// Its namespace, which has to be that of the object.
+    /// The namespace of the Secret, which must be the Machine's namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// The key in it.
+    /// The key in the Secret's data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
-/// What is known of a machine.
+/// The observed state of the machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MachineStatus {
-    /// Whether it answered when it was last asked. It stays true for a while when it does not answer any more.
+    /// Whether the machine is reachable over SSH. Stays true for about two minutes after the last response.
     pub discoverable: bool,
-    /// Whether the operator has installed or configured it.
+    /// Whether the operator has installed or configured the machine.
     pub has_configuration: bool,
-    /// The NixosConfiguration that it has.
+    /// The NixosConfiguration that is applied to the machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_configuration: Option<String>,
-    /// The commit or the digest of what it has.
+    /// The Git commit or the digest of the applied system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_commit: Option<String>,
-    /// When it got that.
+    /// When the configuration was last applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_applied_time: Option<Timestamp>,
-    /// Its hardware and its system, as it reports them.
+    /// The hardware and operating system facts that the machine reports.
     #[schemars(schema_with = "field_schema::describe_any_map")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub hardware_facts: Map<String, Value>,
-    /// The cluster that the mark on its disk names.
+    /// The cluster that the machine was installed for, according to the identity mark on its disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub installed_for: Option<String>,
-    /// The installation on it that was released: the machine is free, although its disk has that.
+    /// The ID of a released installation. The machine is free for reuse, although this installation is still on its disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub released_installation: Option<String>,
-    /// The fingerprint of the SSH host key that it showed.
+    /// The fingerprint of the last unknown or mismatched SSH host key that the machine presented.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
-    /// The cluster that uses it.
+    /// The cluster that has claimed the machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claimed_by: Option<String>,
-    /// Its state.
+    /// The conditions of the machine.
     #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
@@ -106,21 +106,21 @@ pub struct MachineStatus {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Selector {
-    /// Labels that it has, with these values.
+    /// The labels that a Machine must have, with these values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub match_labels: BTreeMap<String, String>,
-    /// Conditions on its labels, all of which hold.
+    /// Label requirements. A Machine must meet all of them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub match_expressions: Vec<Expression>,
 }
 
-/// A condition on a label.
+/// A label requirement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Expression {
-    /// The label.
+    /// The label key.
     pub key: String,
-    /// What has to hold.
+    /// How the label is matched: `In`, `NotIn`, `Exists` or `DoesNotExist`.
     pub operator: Operator,
     /// The values for In and NotIn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

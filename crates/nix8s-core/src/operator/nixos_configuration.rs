@@ -9,7 +9,7 @@ use super::condition::Condition;
 use super::condition::truncate_to_seconds;
 use super::field_schema;
 
-/// Which system a machine is to have.
+/// The desired NixOS system of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NixosConfigurationSpec {
@@ -21,11 +21,11 @@ pub struct NixosConfigurationSpec {
     #[schemars(length(max = 255), regex(pattern = r"^[A-Za-z0-9_][A-Za-z0-9_./+@-]*$"), extend("x-default" = "main"))]
     #[serde(rename = "ref", skip_serializing_if = "Option::is_none")]
     pub git_ref: Option<String>,
-    /// The system in the flake, such as `#worker-01`.
+    /// The NixOS configuration in the flake, such as `#worker-01`.
     #[schemars(length(max = 253), regex(pattern = r#"^[.]?#?[A-Za-z0-9_][A-Za-z0-9_.'"-]*$"#))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flake: Option<String>,
-    /// The system that the machine gets when this object is deleted, such as `#minimal`.
+    /// The NixOS configuration to apply when this object is deleted, such as `#minimal`.
     #[schemars(length(max = 253), regex(pattern = r#"^[.]?#?[A-Za-z0-9_][A-Za-z0-9_.'"-]*$"#))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_remove_flake: Option<String>,
@@ -36,12 +36,12 @@ pub struct NixosConfigurationSpec {
     /// The Secret for a private repository, with `token` or `ssh-privatekey`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_ref: Option<LocalRef>,
-    /// Install the machine if it was never installed, which erases its disks. One that was installed is only updated.
+    /// Install the machine if it was never installed. This erases its disks. An installed machine is only updated.
     #[schemars(extend("x-default" = false))]
     pub full_install: bool,
-    /// The machine.
+    /// The Machine to configure.
     pub machine_ref: LocalRef,
-    /// Files that are put into the repository before the system is built.
+    /// Files to add to the repository checkout before the system is built.
     #[schemars(length(max = 100))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub additional_files: Vec<AdditionalFile>,
@@ -50,28 +50,28 @@ pub struct NixosConfigurationSpec {
 /// An object in the same namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalRef {
-    /// Its name.
+    /// The name of the object, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }
 
-/// A file that is put into the repository.
+/// A file to add to the repository checkout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AdditionalFile {
-    /// Its path, from the directory of the flake.
+    /// The path of the file, relative to the flake's directory.
     #[schemars(length(min = 1, max = 1024))]
     pub path: String,
-    /// Where its content comes from.
+    /// The source of the content: `Inline`, `SecretRef`, or `NixosFacter` for the machine's hardware facts as JSON.
     pub value_type: ValueType,
-    /// The content, for Inline.
+    /// The content of the file, if `valueType` is `Inline`.
     #[schemars(length(max = 262144))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inline: Option<String>,
-    /// The Secret with the content, for SecretRef.
+    /// The Secret that holds the content, if `valueType` is `SecretRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<KeyRef>,
-    /// For NixosFacter: the hardware facts of the machine, as JSON.
+    /// Has no effect. To write the machine's hardware facts, set `valueType` to `NixosFacter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nixos_facter: Option<bool>,
 }
@@ -90,36 +90,36 @@ pub enum ValueType {
 /// A key of a Secret in the same namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeyRef {
-    /// The Secret.
+    /// The name of the Secret.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// The key; by default the first one.
+    /// The key in the Secret's data. Defaults to the first key in sorted order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
-/// What became of a NixosConfiguration.
+/// The observed state of the NixosConfiguration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NixosConfigurationStatus {
-    /// The commit that the machine has.
+    /// The Git commit or the digest of the applied system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied_commit: Option<String>,
-    /// When it got that.
+    /// When the configuration was last applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_applied_time: Option<Timestamp>,
-    /// The machine.
+    /// The name of the target Machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_machine: Option<String>,
-    /// The digest of everything that the system is made of.
+    /// The digest of the applied commit and spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configuration_hash: Option<String>,
     /// The digest of the additional files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub additional_files_hash: Option<String>,
-    /// Whether the machine was installed. For people: the mark on its disk decides.
+    /// Whether the machine was installed. For information only: the operator relies on the identity mark on the disk.
     pub full_disk_install_completed: bool,
-    /// The state.
+    /// The conditions of the NixosConfiguration.
     #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,

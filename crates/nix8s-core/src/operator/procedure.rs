@@ -18,10 +18,10 @@ pub struct ProcedureRequest {
     #[schemars(length(max = 255), regex(pattern = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
-    /// Accept a backup of another cluster with this name, or from before this cluster was created again.
+    /// Accept a backup from another cluster with the same name, or from before this cluster was recreated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other_cluster: bool,
-    /// The control planes that are switched off for good.
+    /// The control planes that are permanently powered off.
     #[schemars(length(max = 9), inner(length(min = 1, max = 63)))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,

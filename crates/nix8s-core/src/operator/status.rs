@@ -209,7 +209,7 @@ fn list_findings(
     seen: &ClusterObservation,
 ) -> Vec<Finding> {
     let leaves = if annotation::find_missing_destroy_approval(cluster).is_some() {
-        ("WaitingForApproval", "The cluster keeps running until taking it down is approved.")
+        ("WaitingForApproval", "The cluster keeps running until its teardown is approved.")
     } else if cluster.is_being_deleted() {
         ("Deleting", "The machines are being released.")
     } else {
@@ -264,8 +264,8 @@ fn assess_readiness(
     if cluster.is_being_deleted() {
         let blocked = status.plan.as_ref().and_then(|plan| plan.blocked.first());
         let message = match find_obstacle(seen).map(|(_, why)| why).as_ref().or(blocked) {
-            Some(why) => format!("The cluster is being taken down: {why}"),
-            None => "The cluster is being taken down.".to_owned(),
+            Some(why) => format!("The cluster is being torn down: {why}"),
+            None => "The cluster is being torn down.".to_owned(),
         };
         return of(Truth::False, "Deleting", message);
     }
@@ -369,7 +369,7 @@ fn assess_up_to_date(seen: &ClusterObservation) -> Finding {
         };
     }
     let open = plan.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info).count();
-    let message = format!("{} steps can be carried out, {open} are blocked", plan.steps.len());
+    let message = format!("{} steps can run, {open} are blocked", plan.steps.len());
     Finding::new("UpToDate", false, "Changing", message)
 }
 

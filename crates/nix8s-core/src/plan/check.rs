@@ -296,7 +296,7 @@ impl<'a> Check<'a> {
             self.report_violation(
                 Rule::RollHalts,
                 &step.id,
-                format!("{machine} would follow machines that failed"),
+                format!("{machine} would be updated after other machines failed"),
             );
         }
     }

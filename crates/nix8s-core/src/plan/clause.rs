@@ -18,7 +18,7 @@ sentences! {
     OtherUuid { name: MachineName, is: String, had: String } "its UUID is {is}, but {name} had {had}";
     OtherNetworkCard { mac: MacAddr } "none of its network cards has {mac}";
     OtherMark { whose: String } "it is installed as {whose}";
-    NoMark { os: String } "it runs {os}, but was installed by nix8s before";
+    NoMark { os: String } "it runs {os}, but nix8s had installed NixOS on it";
 }
 
 sentences! {

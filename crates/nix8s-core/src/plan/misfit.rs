@@ -41,13 +41,13 @@ sentences! {
     NoLink { interfaces: List } "has no link on {interfaces}, which would carry its address";
     Wireless { interface: String } "is connected by Wi-Fi ({interface}), which its system does not set up";
     AlternativeName { interface: String, name: String } "has {interface} only as an alternative name of {name}";
-    MacElsewhere { interface: String, name: String } "has the address in `network.mac` on {name}, not on {interface}";
+    MacElsewhere { interface: String, name: String } "has the MAC address from `network.mac` on {name}, not on {interface}";
     NumberedCard { interface: String } "has several network cards, and any of them may become {interface}";
     AddressElsewhere { interface: String, configured: List }
         "has its address on {interface} now, but its system would put the address on {configured}";
     DiskDriver { disk: String, modules: List } "needs {modules} for its system disk {disk}, but the initrd lacks that driver";
     EarlierInitrd { disk: String, modules: List }
-        "needs {modules} for its system disk {disk}, but its flake uses an earlier nix8s, whose initrd lacks that driver";
+        "needs {modules} for its system disk {disk}, but its flake uses an older nix8s version, whose initrd lacks that driver";
     InitrdNetworkDriver { interface: String, modules: List }
         "needs {modules} for {interface}, but the initrd uses the network and lacks that driver";
     Blacklisted { device: String, modules: List } "needs {modules} for {device}, but its system blacklists that driver";

@@ -17,9 +17,9 @@ sentences! {
     EraseIsNamed { os: String } "you approved the erasure; the machine was installed before and runs {os}";
     EraseIsAllowed { os: String } "the machine runs {os}, and its disks may hold data";
     IsNew { os: String } "it is new, and runs {os} from its image";
-    DisksAreFree { os: String } "it runs {os} and its disks are free";
+    DisksAreFree { os: String } "it runs {os} and its disks are unused";
     InstallationWasBrokenOff { os: String } "it runs {os}; its installation was interrupted before the first boot";
-    IsNixOs { os: String } "it runs {os} already: it gets secrets and an identity mark, and nothing is erased";
+    IsNixOs { os: String } "it already runs {os}: nix8s adds secrets and an identity mark, and erases nothing";
 
     // Reboots and shutdowns.
     RebootWasRequested "requested with `nix8s reboot`";
@@ -27,12 +27,13 @@ sentences! {
     StartWasRequested "requested with `nix8s start`";
     BackupBeforeShutdown "a disk may not survive the shutdown";
     IsToBeInstalled "the machine does not answer, and is not installed yet";
-    HangsInTrialBoot { minutes: i64 } "the machine has not answered for {minutes} minutes since its trial boot began; it will boot its previous system";
+    HangsInTrialBoot { minutes: i64 }
+        "no answer for {minutes} minutes since the trial boot began; the machine will boot its previous system";
     IsHung { minutes: i64 } "the machine has not answered for {minutes} minutes, and `policy.powerCycle` allows this";
 
     // Encrypted disks.
-    MustUnlockAtBoot { method: &'static str } "the disks must open at the next boot (unlock: {method})";
-    UnlockMethodIsNew { method: &'static str } "the machine now runs with `unlock: {method}`";
+    MustUnlockAtBoot { method: &'static str } "the disks must be unlocked at the next boot (unlock: {method})";
+    UnlockMethodIsNew { method: &'static str } "the machine now uses `unlock: {method}`";
     WaitsForDiskKey "the initrd waits for the disk key";
 
     // Virtual machines.
@@ -41,22 +42,22 @@ sentences! {
     WasRefused "the last Terraform plan was refused, and may have changed since";
     DoesNotExistYet "it does not exist yet";
     IsSwitchedOff "it is switched off";
-    IsNotOnRecord "the record of its address was lost";
+    IsNotOnRecord "nix8s has no record of its address";
     IsNotNeeded "it has left the cluster, and you approved erasing it";
     TerraformSaysSo "Terraform's plan has these changes for the configured machines";
 
     // The cluster and its members.
     OneBegins "one control plane initialises the cluster; the choice is permanent";
-    LeftoversOfInit "an earlier attempt to initialise left files, but no data";
+    LeftoversOfInit "a failed initialisation left files, but no data";
     NoDatastore "no control plane has a datastore yet";
     ControlPlaneJoins { via: MachineName } "it is not in the cluster yet, and joins through {via}";
     WorkerJoins { via: MachineName } "it is not in the cluster yet, and joins through {via}";
-    EtcdWentOnWithoutIt "it is no longer an etcd member and joins again";
+    EtcdWentOnWithoutIt "it is no longer an etcd member and must rejoin";
     EtcdDataIsGone "its etcd data is gone, but the other members have a copy";
-    KubernetesIsGone "it has lost its Kubernetes data and joins again";
-    LeftoversOfMembership "it is not a member, and has files of an earlier membership";
+    KubernetesIsGone "it has lost its Kubernetes data and must rejoin";
+    LeftoversOfMembership "it is not a cluster member, but has leftover Kubernetes files";
     NoMembershipData "the machine has no list of members yet";
-    SecretFilesDiffer "the machine lacks the current secrets";
+    SecretFilesDiffer "the secret files on the machine are not up to date";
     SecretFileChanged "a secret file has changed";
     MembersChanged "the cluster's members changed";
     JoinsWithoutData { server: MachineName } "if it loses its data, it joins via {server}";
@@ -71,7 +72,7 @@ sentences! {
     LeftoversAreRemoved "data disks are not touched";
     DeclaredLost "it was declared lost";
     HasLeft "it has left";
-    ClusterIsTakenDown { cluster: String } "{cluster} is destroyed; data disks are not touched";
+    ClusterIsTakenDown { cluster: String } "{cluster} is being destroyed; data disks are not touched";
 
     // Systems and versions.
     NotAMemberYet "it is not in the cluster yet";
@@ -81,10 +82,10 @@ sentences! {
     DiffersWithEtcd36 { parts: List } "new {parts}, with etcd 3.6 in place of 3.5";
     DiffersInStaticPods { parts: List } "new {parts}, which kubeadm applies to the control plane";
     CopiedFirst "before anything is drained";
-    GoesBack { version: Version } "the cluster is restored as of Kubernetes {version}";
-    WasNotConfirmed "it is running, but nix8s ended before confirming it";
-    PodsMoveFirst "pods are moved first, within their disruption budgets";
-    PodsMayReturn "it accepts pods again";
+    GoesBack { version: Version } "the cluster is restored to Kubernetes {version}";
+    WasNotConfirmed "the new system is running, but nix8s exited before confirming it";
+    PodsMoveFirst "pods are evicted first, within their disruption budgets";
+    PodsMayReturn "the node can accept pods again";
     HealthChecks "after every change";
     NotCheckedYet "this system has not passed its health checks on this machine yet";
     IsReadyAgain "it is Ready and its system is healthy";
@@ -97,52 +98,52 @@ sentences! {
     NotReadyAndLeaves "it is to be removed, and its node is not Ready";
     EtcdMemberWithoutNode "it is an etcd member without a node, and registers again when it restarts";
     HoldsSilentData "it has the cluster's data, and its API server does not answer";
-    CertificatesEnd { date: Day } "they expire on {date}";
-    EtcdIsFull { size: u64 } "etcd is read-only, because its database has reached its limit with {size} MB";
+    CertificatesEnd { date: Day } "the certificates expire on {date}";
+    EtcdIsFull { size: u64 } "etcd is read-only, because its database has reached its size limit at {size} MB";
     WastesDisk { size: u64, used: u64 } "its database takes {size} MB for {used} MB of data";
     BackupIsOld { age: Age } "the newest backup is {age} old";
     NoBackup "there is no backup yet";
     CheckIsOld { age: Age } "the last successful check was {age} ago";
     NoCheck "no backup has been checked yet";
-    BackupBeforeUpgrade "control planes are upgraded, and the newest backup is older than an hour";
-    BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";
+    BackupBeforeUpgrade "control planes are about to be upgraded, and the newest backup is older than an hour";
+    BackupBeforeRemoval "a control plane is about to be removed, and the newest backup is older than an hour";
 
     // Procedures.
-    ProgressIsShared "so that every computer knows how far the procedure has got";
+    ProgressIsShared "so that other computers can see the progress";
     OnlyOneClusterRuns "the old members must not continue as a second cluster";
-    ClusterRestartsHere "this control plane will bring the cluster back";
+    ClusterRestartsHere "the cluster restarts on this control plane";
     JoinsRestartedCluster "the machine will join the restarted cluster";
-    BackupHasFormerAddress "the backup may have the address of a former machine";
+    BackupHasFormerAddress "the restored Node object may still have an old IP address";
     NodesRegisterAgain "these machines register again when they join";
-    BackupMustWork "no data is replaced before the backup is known to work";
-    BackupHasOtherKeys "the backup is encrypted with earlier keys";
+    BackupMustWork "the backup must pass this test before any data is replaced";
+    BackupHasOtherKeys "the Secrets in the backup are encrypted with older keys";
     AuthoritiesChange "the certificate authorities change";
     KubeconfigMustFit "the kubeconfig must match the certificate authorities";
     RenewalWasInterrupted "the renewal may have been interrupted";
     TokenChanges "k3s must use the current tokens";
     SecretsAreDelivered "the machine must have the current secrets";
-    NoLongerNeeded "every machine has the replacement";
+    NoLongerNeeded "every machine has the new credentials";
 
     // Node metadata, the kubeconfig, the platform, objects and scripts.
     NodeMetadata { keys: List } "{keys}";
     NodeMetadataIsNoted "records what nix8s manages";
     KubeconfigMissing "this computer has no kubeconfig yet";
     KubeconfigStale "the saved kubeconfig no longer works";
-    KubeconfigNamesSilent "the control plane in the saved kubeconfig does not answer";
+    KubeconfigNamesSilent "the saved kubeconfig points to a control plane that does not answer";
     NotInstalled "it is not installed yet";
-    ReleaseRuns { version: String } "release {version} runs";
-    ObjectsAreForeseen "the changes are known once the cluster exists";
+    ReleaseRuns { version: String } "release {version} is installed";
+    ObjectsAreForeseen "the diff is available once the cluster exists";
     ObjectsAreNotNoted "the objects are not recorded as applied yet";
     ChartHasChanged "the release differs from the configured chart and values";
-    ChartHasNoRelease "an earlier nix8s installed the chart without a Helm release";
+    ChartHasNoRelease "an older nix8s version installed the chart without a Helm release";
     ReleaseIsPending "Helm was interrupted";
-    ReleaseHasRemovedApis "Helm cannot upgrade the release otherwise";
-    FoundationComesFirst "other objects need them first";
+    ReleaseHasRemovedApis "Helm cannot upgrade a release that uses removed APIs";
+    FoundationComesFirst "other objects depend on them";
     ObjectsAreHandedOver "`handOver` is set";
-    ObjectsAreMissing "they do not exist";
-    ObjectsDiffer "they differ from the configuration";
-    ObjectsAreNotInIt "they were removed from the chart or manifest";
-    ObjectsAreNotConfigured "it is no longer configured";
+    ObjectsAreMissing "the objects do not exist yet";
+    ObjectsDiffer "the objects differ from the configuration";
+    ObjectsAreNotInIt "the objects were removed from the chart or manifest";
+    ObjectsAreNotConfigured "no longer in the configuration";
     ScriptHere { when: String } "{when}, on this computer";
     ScriptOnMachine { when: String } "{when}, on the machine";
 }

@@ -30,7 +30,7 @@ add_upkeep_reasons! {
 
     // Left alone, or in the state that the user asked for.
     [Skipped] IsSkipped { name: MachineName } "{name} is skipped: `skip` is set";
-    [Skipped] ScriptIsOnSkipped { script: String, name: MachineName } "the script {script} is not run on {name}: `skip` is set";
+    [Skipped] ScriptIsOnSkipped { script: String, name: MachineName } "{name} is skipped, so the script {script} is not run: `skip` is set";
     [Skipped] IsSkippedInDestroy { name: MachineName } "{name} is skipped and keeps running: `skip` is set";
     [Tombstone] WasRemoved { name: MachineName } "{name} was removed: `nix8s node undelete {name}` adds it again";
     [AsAsked] IsPaused { name: MachineName } "{name} is paused until `nix8s node undrain {name}`";
@@ -40,7 +40,7 @@ add_upkeep_reasons! {
     [AsAsked] MayBeForeign { name: MachineName, os: String }
         "{name} runs {os}, which is not checked (`provisioning.manual.validateNixos`)";
     [AsAsked] NothingToErase { name: MachineName }
-        "{name} needs no installation and is not erased: `nix8s node reinstall {name}` installs it again";
+        "{name} is already installed and is not erased: to reinstall it, run `nix8s node reinstall {name}`";
     [NotNamed] HasSomethingToDo { name: MachineName } "{name} has pending changes, but --node does not name it";
     [NotNamed] WouldBeInstalled { name: MachineName } "{name} would be installed, but --node does not name it";
     [NotNamed] WouldBeTakenOver { name: MachineName } "{name} would be adopted, but --node does not name it";
@@ -51,7 +51,7 @@ add_upkeep_reasons! {
     [NotNamed] ObjectsAreNotNamed "charts or manifests have pending changes, but --node limits this run to machines";
     [NotNamed] OtherPhase { phase: String, only: String } "the phase {phase} has pending steps, but --phase names {only}";
     [ForeignNode] IsUnmanaged { name: MachineName }
-        "the node {name} is not in the configuration, and no record on this computer says that nix8s joined it: it is left alone";
+        "{name} is a node that is not in the configuration, and this computer has no record that nix8s joined it: nix8s ignores the node";
 
     // Machines that do not answer.
     [NotThereYet] IsNotThereYet { name: MachineName, expects: &'static str } "{name} does not answer yet: {expects}";
@@ -60,15 +60,15 @@ add_upkeep_reasons! {
     [Silent] IsSilent { name: MachineName, silence: Silence }
         "{name} {silence}: start it or repair its network; if it is gone for good, run `nix8s node delete --lost {name}`";
     [Silent] WorkerWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
-        "{name} does not answer at {wanted}, but at {at}: set `ip: {at}` again, or add the new address to the machine (`ip address add`) \
-         and apply again";
+        "{name} answers at {at} instead of {wanted}: set `ip: {at}` again, or add the new address to the machine (`ip address add`) and apply \
+         again";
     [Silent] ControlPlaneWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
-        "{name} does not answer at {wanted}, but at {at}: set `ip: {at}` again";
+        "{name} answers at {at} instead of {wanted}: set `ip: {at}` again";
     [Silent] FirstStart { name: MachineName }
         "{name}: installed, and booting from its disk. If it does not answer soon, check its console and the boot order of its firmware";
     [Silent] HoldsOnlyCopy { name: MachineName, cluster: String }
-        "{name} does not answer, and has the only copy of the cluster's data: start it again. If it is gone for good, restore a backup \
-         (`nix8s restore {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "{name} does not answer, and has the only copy of the cluster's data: start it again. If it is gone for good, restore a backup (`nix8s \
+         restore {cluster} --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Silent] NoControlPlaneAnswers { name: MachineName, cluster: String }
         "{name} does not answer, and neither does any other control plane: switch them on, and etcd recovers by itself. If all their disks \
          are lost, restore a backup (`nix8s restore {cluster} --from newest`)";
@@ -76,7 +76,7 @@ add_upkeep_reasons! {
         "{name} is running, and cannot become Ready until enough control planes are back for etcd's quorum";
     [Silent] HoldsMajority { name: MachineName, left: usize, all: usize, cluster: String }
         "{name} does not answer, and etcd has lost its quorum ({left} of {all} members): start the missing control planes. If they are gone for \
-         good, `nix8s recover {cluster}` continues with the data of the others";
+         good, run `nix8s recover {cluster}` to restart etcd from the remaining members";
     [Silent] LeavesAndIsSilent { name: MachineName }
         "{name} is to be removed, and does not answer: start it so that it can be cleaned, or, if it is gone for good, run `nix8s node \
          delete --lost {name}`";
@@ -87,7 +87,7 @@ add_upkeep_reasons! {
         "the SSH host key of {name} has changed to {fingerprint}: if you changed it, run again with `--accept-host-key \
          {name}={fingerprint}`. If not, another machine may be using its address";
     [WrongKey] HostKeyUnknown { name: MachineName, fingerprint: String }
-        "the SSH host key of {name} is not known yet: compare {fingerprint} with the one on its console, then run again with \
+        "the SSH host key of {name} is not known yet: compare {fingerprint} with the fingerprint on its console, then run again with \
          `--accept-host-key {name}={fingerprint}`, or set `ssh.hostKey`";
     [WrongKey] LeavesWithOtherKey { name: MachineName }
         "{name} is to be removed, and a machine with another SSH host key answers at its address";
@@ -105,13 +105,13 @@ add_upkeep_reasons! {
         "Terraform would destroy the resource {address}, which belongs to no machine: undo that change, or destroy the resource yourself and remove \
          it from the state with `{program} -chdir={directory} state rm '{address}'`";
     [Refused] TerraformLostState { name: MachineName }
-        "Terraform would create {name} again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase \
-         {name}` lets Terraform create a new machine";
+        "{name} would be created again, because Terraform's state is lost or has moved: restore the state. If the machine is gone for good, \
+         `--erase {name}` lets Terraform create a new machine";
     [Refused] TerraformLostMember { name: MachineName }
-        "Terraform would create {name}, which is a member of the cluster, and neither it nor the API server answers: if the machines still \
-         exist, repair the network or restore Terraform's state. If {name} is gone for good, `--erase {name}` lets Terraform create a new machine";
+        "{name} is a cluster member that Terraform would create again, and neither the machine nor the API server answers: repair the network \
+         or restore Terraform's state. If the machine is gone for good, `--erase {name}` lets Terraform create a new machine";
     [Refused] TerraformSaysNoAddress { name: MachineName }
-        "Terraform has finished, but returned no address for {name}: the output `machines` needs an address for each machine";
+        "{name} got no address from Terraform: the output `machines` needs an address for each machine";
     [Quorum] TerraformChangesSeveral { names: List }
         "Terraform would change the control planes {names} at once, and may restart them: change one control plane at a time in the configuration";
     [Unavailable] TerraformChangesWorkers { names: List, max: u32 }
@@ -119,20 +119,19 @@ add_upkeep_reasons! {
          raise `upgrade.maxUnavailable`";
     [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines after the update of {other} has finished";
     [NeedsApproval] TerraformNeedsApproval { names: List }
-        "Terraform would change {names}, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
-         without --yes";
+        "Terraform would change {names}, which needs approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
     [Unknown] LimaDoesNotAnswer { name: MachineName }
-        "nix8s cannot tell whether {name} exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)";
+        "{name} cannot be checked, because `limactl list` does not answer: install Lima 2.0 or newer, or run `nix8s doctor` for details";
     [AsAsked] LimaResizesLater { name: MachineName }
         "{name} gets its new CPUs, memory or disk when it is started again: `nix8s lima down`, then `nix8s lima up`";
     [Unknown] LimaLostMachine { name: MachineName }
-        "the installed virtual machine {name} is missing from Lima: if it is gone for good, `--erase {name}` creates a new virtual machine";
+        "{name} was installed, but is missing from Lima: if it is gone for good, `--erase {name}` creates a new virtual machine";
     [NotOurMachine] LimaHasAnother { name: MachineName }
-        "Lima has a virtual machine {name} that nix8s did not create: delete it (`limactl delete {name}`), or give the member another `name`";
+        "{name} already exists in Lima, but nix8s did not create it: delete it (`limactl delete {name}`), or give the member another `name`";
     [Silent] LimaCallsItBroken { name: MachineName }
-        "Lima reports {name} as broken: `limactl list` says why, and `limactl stop --force {name}` often helps";
+        "{name} is broken, according to Lima: run `limactl list` for details. `limactl stop --force {name}` often helps";
     [Tombstone] VirtualMachineIsLeft { name: MachineName }
-        "{name} has left, and its virtual machine is still there: `nix8s apply --erase {name}` destroys it, with its disks";
+        "{name} has left the cluster, but its virtual machine still exists: `nix8s apply --erase {name}` destroys it, with its disks";
 
     // What runs on a machine, and what is on its disks.
     [NeedsErase] DataDiskIsUsed { name: MachineName, path: String }
@@ -149,12 +148,12 @@ add_upkeep_reasons! {
     [NeedsErase] RunsSomethingElse { name: MachineName, os: String }
         "{name} runs {os}: erase it with `--erase {name}` (or `--erase all-new`)";
     [NeedsErase] IsLaidOutOtherwise { name: MachineName, key: String, wanted: String, is: String }
-        "`{key}` of {name} is {wanted} in the configuration, and was {is} when its disks were installed: change it back, or erase and install \
-         it with `nix8s node reinstall {name}`. Until then it keeps its system";
+        "`{key}` of {name} is {wanted} in the configuration, but was {is} at installation: undo the change, or erase and reinstall the machine \
+         with `nix8s node reinstall {name}`. Until then, the machine is not updated";
     [WrongSystem] OtherRelease { name: MachineName, os: String, wanted: String }
-        "{name} runs {os}, and NixOS {wanted} is expected: install that, or change `provisioning.manual.expectedNixosVersion`";
+        "{name} runs {os}, but NixOS {wanted} is expected: install that release, or change `provisioning.manual.expectedNixosVersion`";
     [WrongSystem] CannotBeTakenOver { name: MachineName, os: String, by: &'static str }
-        "{name} runs {os}, which {by} cannot adopt: install NixOS, or choose another provisioner";
+        "{name} runs {os}, which the provisioner {by} cannot adopt: install NixOS, or choose another provisioner";
     [WrongSystem] IsInstalledByHand { name: MachineName }
         "{name} runs an installer, and `install.enable` is false: partition its disk and install NixOS by hand";
     [WrongSystem] NeedsInstaller { name: MachineName, os: String }
@@ -165,12 +164,13 @@ add_upkeep_reasons! {
     [WrongSystem] DiskIsMissing { name: MachineName, path: String, has: DiskSizes }
         "{name} should be installed on {path}, but has no such disk: it has {has}";
     [WrongHardware] HasNoDisk { name: MachineName } "{name} reports no disk: check the cables and the storage mode in its firmware";
-    [WrongHardware] DiskRuleMatchesNone { name: MachineName, has: List } "the rule in `install.disk` matches no disk of {name}, which has {has}";
+    [WrongHardware] DiskRuleMatchesNone { name: MachineName, has: List }
+        "{name} has no disk that matches the rule in `install.disk`: it has {has}";
     [WrongHardware] DiskRuleMatchesSeveral { name: MachineName, matches: List }
         "the rule in `install.disk` matches several disks of {name}: {matches}. Narrow the rule, or name the disk by its path";
     [WrongHardware] DoesNotFit { name: MachineName, misfits: MisfitList } "{name} {misfits}";
     [WrongHardware] DoesNotFitAlone { name: MachineName, misfits: MisfitList, member: String }
-        "{name} {misfits}. Put new settings under `members.{member}`, because a template also changes the machines that already run";
+        "{name} {misfits}. Put new settings under `members.{member}`, because a template also changes machines that are already installed";
     [WrongSystem] BuildsOnlyTarget { name: MachineName, step: String, target: String }
         "{name} would build its own system, which is possible only for the configured Kubernetes {target}, but the cluster needs {step} \
          first: set `version` to {step} until {name} is installed";
@@ -186,8 +186,8 @@ add_upkeep_reasons! {
         "{member} answers at {at}, which the configuration assigns to {name}: give {member} its configured address, or change the addresses \
          of the machines first";
     [NotOurMachine] IsOtherMember { name: MachineName, member: String }
-        "{member}, a member of the cluster, answers at the address of {name}: to rename it, remove it first; `--erase {name}` then installs \
-         it again";
+        "{member}, a member of the cluster, answers at the address of {name}: to rename the machine, remove it from the cluster, then reinstall \
+         it with `--erase {name}`";
     [NotOurMachine] IsOfOtherCluster { name: MachineName, os: String, whose: String }
         "{name} runs {os}, installed as {whose}: erase it with `--erase {name}`";
     [NotOurMachine] IsAnother { name: MachineName, sign: Sign, remedy: Remedy }
@@ -200,8 +200,8 @@ add_upkeep_reasons! {
     [NotOurMachine] LostAnswers { name: MachineName }
         "{name} was declared lost, but answers: run `nix8s node delete {name}` without --lost";
     [NotOurMachine] LostIsReady { name: MachineName }
-        "{name} was declared lost, but its node is Ready. Kubernetes notices within a minute that a machine is off; if it runs, keep it \
-         with `nix8s node undelete {name}`";
+        "{name} was declared lost, but its node is Ready. Kubernetes needs up to a minute to notice that a machine is off. If the machine is \
+         still running, keep it with `nix8s node undelete {name}`";
     [WrongClock] ClockIsAhead { name: MachineName, minutes: i64 }
         "{name} cannot join: its clock is {minutes} minutes ahead, so certificates and tokens are not valid there. Run `timedatectl` on it \
          to see whether it reaches a time server";
@@ -211,21 +211,21 @@ add_upkeep_reasons! {
 
     // Missing facts.
     [Unknown] SecretsAreLost { file: String }
-        "there are no secrets in {file}, and machines of the cluster use them: restore the file from Git or from a copy";
+        "the cluster's secrets are missing from {file}, but its machines still use them: restore the file from Git or from a copy";
     [GivenUp] SecretOfFileIsMissing { path: String } "the secret file {path} needs a secret that is not available: run `nix8s secrets check`";
     [Unknown] SecretsAreUnknown "the list of existing secrets could not be read";
     [Unknown] KubeconfigIsUnchecked "the kubeconfig on this computer could not be checked";
     [Unknown] IsNotEvaluated { name: MachineName } "{name} waits until its system is evaluated";
     [Unknown] SystemsAreUnknown "the systems of the machines are unknown, because evaluating them failed";
     [Unknown] MembershipIsUnknown { name: MachineName }
-        "the API server does not answer, so nix8s cannot check whether {name} is in the cluster";
+        "{name} cannot be checked for cluster membership, because the API server does not answer";
     [Unknown] ClusterIsNotStarted { name: MachineName } "{name}: the cluster has not been started yet";
     [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
         "{name} waits: {other} did not report its etcd version, and Kubernetes 1.34 (etcd 3.6) needs etcd 3.5.26 or later on every member \
          first. Make sure that {other} answers and does not have `skip` set";
     [Quorum] FullMemberIsNeeded { name: MachineName }
-        "etcd is full and read-only, and {name} is not defragmented while its vote is needed: repair the other control planes, or accept a \
-         few seconds of API downtime and compact and defragment each member with etcdctl";
+        "{name} cannot be defragmented, because quorum needs its vote, and etcd is full and read-only: repair the other control planes, or \
+         compact and defragment each member with etcdctl (a few seconds of API downtime)";
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";
@@ -236,23 +236,22 @@ add_upkeep_reasons! {
         "{name} is not removed, because {cluster} no longer has any members: add them again, or remove the whole cluster with \
          `nix8s destroy {cluster}`";
     [Unknown] LeavesWhenApiAnswers { name: MachineName } "{name} is removed once the API server answers again";
-    [Unknown] ApiIsSilent { holders: List } "the cluster exists (its data is on {holders}), and its API server does not answer";
-    [Unknown] NoKubeconfig { holders: List }
-        "the cluster exists (its data is on {holders}), and there is no kubeconfig on this computer for its API server";
-    [Unknown] HoldersAreSilent { silent: List } "the cluster exists, and no machine with its data answers: {silent}";
+    [Unknown] ApiIsSilent { holders: List } "the cluster exists (its data is on {holders}), but its API server does not answer";
+    [Unknown] NoKubeconfig { holders: List } "the cluster exists (its data is on {holders}), but this computer has no kubeconfig for it";
+    [Unknown] HoldersAreSilent { silent: List } "the cluster exists, but the machines with its data do not answer: {silent}";
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "no control plane has its etcd data any more, although this cluster existed ({members} had joined it): once the control planes are installed, restore \
-         a backup (`nix8s restore {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "the cluster existed (members: {members}), but no control plane has its etcd data any more: restore a backup (`nix8s restore {cluster} \
+         --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] NoDataIsLeft { cluster: String }
-        "{cluster} has existed before, and no control plane has its data: once the machines are installed, restore a backup (`nix8s restore \
-         {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "{cluster} existed before, but no control plane has its data any more: restore a backup (`nix8s restore {cluster} --from newest`), or \
+         create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Unknown] MembersOfUnknownBeginning { members: List, cluster: String }
-        "the cluster exists (Kubernetes runs on {members}), and no configured control plane has its data: add the control planes that have \
-         it to the configuration again. If they are gone for good, begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "the cluster exists (Kubernetes runs on {members}), but no configured control plane has its data: add the former control planes to the \
+         configuration again. If they are gone for good, create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Unknown] IsHalfDestroyed { cluster: String, left: List }
-        "{cluster} was removed from all machines but {left}: `nix8s destroy {cluster}` continues. To create a new cluster instead, run \
+        "{cluster} was removed from all machines except {left}: run `nix8s destroy {cluster}` to finish. To create a new cluster instead, run \
          `nix8s reset {cluster}`, and apply the configuration";
     [Unknown] DataIsInFile { name: MachineName, only: MachineName }
         "{name} waits: {only} has the cluster's data in a file (SQLite), which works with one control plane only. Start k3s once with \
@@ -266,9 +265,9 @@ add_upkeep_reasons! {
     [Earlier] JoinsAfterJoin { name: MachineName, other: MachineName }
         "{name} joins after {other}: control planes join one at a time";
     [Earlier] JoinsAfterChange { name: MachineName, other: MachineName }
-        "{name} joins after {other} has changed: control planes change one at a time";
+        "{name} joins after {other} has been updated: control planes change one at a time";
     [Earlier] JoinsWhenVersionIsCertain { name: MachineName, other: MachineName }
-        "{name} joins once the system of {other} has passed its health checks, which decides its version";
+        "{name} joins once {other} has passed its health checks: a rollback could still change the Kubernetes version";
     [Earlier] JoinsAfterUpgrade { name: MachineName, wanted: Version, lowest: Version }
         "{name} would be newer ({wanted}) than a control plane ({lowest}): it joins after the upgrade";
     [VersionSkew] JoinsBeforeUpgrade { name: MachineName, wanted: Version, leaving: MachineName, lowest: Version, minor: Version }
@@ -281,7 +280,7 @@ add_upkeep_reasons! {
     [Earlier] WouldBeNewer { name: MachineName, wanted: Version, lowest: Version }
         "{name} would be newer ({wanted}) than a control plane ({lowest})";
     [Earlier] WaitsForCertainVersion { name: MachineName, other: MachineName }
-        "{name} waits until the system of {other} has passed its health checks, which decides its version";
+        "{name} waits until {other} has passed its health checks: a rollback could still change the Kubernetes version";
     [Earlier] FirstServerFirst { name: MachineName, other: MachineName }
         "{name} waits for {other}, which upgrades the cluster's configuration";
     [Earlier] VersionsGoToControlPlanes { name: MachineName, other: MachineName }
@@ -295,7 +294,7 @@ add_upkeep_reasons! {
     [Earlier] StepsBetween { name: MachineName, runs: Version, next: Version, wanted: Version }
         "{name} is back on {runs}, and will be upgraded to {next} before {wanted}";
     [Earlier] OnTheWay { name: MachineName, runs: Version, end: Version, step: Version }
-        "{name} runs {runs} on the way to {end}: it continues once every machine has reached {step}";
+        "{name} runs {runs}: its upgrade to {end} continues once every machine has reached {step}";
     [Earlier] IsAhead { name: MachineName, runs: Version, step: Version }
         "{name} runs {runs}: its other changes follow once every machine has reached {step}";
     [Earlier] ComesAfterRenewal { name: MachineName, other: MachineName }
@@ -313,7 +312,7 @@ add_upkeep_reasons! {
     [Earlier] RestartedComesBack { name: MachineName, other: MachineName }
         "{name} waits until {other} is back in etcd after its restart";
     [Earlier] LearnerComesFirst { name: MachineName, learner: String }
-        "{name} waits until {learner} has a vote in etcd. If it never gets one, remove it with `nix8s node delete {learner}`";
+        "{name} waits until {learner} is a voting etcd member. If that never happens, remove the learner with `nix8s node delete {learner}`";
     [Earlier] LeavesWhenReplaced { name: MachineName, next: MachineName }
         "{name} is removed once its replacement {next} has joined; `nix8s node delete {name}` removes it now";
     [Earlier] PlatformComesLast { platform: String } "{platform} is installed once the available machines have joined";
@@ -322,9 +321,9 @@ add_upkeep_reasons! {
     [Earlier] ScriptComesLast { script: String, phase: String }
         "the script {script} runs once all other steps up to the phase {phase} are done";
     [Earlier] PhaseIsNotOver { name: MachineName, phase: String, before: String, script: String }
-        "{name}: {phase} follows the phase {before}, whose script {script} is not done";
+        "{name}: the phase {phase} waits for the script {script} of the phase {before}";
     [Earlier] PhaseOfAllIsNotOver { phase: String, before: String, script: String }
-        "{phase} follows the phase {before}, whose script {script} is not done";
+        "the phase {phase} waits for the script {script} of the phase {before}";
     [Earlier] ObjectsComeAfter { set: String, before: String } "{set} is applied after {before}";
     [Earlier] ObjectsNeedNetwork { network: String } "other charts and manifests are applied once the pod network {network} works";
     [Earlier] ObjectsComeLast "charts and manifests are applied once the available machines have joined";
@@ -333,7 +332,7 @@ add_upkeep_reasons! {
     [Unavailable] OthersAreDownOrPaused { name: MachineName, others: TruncatedNames, max: u32, paused: MachineName }
         "{name} waits for {others}: at most {max} may be down at once. {paused} is paused until `nix8s node undrain {paused}`";
     [Unavailable] HasLastCopyOfVolume { name: MachineName, volume: String, other: String }
-        "{name} has the last up-to-date copy of the volume {volume}, and waits until the one on {other} is up to date";
+        "{name} has the last up-to-date copy of the volume {volume}, and waits until the copy on {other} has caught up";
     [Unavailable] CopyIsSyncing { name: MachineName, volume: String, other: String }
         "{name} waits until {other} has caught up on the volume {volume}";
     [Unavailable] IsBehindOnVolume { name: MachineName, volume: String }
@@ -342,7 +341,7 @@ add_upkeep_reasons! {
 
     // etcd's quorum.
     [Quorum] MembersAreIll { name: MachineName, ill: List }
-        "{name} joins once every etcd member is healthy and votes; still waiting for {ill}";
+        "{name} joins once every etcd member is healthy and can vote; still waiting for {ill}";
     [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
     [Quorum] BreaksMajority { name: MachineName, healthy: usize, voters: usize, needed: usize }
         "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
@@ -351,37 +350,34 @@ add_upkeep_reasons! {
     [Unfinished] ProcedureIsUnfinished { procedure: &'static str, cluster: String, command: String }
         "a {procedure} of {cluster} is unfinished. If no other nix8s is working on it, finish it with `{command}`";
     [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
-        "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: `nix8s recover {cluster}` continues with \
-         the data of the other members";
+        "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: run `nix8s recover {cluster}` to restart etcd \
+         from the remaining members";
     [LostData] MajorityIsLost { left: usize, all: usize, gone: List, cluster: String, flags: String, holder: MachineName }
-        "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: `nix8s recover {cluster}{flags}` continues \
-         with the data of {holder}";
+        "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: run `nix8s recover {cluster}{flags}` to restart \
+         etcd from the data of {holder}";
 
     // Work that needs approval.
     [NeedsApproval] WorkNeedsApproval { name: MachineName }
-        "{name} has pending changes, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
-         without --yes";
+        "{name} has pending changes, which need approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
     [NeedsApproval] InterruptionNeedsApproval { name: MachineName }
-        "{name} would be interrupted, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
-         without --yes";
+        "{name} would be interrupted, which needs approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
     [NeedsApproval] RemovalNeedsApproval { name: MachineName }
-        "{name} would be removed, which policy does not approve: set `policy.remove: true`, or run `nix8s apply` on a terminal without \
-         --yes";
+        "{name} would be removed, which needs approval: set `policy.remove: true`, or run `nix8s apply` on a terminal without --yes";
     [NeedsApproval] MayBeRunning { name: MachineName }
-        "{name} may be a running member that this computer cannot reach: if the cluster is new, `--erase all-new` lets your program create it";
+        "{name} may be a running member that this computer cannot reach: if the cluster is new, `--erase all-new` lets your script create it";
     [NeedsApproval] ErasingNeedsApproval { name: MachineName }
         "{name} would be erased, which needs your approval: `--erase {name}`, or `nix8s apply` on a terminal without --yes";
     [NeedsApproval] TooManyAreAffected { count: u32, max: u32 }
-        "{count} machines would be interrupted or removed, and policy approves {max}: name machines with --node, or approve all with \
+        "{count} machines would be interrupted or removed, but the policy allows {max}: name machines with --node, or approve all with \
          `--max-affected {count}`";
     [NeedsApproval] ApplyWillAsk { count: u32 }
-        "{count} machines are interrupted or removed, more than policy approves: `apply` asks for approval on a terminal, and needs \
+        "{count} machines would be interrupted or removed, more than the policy allows: `apply` asks for approval on a terminal, and needs \
          `--max-affected {count}` with --yes";
     [NeedsApproval] TooManyAreCleaned { name: MachineName, count: usize, max: usize }
-        "{name} has files of an earlier membership; cleaning it too would affect {count} machines, and policy approves {max}: name \
-         machines with --node, or approve all with `--max-affected {count}`";
+        "{name} has leftover Kubernetes files; cleaning it too would affect {count} machines, but the policy allows {max}: name machines with \
+         --node, or approve all with `--max-affected {count}`";
     [NeedsApproval] GetsAnotherRole { name: MachineName, is: Role, wanted: Role }
-        "{name} is a {is} and is configured as a {wanted}: `--node {name}` approves that it is removed and joins again";
+        "{name} is a {is}, but is configured as a {wanted}: add `--node {name}` to approve removing it and joining it again";
     [NeedsApproval] OutageOfMembers { name: MachineName, voters: usize }
         "the API would be down while {name} changes, because the cluster has {voters} etcd member(s): set `policy.interrupt: true`, or add \
          control planes";
@@ -391,8 +387,8 @@ add_upkeep_reasons! {
     [NeedsApproval] IsOnlyCopy { name: MachineName, cluster: String }
         "{name} has the only copy of the cluster's data: `nix8s destroy {cluster}` removes the whole cluster";
     [NeedsApproval] HasOnlyCopyOfVolume { name: MachineName, volume: String }
-        "{name} would be removed, and has the only copy of the volume {volume}: move it to another machine (`linstor node evacuate {name}`), or \
-         delete the volume";
+        "{name} would be removed, and has the only copy of the volume {volume}: move the volume to another machine (`linstor node evacuate \
+         {name}`), or delete it";
     [NeedsApproval] EveryMemberLeaves { name: MachineName, cluster: String }
         "{name} and every other etcd member would be removed, and the cluster's data with them: keep a control plane (add it to the \
          configuration again, or `nix8s node undelete` it), or remove the whole cluster with `nix8s destroy {cluster}`";
@@ -411,21 +407,21 @@ add_upkeep_reasons! {
     [GivenUp] FailedForGood { step: EffectKind, subject: String, message: String, retry: String }
         "{step} failed on {subject}: {message}. Fix the cause, then run `nix8s node retry {retry}`";
     [GivenUp] FailedOften { step: EffectKind, subject: String, message: String, attempts: u32, retry: String }
-        "{step} failed on {subject} {attempts} times, last with: {message}. Fix the cause, then run `nix8s node retry {retry}`";
+        "{step} failed {attempts} times on {subject}. Last error: {message}. Fix the cause, then run `nix8s node retry {retry}`";
     [GivenUp] ScriptFailed { script: String, when: String, name: MachineName, message: String }
-        "the script {script} ({when}) failed for {name}: {message}. Change it, or fix the cause and run `nix8s node retry {name}`";
+        "the script {script} ({when}) failed for {name}: {message}. Change the script, or fix the cause and run `nix8s node retry {name}`";
     [GivenUp] ScriptOfClusterFailed { script: String, when: String, message: String, retry: String }
-        "the script {script} ({when}) failed: {message}. Change it, or fix the cause and run `nix8s node retry {retry}`";
+        "the script {script} ({when}) failed: {message}. Change the script, or fix the cause and run `nix8s node retry {retry}`";
     [NotReady] RestartsDidNotHelp { name: MachineName, why: Purpose }
         "restarting {name} several times did not help ({why}): see `nix8s logs {name}`";
     [DiskFull] DiskIsFull { name: MachineName, path: String }
-        "the file system of {path} on {name} is full, and Kubernetes stops when it cannot write. Free some space on it (`nix-collect-garbage -d`, `crictl rmi \
-         --prune`, `journalctl --vacuum-size=100M`), and leave etcd's files alone";
+        "the file system of {path} on {name} is full, and Kubernetes stops when it cannot write. Free disk space (`nix-collect-garbage -d`, \
+         `crictl rmi --prune`, `journalctl --vacuum-size=100M`), but do not delete etcd's files";
     [NoPodNetwork] PodNetworkStarts { name: MachineName, cni: String }
-        "{name} is not Ready until {cni} runs there: `kubectl get pods -A` shows why its pods wait";
+        "{name} is not Ready until {cni} runs on it: check the pods with `kubectl get pods -A`";
     [NoPodNetwork] LacksPodNetwork { name: MachineName, pods: Networks }
-        "{name} is not Ready because no pod network is installed: choose one (`network.cni`), or install one with kubectl for the pod \
-         addresses {pods}";
+        "{name} is not Ready because no pod network is installed: set `network.cni`, or install a CNI plugin with kubectl for the pod CIDR \
+         {pods}";
     [FailedSystem] FailedBeforeJoining { name: MachineName, why: String }
         "the configured system failed on {name} before it could join: {why}. Change the configuration, or run `nix8s node retry {name}`";
     [FailedSystem] FailedBefore { name: MachineName, why: String }
@@ -446,7 +442,7 @@ add_upkeep_reasons! {
     [Refused] KindIsNotProvided { set: String, name: String, api: String }
         "{set} needs the kind {name} of {api}, which neither the cluster nor the configuration provides: add the chart or manifest with that CRD";
     [NeedsApproval] ObjectsNeedApproval { set: String, effect: &'static str, key: &'static str }
-        "{set} would {effect}, which policy does not approve: set `policy.{key}: true`, or run `nix8s apply` on a terminal without --yes";
+        "{set} would {effect}, which needs approval: set `policy.{key}: true`, or run `nix8s apply` on a terminal without --yes";
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
     [NoSystem] CannotBeEvaluated { error: String } "the configuration cannot be evaluated: {error}";
     [OtherCluster] FoundationDiffers { cluster: String, key: &'static str, wanted: String, is: String }
@@ -458,9 +454,8 @@ add_upkeep_reasons! {
     [OtherCluster] EndpointIsVip { cluster: String, is: String }
         "the API of {cluster} is at {is}, which kubeadm cannot change: set `ha.vip` to that address, or create a cluster with another name";
     [OtherCluster] EncryptionDiffers { cluster: String, wanted: bool, is: bool }
-        "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, and {is} on its servers. They could not read each \
-         other's Secrets while they restart one after the other: set {is} again, or change it by hand \
-         (https://docs.k3s.io/cli/secrets-encrypt)";
+        "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, but {is} on its servers. During a rolling restart, the \
+         servers could not read each other's Secrets: set {is} again, or change it by hand (https://docs.k3s.io/cli/secrets-encrypt)";
     [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
         "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run `nix8s node delete {name}` and \
          `nix8s apply`, give the machine its new address, change `ip`, and run `nix8s node undelete {name}` and `nix8s apply`";
@@ -479,13 +474,13 @@ add_upkeep_reasons! {
         "the cluster runs {runs}, and {wanted} is configured: Kubernetes cannot be downgraded to an earlier minor release. Set \
          the version to {minor}, or restore a backup from before the upgrade with `nix8s restore`";
     [VersionSkew] MachineGoesBack { name: MachineName, runs: Version, wanted: Version }
-        "{name} runs {runs} and is not downgraded to {wanted}";
+        "{name} runs {runs} and cannot be downgraded to {wanted}";
     [VersionSkew] VersionNeedsSwitch { name: MachineName, action: &'static str }
-        "{name} can change its Kubernetes version only with a switch, in the order of an upgrade, and {action} was requested: `nix8s node \
-         rebuild {name} --action switch`";
+        "{name} needs a switch to change its Kubernetes version, but the action {action} was requested: run `nix8s node rebuild {name} --action \
+         switch`";
     [VersionSkew] EtcdOfKubeadmIsOld { name: MachineName, other: MachineName, runs: String }
         "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
-         First update etcd to 3.5.26 or later on one control plane after the other (`image` in /etc/kubernetes/manifests/etcd.yaml)";
+         First update etcd to 3.5.26 or later on one control plane at a time (`image` in /etc/kubernetes/manifests/etcd.yaml)";
     [VersionSkew] EtcdOfK3sIsOld { name: MachineName, other: MachineName, runs: String }
         "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
          First set `version` to a release of 1.33 with etcd 3.5.26 or later, such as v1.33.7+k3s3";

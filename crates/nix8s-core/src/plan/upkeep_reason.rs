@@ -9,17 +9,17 @@ macro_rules! add_upkeep_reasons {
     [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by the service or by the next `nix8s apply`";
     [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
     [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
-        "{name} tests {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
+        "{name} is testing {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
     [AsAsked] TestIsOver { name: MachineName, system: String }
-        "{name} rolled back from {system}, which it was testing. `nix8s node rebuild {name}` installs it; so does a change of the \
+        "{name} rolled back from {system}, which it was testing. To install that system, run `nix8s node rebuild {name}` or change the \
          configuration";
 
     // Rollbacks.
     [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
         "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run `nix8s rollback {cluster} --release`";
     [Refused] HeldSystemIsGone { name: MachineName, cluster: String }
-        "the system that {name} should return to is no longer on the machine: restore the earlier configuration, or run `nix8s rollback \
-         {cluster} --release`";
+        "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run `nix8s \
+         rollback {cluster} --release`";
 
     // Shutdown and start.
     [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run `nix8s start {cluster}`";
@@ -27,7 +27,7 @@ macro_rules! add_upkeep_reasons {
         "{cluster} is recorded as shut down, but these machines are running: {machines}. Run `nix8s start {cluster}` to use the cluster, \
          or `nix8s shutdown {cluster}` to switch the machines off";
     [ShutDown] IsSilentInShutdown { name: MachineName }
-        "nix8s could not log in to {name}, so the machine may still be running: switch it off by hand";
+        "{name} may still be running, because nix8s could not log in: switch the machine off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
     [Silent] MayBeSwitchedOff { name: MachineName } "{name} does not answer yet: switch the machine on if it is still off";
     [Earlier] AwaitsOtherNodes { name: MachineName, other: MachineName }

@@ -21,7 +21,7 @@ pub enum Refusal {
     Unavailable { causes: BTreeMap<MachineName, String> },
     #[error("{machine} failed: {cause}")]
     QuestionFailed { machine: MachineName, cause: String },
-    #[error("{0} is named as lost, but it answers and has etcd data")]
+    #[error("{0} was declared lost, but it answers and has etcd data")]
     LostButAnswers(MachineName),
     #[error("{} left the configuration and may still be running", List::new(.0))]
     LeftOut(Vec<MachineName>),
@@ -49,7 +49,7 @@ pub enum Refusal {
     OtherCluster(String),
     #[error("this backup is already restored on {on}, and {missing} has not joined yet")]
     AlreadyRestored { on: MachineName, missing: MachineName },
-    #[error("the control planes would have different keys for encrypted objects")]
+    #[error("the control planes would have different encryption-at-rest keys")]
     KeysDiffer,
     #[error(
         "the cluster cannot return to the earlier release: {0} does not answer, and would stay newer than the other machines"
@@ -108,7 +108,7 @@ impl Refusal {
                 "`nix8s backup list` shows the other backups. If you recreated {cluster} to replace that cluster, add `--other-cluster`."
             ),
             Self::AlreadyRestored { on, .. } => format!(
-                "`nix8s apply` lets the control planes join. To restore the backup again, and lose all changes since the restore, add `--on {on}`."
+                "Run `nix8s apply` to join the control planes. To restore the backup again, and lose all changes since the restore, add `--on {on}`."
             ),
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),

@@ -22,7 +22,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "the program in `external.run` has to boot it into a Linux with SSH",
+    expects: "the program in `external.run` has to boot the machine into a Linux system with SSH",
 };
 
 /// The keys that `provisioning.external` shares with `external` of a machine.

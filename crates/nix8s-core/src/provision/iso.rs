@@ -15,18 +15,19 @@ use crate::setting::key;
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Iso,
     name: "iso",
-    about: "Machines that boot an image which nix8s builds.",
+    about: "Machines that boot from an ISO image built by nix8s.",
     settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::Installed,
     disk: SystemDisk::Named,
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "boot it from the image that `nix8s iso build` writes",
+    expects: "boot the machine from the image that `nix8s iso build` writes",
 };
 
 const SETTINGS: &[Key] = &[
-    key_with_default("system", Kind::Words(&["full", "minimal"], &[]), "full", "What `setup` installs: the machine's `full` system, or a `minimal` one without Kubernetes, which makes the image smaller."),
+    key_with_default("system", Kind::Words(&["full", "minimal"], &[]), "full", "The system that `setup` installs: the machine's \
+     `full` system, or a `minimal` system without Kubernetes, for a smaller image."),
     key("admin", ADMIN, "An additional user who may log in to the installer. root can log in with the machine's authorized keys."),
     key("scripts", INSTALLER_SCRIPTS, "Your own scripts, run before and after `setup`, the command to install a machine from the image."),
     key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image: each key is a path in the image, and each value is a local file."),

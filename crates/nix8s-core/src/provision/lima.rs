@@ -21,7 +21,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: true,
     creates: true,
-    expects: "Lima creates it, and it answers when it has started",
+    expects: "Lima will create and start the machine",
 };
 
 /// The settings of a single Lima machine.
@@ -29,7 +29,7 @@ pub const MACHINE: &[Key] = &[
     key_with_default("cpus", Kind::Int(1, 512), "2", "CPUs of the virtual machine."),
     key_with_default("memory", Kind::Text(&form::MACHINE_SIZE), "4GiB", "Memory of the virtual machine."),
     key_with_default("disk", Kind::Text(&form::MACHINE_SIZE), "30GiB", "The disk size of the virtual machine."),
-    key("vmType", Kind::Words(&["qemu", "vz"], &[]), "The hypervisor. By default Lima's choice."),
+    key("vmType", Kind::Words(&["qemu", "vz"], &[]), "The hypervisor. By default, Lima chooses the hypervisor."),
     key("image", Kind::Text(&form::WORD), "The image to boot before NixOS is installed: a URL or a file. Debian by default."),
 ];
 

@@ -22,7 +22,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "install NixOS on it by hand, so that `ssh.user` can log in at its address; nix8s continues when the machine answers",
+    expects: "install NixOS on the machine by hand, so that `ssh.user` can log in at its address; nix8s continues when the machine answers",
 };
 
 const SETTINGS: &[Key] = &[

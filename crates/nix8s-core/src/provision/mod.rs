@@ -107,7 +107,7 @@ pub const SSH_LOGIN: &[Key] = &[
     key_with_default("user", Kind::Text(&form::USER), "root", "The user to log in as."),
     key_with_default("sudo", Kind::Words(&["none", "passwordless", "password"], &[]), "none", "How `user` becomes root."),
     key("keyFile", Kind::Text(&form::FILE), "The private key to log in with."),
-    key("passwordFile", Kind::Text(&form::FILE), "The file on this computer with the SSH password, for a machine that accepts no key yet."),
+    key("passwordFile", Kind::Text(&form::FILE), "The local file with the SSH password, for a machine that does not accept an SSH key yet."),
     key("jump", Kind::Text(&form::JUMP), "A jump host to connect through."),
     key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in."),
     key_with_default("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`)."),
@@ -117,7 +117,8 @@ pub const SSH_LOGIN: &[Key] = &[
 #[rustfmt::skip]
 pub const COMMON_SETTINGS: &[Key] = &[
     key("ssh", Kind::Table(&[SSH_LOGIN]), "How nix8s connects to these machines until NixOS is installed."),
-    key("hardwareConfig", Kind::Either(&[Kind::Flag, Kind::Text(&form::INSIDE)]), "The directory with NixOS modules for the hardware of each machine, as `nix8s node hardware` writes them. The default is `hardware`. Set `false` to use no such modules."),
+    key("hardwareConfig", Kind::Either(&[Kind::Flag, Kind::Text(&form::INSIDE)]), "The directory with each machine's hardware \
+     module, as written by `nix8s node hardware`. The default is `hardware`. Set `false` to disable these modules."),
 ];
 
 /// The names of all provisioners in the configuration.

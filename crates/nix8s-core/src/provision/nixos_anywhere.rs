@@ -24,7 +24,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "boot any Linux with SSH on it, for example a NixOS installer, reachable at its address",
+    expects: "boot the machine into any Linux system with SSH, such as a NixOS installer, that is reachable at the machine's address",
 };
 
 const SETTINGS: &[Key] = &[

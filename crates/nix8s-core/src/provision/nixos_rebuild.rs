@@ -13,14 +13,14 @@ use crate::setting::key_with_default;
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::NixosRebuild,
     name: "nixos-rebuild",
-    about: "Adopt machines that run NixOS, and switch them to their system.",
+    about: "Adopt machines that already run NixOS, and switch them to the configured system.",
     settings: &[COMMON_SETTINGS, SETTINGS],
     first_system: FirstSystem::TakenOver,
     disk: SystemDisk::HasSystem,
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "it should run NixOS already and answer over SSH at its address",
+    expects: "the machine must already run NixOS and be reachable over SSH at its address",
 };
 
 const SETTINGS: &[Key] = &[

@@ -26,18 +26,18 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: true,
     learns_address: true,
     creates: false,
-    expects: "switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs",
+    expects: "power on the machine and boot it over the network while `nix8s pxe serve` or `nix8s apply --serve` is running",
 };
 
 const SETTINGS: &[Key] = &[
     deprecated_key("enable", Kind::Flag, "provisioning.pxe"),
-    key("server", SERVER, "Where the boot server listens."),
+    key("server", SERVER, "The address and interface that the boot server listens on."),
     key("dhcp", DHCP, "The DHCP server."),
     key("tftp", TFTP, "The TFTP server, for firmware without HTTP boot."),
     key("http", HTTP, "The HTTP server, for kernels and images."),
     // Servers with a lot of RAM run memory tests for minutes before they boot.
     key_with_default("bootTimeout", Kind::Text(&form::MINUTES), "10m", "How long a machine may take to boot before it counts as failed."),
-    key("discovery", DISCOVERY, "Machines that boot over the network and are not configured."),
+    key("discovery", DISCOVERY, "Discovery of unconfigured machines that boot over the network."),
 ];
 
 const SERVER: Kind = Kind::Table(&[&[
@@ -52,7 +52,7 @@ const DHCP: Kind = Kind::Table(&[&[
     key("subnet", Kind::Text(&form::CIDR), "The network of the addresses to assign."),
     key("gateway", Kind::Text(&form::IP), "The gateway that machines get by DHCP."),
     key("dns", Kind::Either(&[Kind::Text(&form::IP), Kind::List(&Kind::Text(&form::IP))]), "The DNS servers that machines get by DHCP."),
-    key_with_default("lease", Kind::Text(&form::HOURS), "1h", "How long a machine may keep an address."),
+    key_with_default("lease", Kind::Text(&form::HOURS), "1h", "The duration of a DHCP lease."),
 ]]);
 
 const TFTP: Kind = Kind::Table(&[&[
@@ -61,7 +61,7 @@ const TFTP: Kind = Kind::Table(&[&[
 
 const HTTP: Kind = Kind::Table(&[&[
     key_with_default("port", PORT, "8080", "The port of the HTTP server."),
-    key_with_default("tlsPort", PORT, "8443", "The port at which installers report, over HTTPS."),
+    key_with_default("tlsPort", PORT, "8443", "The HTTPS port that installers send their reports to."),
 ]]);
 
 const PORT: Kind = Kind::Int(1, 65_535);
@@ -81,7 +81,7 @@ const HEARTBEAT: Kind = Kind::Table(&[&[
 ]]);
 
 const RULE: Kind = Kind::Table(&[&[
-    key("match", Kind::AnyMap, "Conditions for the hardware."),
+    key("match", Kind::AnyMap, "The hardware conditions that a machine must match."),
     key("assign", Kind::Text(&form::TEXT), "The template for machines that match."),
 ]]);
 

@@ -21,13 +21,14 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: true,
     creates: true,
-    expects: "Terraform creates it, and it answers when it has started",
+    expects: "Terraform will create and start the machine",
 };
 
 const SETTINGS: &[Key] = &[
     key("dir", Kind::Text(&form::FILE), "A directory with your own Terraform files, instead of `provider`."),
     key("provider", Kind::Text(&form::PLAIN), "The cloud provider that nix8s writes Terraform files for: `hcloud`."),
-    key("backend", Kind::AnyMap, "The backend for the state of Terraform: `type`, and its settings. By default the state is in the state directory of nix8s."),
+    key("backend", Kind::AnyMap, "The Terraform state backend: `type` and the backend's settings. By default, the state is stored \
+     in the nix8s state directory."),
     key("defaults", Kind::AnyMap, "Terraform settings for all machines. Put the settings of a single machine under that machine's `terraform` key."),
     key_with_default("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
 ];

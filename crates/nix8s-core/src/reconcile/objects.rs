@@ -240,7 +240,7 @@ fn require_approval(cx: &PlanContext<'_>, risk: Risk, effect: &Effect) -> Option
     let (Effect::ApplyObjects { set, .. } | Effect::DeleteObjects { set, .. }) = effect else { return None };
     let (effect, key) = match (risk, effect) {
         (Risk::Removes, Effect::DeleteObjects { ends: true, .. }) => ("be uninstalled", "remove"),
-        (Risk::Removes, _) => ("lose a workload", "remove"),
+        (Risk::Removes, _) => ("delete a workload", "remove"),
         _ => ("be interrupted", "interrupt"),
     };
     (!cx.approval.allows(risk)).then(|| Reason::ObjectsNeedApproval { set: set.clone(), effect, key }.into())

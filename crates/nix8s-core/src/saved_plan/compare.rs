@@ -29,21 +29,21 @@ use crate::plan::Step;
 pub enum Difference {
     #[error("`{0}` has changed in the configuration")]
     Setting(String),
-    #[error("the project now gives {machine} the system {now}, and the saved plan has {saved}")]
+    #[error("the project now evaluates to the system {now} for {machine}, but the saved plan has {saved}")]
     WantedSystem { machine: MachineName, saved: StorePath, now: StorePath },
     #[error("{machine} has been switched from {saved} to {now}")]
     RunningSystem { machine: MachineName, saved: StorePath, now: StorePath },
     #[error("the saved plan has no system for {0}")]
     NoSystem(MachineName),
-    #[error("the saved plan has the systems for Kubernetes {saved}, and the next steps need {now}")]
+    #[error("the saved plan has the systems for Kubernetes {saved}, but the next steps need {now}")]
     Version { saved: Version, now: Version },
-    #[error("{0} has been installed again")]
+    #[error("{0} has been reinstalled")]
     Reinstalled(MachineName),
-    #[error("other hardware answers as {0}")]
+    #[error("a different machine answers at the address of {0}")]
     Hardware(MachineName),
     #[error("the content of {0} has changed, or could not be read")]
     Source(String),
-    #[error("other content of {0} has been applied to the cluster")]
+    #[error("a different version of {0} has been applied to the cluster")]
     Applied(String),
     #[error("the content of `secrets.files` has changed")]
     SecretFiles,

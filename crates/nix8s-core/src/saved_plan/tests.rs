@@ -119,7 +119,7 @@ fn an_edited_manifest_or_module_outdates_the_plan() {
     );
     assert!(
         compare(&observe("b", Vec::new()), "old", ApplyMethod::Direct)
-            .starts_with("the project now gives w1")
+            .starts_with("the project now evaluates to the system")
     );
 }
 

@@ -70,9 +70,9 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
     }
     follow(
         restarts(Role::ControlPlane),
-        "restart k3s, one at a time, and only while etcd keeps its quorum".to_owned(),
+        "restart k3s on one machine at a time, and only while etcd keeps its quorum".to_owned(),
     );
-    follow(restarts(Role::Worker), "restart k3s, one at a time; pods keep running".to_owned());
+    follow(restarts(Role::Worker), "restart k3s on one machine at a time; pods keep running".to_owned());
     if changed.contains(&Secret::DeployKey) {
         follow(
             those(&|_| true),
@@ -93,7 +93,7 @@ fn describe_writes(what: &[&Secret]) -> String {
     }
     let list = List::new(what.iter().map(name));
     match what.iter().any(|secret| matches!(secret, Secret::HostKey(_))) {
-        true => format!("write {list}, reload sshd and check that it shows the new host key"),
+        true => format!("write {list}, reload sshd and check that sshd presents the new host key"),
         false => format!("write {list}"),
     }
 }

@@ -37,7 +37,7 @@ macro_rules! forms {
 
 forms! {
     /// One line.
-    TEXT = "a string of one line", |t| require(!t.chars().any(char::is_control) && t.len() <= 4096);
+    TEXT = "a single-line string", |t| require(!t.chars().any(char::is_control) && t.len() <= 4096);
     /// Any number of lines.
     PROSE = "a string", |t| require(!t.contains('\0'));
     /// A string that refers to a secret instead of containing the secret.
@@ -47,7 +47,7 @@ forms! {
     /// A path that survives a reboot, and that neither Nix nor nix8s manages.
     SECRET_PATH = "the path of a file below /etc, /var/lib, /srv, /opt or /root, outside of /var/lib/nix8s and /etc/ssh", check_secret_path;
     /// A DNS label (RFC 1123).
-    LABEL = "a DNS label: 1 to 63 of a-z, 0-9 and -, beginning and ending with a letter or digit", check_label;
+    LABEL = "a DNS label: 1 to 63 characters from a-z, 0-9 and -, beginning and ending with a letter or digit", check_label;
     /// DNS labels separated by dots (RFC 1123).
     DOMAIN = "a domain name such as k8s.example.com", |t| require(t.len() <= 253 && t.split('.').all(|l| check_label(l).is_ok()));
     /// IPv4 or IPv6.
@@ -76,7 +76,7 @@ forms! {
     WEBHOOK = "a URL such as https://chat.example.com/hooks/${secret:hook}",
         |t| require(["http://", "https://", "${secret:"].iter().any(|start| t.starts_with(start)) && t.bytes().all(|b| b.is_ascii_graphic()));
     /// A SHA-1 or SHA-256 thumbprint in base64url (RFC 7638).
-    THUMBPRINT = "a thumbprint as `tang-show-keys` prints it",
+    THUMBPRINT = "a thumbprint as printed by `tang-show-keys`",
         |t| require(matches!(t.len(), 27 | 43) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
     /// The address of a network card.
     MAC = "a MAC address such as aa:bb:cc:dd:ee:01", |t| require(t.parse::<MacAddr>().is_ok());
@@ -113,7 +113,7 @@ forms! {
     /// A path on a machine.
     ABSOLUTE = "an absolute path such as /var/backups", |t| require(t.starts_with('/') && check_file(t).is_ok() && !t.split('/').any(|p| p == ".."));
     /// An HTTP or HTTPS URL.
-    URL = "an address such as https://example.com/path", check_url;
+    URL = "a URL such as https://example.com/path", check_url;
     /// The name of a registry in the names of images, or `*`.
     REGISTRY = "a registry such as docker.io or registry.example.com:5000, or \"*\" for all registries", |t| require(t == "*" || ((HOST.check)(t).is_ok() && (t.contains(['.', ':']) || t == "localhost")));
     /// A URL that becomes part of a system, and so may have no login.
@@ -131,11 +131,11 @@ forms! {
     /// A container image.
     IMAGE = "an image such as registry.example.com/shop/web:1.2", |t| require(t.parse::<crate::images::ImageName>().is_ok());
     /// The address of a Helm repository.
-    REPO = "an address such as https://charts.example.com or oci://ghcr.io/example", |t| require(check_url(t).is_ok() || t.strip_prefix("oci://").is_some_and(|rest| check_url(&format!("https://{rest}")).is_ok()));
+    REPO = "a URL such as https://charts.example.com or oci://ghcr.io/example", |t| require(check_url(t).is_ok() || t.strip_prefix("oci://").is_some_and(|rest| check_url(&format!("https://{rest}")).is_ok()));
     /// A host name or address for ssh.
     HOST = "a host name or address", |t| require(!t.is_empty() && t.len() <= 253 && !t.starts_with('-') && t.bytes().all(|b| b.is_ascii_alphanumeric() || b".:-_%".contains(&b)));
     /// Jump hosts as `user@host:port`, separated by commas.
-    JUMP = "a host as user@host:port", |t| require(!t.is_empty() && !t.starts_with('-') && t.bytes().all(|b| b.is_ascii_alphanumeric() || b".:-_@,[]".contains(&b)));
+    JUMP = "a host in the form user@host:port", |t| require(!t.is_empty() && !t.starts_with('-') && t.bytes().all(|b| b.is_ascii_alphanumeric() || b".:-_@,[]".contains(&b)));
     /// The destination of backups.
     BACKUPS = "a directory, ssh://user@host/directory or s3://bucket/prefix", |t| t.parse::<Destination>().map(drop).map_err(|_| Destination::suggest_spelling(t));
     /// The name of a Linux user.
@@ -149,7 +149,7 @@ forms! {
     /// The key of a label.
     LABEL_KEY = "a Kubernetes name such as example.com/role", |t| require(is_qualified_name(t));
     /// The value of a label.
-    LABEL_VALUE = "at most 63 of letters, digits, -, _ and ., beginning and ending with a letter or digit", |t| require(t.is_empty() || is_name_part(t));
+    LABEL_VALUE = "a value of at most 63 letters, digits, -, _ and ., beginning and ending with a letter or digit", |t| require(t.is_empty() || is_name_part(t));
     /// A taint in the syntax of kubectl.
     TAINT = "a taint such as key=value:NoSchedule; effects are NoSchedule, PreferNoSchedule, NoExecute", |t| require(is_taint(t));
     /// A NixOS release.
@@ -159,7 +159,7 @@ forms! {
     /// The host id that ZFS requires.
     HOST_ID = "8 hexadecimal digits such as 8425e349", |t| require(t.len() == 8 && t.bytes().all(|b| b.is_ascii_hexdigit()));
     /// A digest, as sha256sum prints it.
-    SHA256 = "64 hexadecimal digits, as sha256sum prints them", |t| require(t.len() == 64 && t.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')));
+    SHA256 = "64 hexadecimal digits, as printed by sha256sum", |t| require(t.len() == 64 && t.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')));
     /// Where a server listens.
     HOST_AND_PORT = "a host and port such as 10.0.0.2:9108", |t| require(t.rsplit_once(':').is_some_and(|(host, port)| port.parse::<u16>().is_ok() && (HOST.check)(host.trim_matches(['[', ']'])).is_ok()));
     /// A Kubernetes version. Whether it is in the format of the distribution is checked with the cluster.
@@ -365,7 +365,7 @@ fn check_public_key(text: &str) -> Result<(), Option<String>> {
     }
     if text.starts_with("SHA256:") {
         return Err(Some(
-            "this is a fingerprint: write the key itself, as `ssh-keyscan` shows it".to_owned(),
+            "this is a fingerprint: write the key itself, as printed by `ssh-keyscan`".to_owned(),
         ));
     }
     if text.starts_with(['~', '/', '.']) || text.ends_with(".pub") {

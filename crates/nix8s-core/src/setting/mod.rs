@@ -52,8 +52,8 @@ pub struct Key {
 pub enum KeyStatus {
     /// A supported key.
     Now,
-    /// A deprecated spelling of the named key.
-    Older(&'static str),
+    /// A deprecated spelling of the named key. Without a replacement, nix8s ignores the key, and the key's description says why.
+    Older(Option<&'static str>),
     /// A secret, which is never shown.
     Secret,
 }
@@ -75,7 +75,12 @@ pub const fn key_with_default(
 
 /// A deprecated spelling of the key `now`, which has the description.
 pub const fn deprecated_key(name: &'static str, kind: Kind, now: &'static str) -> Key {
-    Key { name, kind, default: None, about: "", note: KeyStatus::Older(now) }
+    Key { name, kind, default: None, about: "", note: KeyStatus::Older(Some(now)) }
+}
+
+/// A deprecated key that has no replacement. `why` completes the sentence "The key has no effect: …".
+pub const fn ignored_key(name: &'static str, kind: Kind, why: &'static str) -> Key {
+    Key { name, kind, default: None, about: why, note: KeyStatus::Older(None) }
 }
 
 /// A key whose value is never shown.

@@ -48,7 +48,7 @@ pub fn parse_source(file: u16, bytes: &[u8], report: &mut Report) -> Option<Tree
     let text = &*decode_source(file, bytes, report)?;
     if size::has_more_values_than(text, VALUES_MAX) {
         let (span, path) = (Span { file, line: 1, column: 1 }, &Path::Root);
-        let message = format!("holds more than {VALUES_MAX} values");
+        let message = format!("contains more than {VALUES_MAX} values");
         report.add_error(Problem { code: code::TOO_MANY_VALUES, span, path, message, help: None });
         return None;
     }
@@ -122,7 +122,7 @@ fn decode_source<'b>(file: u16, bytes: &'b [u8], report: &mut Report) -> Option<
         code::NUL,
         place,
         "contains a NUL byte".to_owned(),
-        "is this a YAML or JSON file? UTF-16 needs its byte-order mark",
+        "is this a YAML or JSON file? UTF-16 needs a byte-order mark",
     )
 }
 
@@ -360,7 +360,7 @@ impl<'r> Builder<'r> {
             return self.refuse(
                 code::TOO_MANY_VALUES,
                 tree.span,
-                format!("holds more than {VALUES_MAX} values"),
+                format!("contains more than {VALUES_MAX} values"),
                 None,
             );
         }
@@ -385,7 +385,7 @@ impl<'r> Builder<'r> {
             if first.key == second.key {
                 twice.insert(pair[1]);
                 let message = format!(
-                    "{} is given twice, first in line {}",
+                    "{} is set twice, first on line {}",
                     quote_for_message(&second.key),
                     first.key_span.line
                 );

@@ -260,10 +260,10 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
     permanent("unknown flag", "install Lima 2.0 or newer: https://lima-vm.io/docs/installation"),
     permanent(
         "is only supported on macOS",
-        "choose addresses in 192.168.104.0/24 and leave `provisioning.lima.network` out",
+        "choose addresses in 192.168.104.0/24 and remove `provisioning.lima.network`",
     ),
     permanent("QEMU binary", "install QEMU"),
-    permanent("must not run as the root user", "run nix8s as a user: Lima does not run as root"),
+    permanent("must not run as the root user", "run nix8s as a regular user: Lima does not run as root"),
     permanent("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
     transient("already in use", "another program is using this port"),
 ];

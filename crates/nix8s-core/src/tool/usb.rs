@@ -60,7 +60,7 @@ const SYSTEM_MOUNT_POINTS: &[&str] =
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each is what its sentence says")]
 pub enum UnsuitableDevice {
-    #[error("{path} is a {kind}, not a whole disk: name the disk")]
+    #[error("{path} is a {kind}, not a whole disk: specify the disk")]
     NoDisk { path: String, kind: String },
     #[error("{path} is a system disk of this computer: it contains {place}")]
     SystemDisk { path: String, place: String },
@@ -162,7 +162,7 @@ mod tests {
         );
         assert_eq!(
             refusal_of(device("part", 16 * GB, &json!([]))),
-            "/dev/sdb is a part, not a whole disk: name the disk"
+            "/dev/sdb is a part, not a whole disk: specify the disk"
         );
         assert_eq!(
             refusal_of(device("disk", GB, &json!([]))),

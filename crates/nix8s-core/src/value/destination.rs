@@ -41,7 +41,7 @@ impl Destination {
         let first = text.split('/').next().unwrap_or_default();
         let advice = match text.split_once(':').filter(|_| first.contains(':')) {
             _ if text.starts_with("//") || text.contains('\\') => {
-                "mount the share, and write the directory of the mount"
+                "mount the share, and use the path of the mount point"
             }
             _ if text.contains('$') || (first.starts_with('~') && !text.starts_with("~/")) => {
                 "only ~/ is expanded: write the complete path"
@@ -52,7 +52,7 @@ impl Destination {
             }
             Some(("ssh" | "sftp" | "scp" | "rsync", _)) => "write ssh://USER@HOST/DIRECTORY",
             Some((_, rest)) if rest.starts_with("//") => {
-                "mount the storage, and write the directory of the mount"
+                "mount the storage, and use the path of the mount point"
             }
             Some((host, path)) => {
                 let home = if path.starts_with(['/', '~']) { "" } else { "~/" };

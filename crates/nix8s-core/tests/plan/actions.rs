@@ -100,11 +100,11 @@ fn test_lasts_until_a_restart_and_is_not_repeated_after_it() {
     assert_eq!(ids(&world), ["cordon:w1", "drain:w1", "switch:w1", "check-gates:w1", "uncordon:w1"]);
     carry_out(&mut world);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 tests w1-kerne, and boots w1-kerne at its next restart: `nix8s node rebuild w1 --action switch` keeps the new system");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 is testing w1-kerne, and boots w1-kerne at its next restart: `nix8s node rebuild w1 --action switch` keeps the new system");
     world.probe("w1").running = before.clone();
     world.history("w1").good = before.map(|system| system.path);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 rolled back from w1-kerne, which it was testing. `nix8s node rebuild w1` installs it; so does a change of the configuration");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 rolled back from w1-kerne, which it was testing. To install that system, run `nix8s node rebuild w1` or change the configuration");
     // Another change, or a command of the user, ends that.
     happens(&mut world, What::Retry { machine: name("w1") });
     assert!(ids(&world).contains(&"switch:w1".to_owned()));
@@ -166,7 +166,7 @@ fn another_kubernetes_version_does_not_wait_for_a_restart() {
     world.cluster.version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     world.copy_all();
-    assert_snapshot!(world.planned(), @"- VersionSkew: cp1 can change its Kubernetes version only with a switch, in the order of an upgrade, and boot was requested: `nix8s node rebuild cp1 --action switch`");
+    assert_snapshot!(world.planned(), @"- VersionSkew: cp1 needs a switch to change its Kubernetes version, but the action boot was requested: run `nix8s node rebuild cp1 --action switch`");
 }
 
 #[test]

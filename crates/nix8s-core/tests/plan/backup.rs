@@ -155,11 +155,14 @@ fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
     let why = |manifest: &Manifest| find_restore_obstacle(manifest, &cluster, &installed).unwrap_or_default();
     assert_eq!(why(&fits), "");
     let of_another = Manifest { cluster: "test".parse().unwrap(), ..fits.clone() };
-    assert_eq!(why(&of_another), "it is a backup of test, not of prod");
+    assert_eq!(why(&of_another), "the backup is from the cluster test, not from prod");
     let of_kubeadm = Manifest { distribution: Kubeadm, ..fits.clone() };
-    assert_eq!(why(&of_kubeadm), "it is a backup of kubeadm, and prod is configured for k3s");
+    assert_eq!(why(&of_kubeadm), "the backup is from a kubeadm cluster, but prod is configured for k3s");
     let of_newer = Manifest { kubernetes: "v1.35.0".parse().unwrap(), ..fits.clone() };
     assert!(why(&of_newer).ends_with(": set `version: \"1.35\"`"), "{}", why(&of_newer));
     let by_newer = Manifest { version: 2, ..fits };
-    assert_eq!(why(&by_newer), "a newer version of nix8s made the backup: use that version to restore it");
+    assert_eq!(
+        why(&by_newer),
+        "the backup was created by a newer version of nix8s: use that version to restore it"
+    );
 }

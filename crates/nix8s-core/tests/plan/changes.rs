@@ -385,7 +385,7 @@ fn a_platform_is_upgraded_when_its_packages_are_ready() {
     assert_snapshot!(world.planned(), @"- Earlier: cozystack is upgraded once all of its packages are ready: Package a: it is being installed");
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.unready_packages = None;
-    assert_snapshot!(world.planned(), @"install-platform: release 1.0.0 runs");
+    assert_snapshot!(world.planned(), @"install-platform: release 1.0.0 is installed");
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.platforms.insert("cozystack".to_owned(), nix8s_core::platform::RELEASES[0].version.to_owned());
     api.unready_packages = Some("a migration refuses".to_owned());
@@ -442,7 +442,7 @@ fn a_machine_keeps_its_system_if_another_system_disk_is_configured() {
         wanted.get_mut(&name("w1")).unwrap().layout = Some(BTreeMap::new().into());
         world.planned()
     };
-    let wait = "`install.disk` of w1 is /dev/sdb in the configuration, and was /dev/disk/by-id/sda";
+    let wait = "`install.disk` of w1 is /dev/sdb in the configuration, but was /dev/disk/by-id/sda";
     let plan = with_main("/dev/sdb", DiskContent::Foreign);
     assert!(plan.contains(wait) && !plan.contains("drain:w1"), "{plan}");
     // Another name of the same disk.

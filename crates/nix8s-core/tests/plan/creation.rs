@@ -86,16 +86,16 @@ fn terraform_is_asked_first_and_then_does_what_it_planned() {
     ["w1", "w2"].into_iter().for_each(|name| world.silence(name));
     assert_snapshot!(about(&world), @r"
     plan-machines: the configured machines have changed since Terraform last ran  after generate-secrets
-    - NotThereYet: w1 does not answer yet: Terraform creates it, and it answers when it has started
-    - NotThereYet: w2 does not answer yet: Terraform creates it, and it answers when it has started
+    - NotThereYet: w1 does not answer yet: Terraform will create and start the machine
+    - NotThereYet: w2 does not answer yet: Terraform will create and start the machine
     ");
     assert!(world.foreseen().iter().any(|step| step == "apply-machines"), "{:?}", world.foreseen());
     let create = ResourceAction::Create;
     answer(&mut world, &[("vm.m[\"w1\"]", create), ("vm.m[\"w2\"]", create), ("net.all", create)], &[]);
     assert_snapshot!(about(&world), @r"
     apply-machines: Terraform's plan has these changes for the configured machines
-    - NotThereYet: w1 does not answer yet: Terraform creates it, and it answers when it has started
-    - NotThereYet: w2 does not answer yet: Terraform creates it, and it answers when it has started
+    - NotThereYet: w1 does not answer yet: Terraform will create and start the machine
+    - NotThereYet: w2 does not answer yet: Terraform will create and start the machine
     ");
     let plan = world.plan();
     let new = plan.steps.iter().find_map(|step| match &step.effect {
@@ -156,7 +156,7 @@ fn a_lost_state_creates_no_second_machine() {
     let mut world = created_by(ready(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
     exist(&mut world, &["w1", "w2"]);
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Create)], &[]);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1 again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase w1` lets Terraform create a new machine");
+    assert_snapshot!(about(&world), @"- Refused: w1 would be created again, because Terraform's state is lost or has moved: restore the state. If the machine is gone for good, `--erase w1` lets Terraform create a new machine");
     // The user brings the state back.
     world.seen.created.asked = Some(world.seen.at - SignedDuration::from_mins(2));
     let plan_text = about(&world);
@@ -176,7 +176,7 @@ fn a_lost_state_creates_no_second_machine_before_the_first_is_installed() {
     answer(&mut world, &[("vm.m[\"w1\"]", create), ("vm.m[\"w2\"]", create)], &[]);
     let plan_text = about(&world);
     assert!(
-        plan_text.contains("Terraform would create w1 again") && !plan_text.contains("apply-machines"),
+        plan_text.contains("w1 would be created again") && !plan_text.contains("apply-machines"),
         "{plan_text}"
     );
 }
@@ -189,7 +189,7 @@ fn members_of_a_silent_cluster_are_not_created_again() {
     ["cp1", "w1", "w2"].into_iter().for_each(|name| world.silence(name));
     world.seen.api = Known::Unknown;
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Create)], &[]);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1, which is a member of the cluster, and neither it nor the API server answers: if the machines still exist, repair the network or restore Terraform's state. If w1 is gone for good, `--erase w1` lets Terraform create a new machine");
+    assert_snapshot!(about(&world), @"- Refused: w1 is a cluster member that Terraform would create again, and neither the machine nor the API server answers: repair the network or restore Terraform's state. If the machine is gone for good, `--erase w1` lets Terraform create a new machine");
     world.approval.erase.insert(name("w1"), EraseScope::System);
     assert!(about(&world).contains("apply-machines"), "{}", about(&world));
 }
@@ -216,7 +216,7 @@ fn a_machine_that_has_left_stays_until_it_is_named() {
     world.seen.machines.remove(&name("w2"));
     assert_snapshot!(about(&world), @r"
     plan-machines: the configured machines have changed since Terraform last ran
-    - Tombstone: w2 has left, and its virtual machine is still there: `nix8s apply --erase w2` destroys it, with its disks
+    - Tombstone: w2 has left the cluster, but its virtual machine still exists: `nix8s apply --erase w2` destroys it, with its disks
     ");
     let machines = |world: &World| {
         let plan = world.plan();
@@ -247,13 +247,13 @@ fn a_new_virtual_machine_is_installed_without_a_question_and_another_is_not() {
 fn lima_creates_machines_and_starts_them_again() {
     let mut world = created_by(blank(K3s, &["cp1", "w1", "w2"]), Provisioner::Lima);
     assert_snapshot!(about(&world), @r"
-    - Unknown: nix8s cannot tell whether w1 exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
-    - Unknown: nix8s cannot tell whether w2 exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
+    - Unknown: w1 cannot be checked, because `limactl list` does not answer: install Lima 2.0 or newer, or run `nix8s doctor` for details
+    - Unknown: w2 cannot be checked, because `limactl list` does not answer: install Lima 2.0 or newer, or run `nix8s doctor` for details
     ");
     world.seen.created.lima = Some(BTreeMap::from([(name("w2"), VmState::Runs)]));
     assert_snapshot!(about(&world), @r"
     start-machine:w1: it does not exist yet  after generate-secrets
-    - NotOurMachine: Lima has a virtual machine w2 that nix8s did not create: delete it (`limactl delete w2`), or give the member another `name`
+    - NotOurMachine: w2 already exists in Lima, but nix8s did not create it: delete it (`limactl delete w2`), or give the member another `name`
     ");
     exist(&mut world, &["w1", "w2"]);
     world.seen.created.lima =
@@ -288,7 +288,7 @@ fn a_machine_of_lima_is_put_on_record_again() {
     exist(&mut world, &["w1"]);
     world.seen.created.lima =
         Some(BTreeMap::from([(name("w1"), VmState::Runs), (name("w2"), VmState::Runs)]));
-    assert_snapshot!(about(&world), @"start-machine:w2: the record of its address was lost");
+    assert_snapshot!(about(&world), @"start-machine:w2: nix8s has no record of its address");
     exist(&mut world, &["w2"]);
     assert_snapshot!(about(&world), @"");
     let larger = VmSettings::from_iter([("cpus".to_owned(), 8.into())]);

@@ -36,7 +36,7 @@ fn a_machine_with_another_address_in_the_configuration_is_not_called_lost() {
     world.seen.machines.insert(name("w1"), ObservedMachine { reach: SshReachability::TimedOut, probe: None });
     let plan = world.planned();
     assert!(
-        plan.contains("w1 does not answer at 10.0.0.99, but at 10.0.0.2") && !plan.contains("--lost"),
+        plan.contains("w1 answers at 10.0.0.2 instead of 10.0.0.99") && !plan.contains("--lost"),
         "{plan}"
     );
     assert!(!plan.contains("write-membership"), "the others know where it is: {plan}");

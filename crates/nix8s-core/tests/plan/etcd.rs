@@ -287,7 +287,7 @@ fn a_lost_majority_is_reported_with_the_command_for_recovery() {
             && plan.contains("nix8s recover prod --lost cp2 --lost cp3"),
         "{plan}"
     );
-    assert!(!plan.contains("restart"), "{plan}");
+    assert!(!plan.contains("restart:"), "{plan}");
 }
 
 #[test]

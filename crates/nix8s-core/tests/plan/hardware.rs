@@ -151,7 +151,7 @@ fn the_card_with_the_configured_mac_address_needs_a_link_and_the_configured_name
     assert_snapshot!(verdict(&world), @"w1 has no link on enp1s0, which would carry its address: connect the cable, or change `network.mac` to a card with a link (02:00:00:00:00:02). If you connect the cable later, set `skipHardwareChecks: [interface]`");
     world.machine("w1").mac = macs[1];
     let wrong_name = "network: { interface: eno1, mac: '02:00:00:00:00:02' }";
-    assert_snapshot!(verdict_with(&mut world, wrong_name), @"w1 has the address in `network.mac` on enp2s0, not on eno1: set `network.interface: enp2s0`");
+    assert_snapshot!(verdict_with(&mut world, wrong_name), @"w1 has the MAC address from `network.mac` on enp2s0, not on eno1: set `network.interface: enp2s0`");
     assert_eq!(verdict_with(&mut world, &wrong_name.replace("eno1", "enp2s0")), "fits");
     let numbered = wrong_name.replace("eno1", "eth0");
     assert_eq!(verdict_with(&mut world, &numbered), "fits");
@@ -179,7 +179,7 @@ fn a_machine_on_wifi_needs_a_system_that_sets_up_wifi() {
 #[test]
 fn a_flake_with_an_earlier_nix8s_is_blocked_for_the_drivers_that_its_initrd_lacks() {
     let mut world = new_machine(|has| has.drivers.extend([(DISK.to_owned(), set(&["megaraid_sas"]))]));
-    assert_snapshot!(verdict(&world), @"w1 needs megaraid_sas for its system disk /dev/disk/by-id/main, but its flake uses an earlier nix8s, whose initrd lacks that driver: run `nix flake update nix8s`. If you have added the driver yourself, set `skipHardwareChecks: [disk-driver]`");
+    assert_snapshot!(verdict(&world), @"w1 needs megaraid_sas for its system disk /dev/disk/by-id/main, but its flake uses an older nix8s version, whose initrd lacks that driver: run `nix flake update nix8s`. If you have added the driver yourself, set `skipHardwareChecks: [disk-driver]`");
     let added = "nixos: { boot: { initrd: { availableKernelModules: [megaraid_sas] } } }";
     assert_eq!(verdict_with(&mut world, added), "fits");
 }

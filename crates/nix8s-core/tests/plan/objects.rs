@@ -128,7 +128,7 @@ fn a_problem_blocks_only_its_own_set_and_those_that_depend_on_it() {
     let mut world = world(&[("a", refused), ("b", new()), ("c", new()), ("d", lacks)]);
     world.cluster.objects[1].after = Some("a".to_owned());
     assert_snapshot!(world.planned(), @r"
-    apply-objects:c: they do not exist
+    apply-objects:c: the objects do not exist yet
     - Refused: a: Deployment shop/web: no such field
     - Unknown: d: there is no namespace shop
     - Earlier: b is applied after a
@@ -275,7 +275,7 @@ fn crds_break_the_cycle_between_storage_and_the_monitoring_that_uses_the_storage
         ("storage", storage),
     ]);
     assert_snapshot!(world.planned(), @r"
-    apply-objects:monitoring/crds: other objects need them first
+    apply-objects:monitoring/crds: other objects depend on them
     - Earlier: storage is applied after monitoring
     ");
     assert_eq!(world.foreseen(), ["apply-objects:storage", "apply-objects:monitoring"]);

@@ -109,7 +109,7 @@ fn a_role_changes_only_when_named() {
     for n in ["cp1", "cp2", "cp3", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
-    assert_snapshot!(world.planned(), @"- NeedsApproval: cp3 is a control plane and is configured as a worker: `--node cp3` approves that it is removed and joins again");
+    assert_snapshot!(world.planned(), @"- NeedsApproval: cp3 is a control plane, but is configured as a worker: add `--node cp3` to approve removing it and joining it again");
     world.approval.nodes = Some([name("cp3")].into());
     assert_snapshot!(world.planned());
 }
@@ -127,7 +127,7 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
     for n in ["cp1", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
-    assert_snapshot!(world.planned(), @"- ForeignNode: the node w9 is not in the configuration, and no record on this computer says that nix8s joined it: it is left alone");
+    assert_snapshot!(world.planned(), @"- ForeignNode: w9 is a node that is not in the configuration, and this computer has no record that nix8s joined it: nix8s ignores the node");
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn a_machine_that_needs_no_installation_is_not_erased_even_with_approval() {
     let plan = world.planned();
     assert_eq!(
         plan.trim(),
-        "- AsAsked: w1 needs no installation and is not erased: `nix8s node reinstall w1` installs it again"
+        "- AsAsked: w1 is already installed and is not erased: to reinstall it, run `nix8s node reinstall w1`"
     );
 }
 

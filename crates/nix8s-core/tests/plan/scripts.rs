@@ -195,7 +195,7 @@ fn a_failed_hook_blocks_the_next_steps_until_it_is_fixed() {
     world.not_joined("w1");
     let mut world = with(world, vec![of_machines(script("pre", before(Transition::Join)))]);
     fails(&mut world, "script:pre:w1");
-    assert_snapshot!(world.planned(), @"- GivenUp: the script pre (pre-join) failed for w1: boom. Change it, or fix the cause and run `nix8s node retry w1`");
+    assert_snapshot!(world.planned(), @"- GivenUp: the script pre (pre-join) failed for w1: boom. Change the script, or fix the cause and run `nix8s node retry w1`");
     world.now += SignedDuration::from_hours(10);
     assert!(ids(&world).is_empty(), "it is not tried again by itself");
     let mut changed = with(World { ..clone(&world) }, world.cluster.bootstrap.scripts.clone());
@@ -246,7 +246,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
     uncordon:w1: it is Ready and its system is healthy  after check-gates:w1
     - Skipped: cp1 is skipped: `skip` is set
     - Halted: the rollout stopped: the new system failed on w1 (its script post failed). Change the configuration, or run `nix8s node retry w1`
-    - GivenUp: the script post (post-update) failed for w1: boom. Change it, or fix the cause and run `nix8s node retry w1`
+    - GivenUp: the script post (post-update) failed for w1: boom. Change the script, or fix the cause and run `nix8s node retry w1`
     ");
 }
 
@@ -315,21 +315,21 @@ fn phases_are_barriers() {
     let mut world = with(blank(K3s, &["cp1", "w1"]), scripts);
     assert_snapshot!(world.planned(), @r"
     generate-secrets: 5 secrets of the cluster do not exist yet
-    - Earlier: cp1: provisioning follows the phase pre, whose script first is not done
-    - Earlier: w1: provisioning follows the phase pre, whose script first is not done
+    - Earlier: cp1: the phase provisioning waits for the script first of the phase pre
+    - Earlier: w1: the phase provisioning waits for the script first of the phase pre
     - Earlier: the script first runs once all other steps up to the phase pre are done
     ");
     world.seen.secrets = ready(K3s, &["cp1", "w1"]).seen.secrets;
     assert_snapshot!(world.planned(), @r"
     script:first: phase pre, on this computer
-    - Earlier: cp1: provisioning follows the phase pre, whose script first is not done
-    - Earlier: w1: provisioning follows the phase pre, whose script first is not done
+    - Earlier: cp1: the phase provisioning waits for the script first of the phase pre
+    - Earlier: w1: the phase provisioning waits for the script first of the phase pre
     ");
     run_scripts(&mut world);
     assert_snapshot!(world.planned(), @r"
-    install:cp1: it runs an installer and its disks are free
-    install:w1: it runs an installer and its disks are free
-    - Earlier: cp1: kubernetes follows the phase provisioning, whose script disks is not done
+    install:cp1: it runs an installer and its disks are unused
+    install:w1: it runs an installer and its disks are unused
+    - Earlier: cp1: the phase kubernetes waits for the script disks of the phase provisioning
     - Earlier: the script disks runs once all other steps up to the phase provisioning are done
     ");
     let expected = [
@@ -358,13 +358,13 @@ fn a_failed_script_blocks_later_phases_but_not_updates_that_have_started() {
     let mut world = with(world, vec![script("first", phase("pre"))]);
     fails(&mut world, "script:first");
     assert_snapshot!(world.planned(), @r"
-    drain:w2 [Interrupts]: pods are moved first, within their disruption budgets
+    drain:w2 [Interrupts]: pods are evicted first, within their disruption budgets
     switch:w2 [Interrupts]: new kernel  after drain:w2
     check-gates:w2: after every change  after switch:w2
-    uncordon:w2: it accepts pods again  after check-gates:w2
+    uncordon:w2: the node can accept pods again  after check-gates:w2
     - Skipped: cp1 is skipped: `skip` is set
     - Unavailable: w1 waits for w2: at most 1 may be down at once
-    - GivenUp: the script first (phase pre) failed: boom. Change it, or fix the cause and run `nix8s node retry cp1`
+    - GivenUp: the script first (phase pre) failed: boom. Change the script, or fix the cause and run `nix8s node retry cp1`
     ");
     happens(&mut world, What::Retry { machine: name("w1") });
     assert!(
@@ -385,7 +385,7 @@ fn scripts_run_after_their_dependencies() {
     ");
     let mut world = world;
     fails(&mut world, "script:first");
-    assert_snapshot!(about_scripts(&world), @"- GivenUp: the script first (phase post) failed: boom. Change it, or fix the cause and run `nix8s node retry cp1`");
+    assert_snapshot!(about_scripts(&world), @"- GivenUp: the script first (phase post) failed: boom. Change the script, or fix the cause and run `nix8s node retry cp1`");
 }
 
 #[test]
@@ -464,7 +464,7 @@ fn scripts_do_not_run_on_skipped_machines() {
     script:here: phase pre, on this computer
     - Skipped: cp1 is skipped: `skip` is set
     - Skipped: w1 is skipped: `skip` is set
-    - Skipped: the script there is not run on cp1: `skip` is set
+    - Skipped: cp1 is skipped, so the script there is not run: `skip` is set
     ");
     // A machine that was removed and stays away is left alone as well.
     let mut world = world;

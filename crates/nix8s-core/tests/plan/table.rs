@@ -48,7 +48,7 @@ fn row_6_an_installed_machine_that_does_not_answer_is_reported_as_silent() {
 fn row_7_a_new_machine_that_does_not_answer_is_waited_for() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     world.seen.machines.insert(name("w1"), ObservedMachine { reach: SshReachability::Refused, probe: None });
-    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: boot any Linux with SSH on it, for example a NixOS installer, reachable at its address");
+    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: boot the machine into any Linux system with SSH, such as a NixOS installer, that is reachable at the machine's address");
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_worker_that_has_lost_kubernetes_joins_again() {
     (probe.kubelet, probe.distribution_state) = (false, false);
     assert!(about_w1(&world).contains("its node is still Ready"), "{}", about_w1(&world));
     world.node("w1").ready = false;
-    assert_snapshot!(about_w1(&world), @"delete-node:w1: it has lost its Kubernetes data and joins again");
+    assert_snapshot!(about_w1(&world), @"delete-node:w1: it has lost its Kubernetes data and must rejoin");
     world.probe("w1").distribution_state = true;
     assert!(!about_w1(&world).contains("delete-node"), "{}", about_w1(&world));
 }
@@ -178,7 +178,7 @@ fn row_11_leftovers_of_an_earlier_membership_are_cleaned() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.nodes.remove(&name("w1"));
-    assert_snapshot!(about_w1(&world), @"clean:w1 [Interrupts]: it is not a member, and has files of an earlier membership");
+    assert_snapshot!(about_w1(&world), @"clean:w1 [Interrupts]: it is not a cluster member, but has leftover Kubernetes files");
 }
 
 /// The user's own cluster, whose Nodes had other names, immediately after it was adopted.
@@ -215,9 +215,9 @@ fn a_manually_installed_nixos_is_adopted() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     world.machine("w1").provisioner = Provisioner::Manual;
     world.probe("w1").os = Os::NixOs { release: "26.05".to_owned() };
-    assert_snapshot!(about_w1(&world), @"adopt:w1: it runs NixOS 26.05 already: it gets secrets and an identity mark, and nothing is erased  after generate-secrets");
+    assert_snapshot!(about_w1(&world), @"adopt:w1: it already runs NixOS 26.05: nix8s adds secrets and an identity mark, and erases nothing  after generate-secrets");
     world.machine("w1").by_hand.release = Some("25.11".to_owned());
-    assert_snapshot!(about_w1(&world), @"- WrongSystem: w1 runs NixOS 26.05, and NixOS 25.11 is expected: install that, or change `provisioning.manual.expectedNixosVersion`");
+    assert_snapshot!(about_w1(&world), @"- WrongSystem: w1 runs NixOS 26.05, but NixOS 25.11 is expected: install that release, or change `provisioning.manual.expectedNixosVersion`");
     world.machine("w1").by_hand.release = Some("26.05".to_owned());
     assert!(about_w1(&world).starts_with("adopt:w1"));
 }
@@ -278,9 +278,9 @@ fn a_machine_that_boots_over_the_network_is_awaited_and_then_installed_like_othe
     world.machine("w1").provisioner = Provisioner::Pxe;
     assert_eq!(about_w1(&world), others);
     world.silence("w1");
-    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs");
+    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: power on the machine and boot it over the network while `nix8s pxe serve` or `nix8s apply --serve` is running");
     world.machine("w1").ssh.host = None;
-    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs");
+    assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: power on the machine and boot it over the network while `nix8s pxe serve` or `nix8s apply --serve` is running");
 }
 
 #[test]

@@ -46,7 +46,10 @@ fn certificates_are_renewed_weeks_before_their_end_one_control_plane_at_a_time()
             world.probe(name).certificates_end = Some(days(29));
         }
         let planned = world.planned();
-        assert!(planned.starts_with("restart:cp1: they expire on 2026-01-30\ncheck-gates:cp1"), "{planned}");
+        assert!(
+            planned.starts_with("restart:cp1: the certificates expire on 2026-01-30\ncheck-gates:cp1"),
+            "{planned}"
+        );
         assert_eq!(renewed(&world), "cp1");
         // If one control plane has no vote, those of the others are needed, and it has none to lose.
         world.unhealthy("cp3");

@@ -194,7 +194,7 @@ impl<'a> Session<'a> {
             }
             CURL_UNTRUSTED_CERTIFICATE => {
                 let cause = output.stderr.lines().next().unwrap_or_default();
-                let advice = "set `power.ca` to a certificate that names the host in `power.address`, or set `power.insecure: true`";
+                let advice = "set `power.ca` to a certificate that is valid for the host in `power.address`, or set `power.insecure: true`";
                 Err(with_hint(
                     self.build_failure(&format!("has a TLS certificate that is not trusted: {cause}")),
                     advice,
@@ -224,7 +224,7 @@ impl<'a> Session<'a> {
     }
 
     async fn run(&self, command: &Command) -> Result<Output, Failure> {
-        let doing = format!("asking the BMC at {}", self.bmc.address);
+        let doing = format!("querying the BMC at {}", self.bmc.address);
         self.world.exec(command).await.map_err(|error| from_exec_error(&doing, &error))
     }
 

@@ -60,7 +60,7 @@ async fn transfer_from_peer(
         run_checked(world, "listing the files of the system", &nix::describe_closure(system)).await?;
     let closure = nix::parse_closure(&described.stdout).map_err(|error| transient(error.to_string()))?;
     let ask = async |machine: &Machine| {
-        run_checked(world, &format!("asking {}", machine.name), &nix::list_missing_paths(machine, &closure))
+        run_checked(world, &format!("querying {}", machine.name), &nix::list_missing_paths(machine, &closure))
             .await
     };
     let (of_sender, of_receiver) = try_join(ask(sender), ask(receiver)).await?;

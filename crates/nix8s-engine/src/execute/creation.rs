@@ -69,8 +69,8 @@ pub async fn plan_machines(
         let (changes, known) = (shown.changes, shown.known);
         if !machines.is_empty() && known.is_empty() && changes.iter().all(|change| change.machine.is_none()) {
             let message = format!(
-                "no resource of the Terraform files in {} belongs to a machine: create machines with `for_each = var.machines`, so that \
-                 their addresses contain their names",
+                "no Terraform resource in {} belongs to a machine: create machines with `for_each = var.machines`, so that the \
+                 resource addresses contain the machine names",
                 at.dir
             );
             return Err(permanent(message));

@@ -26,7 +26,8 @@ pub fn permanent(message: impl Into<String>) -> Failure {
 
 /// Creates a failure that blames a system, which is then not rolled out again automatically.
 pub fn bad_system(system: &StorePath, message: impl Into<String>) -> Failure {
-    let hint = Some("change the configuration, or try the system again with `nix8s node retry`".to_owned());
+    let hint =
+        Some("change the configuration, or run `nix8s node retry` to retry the same system".to_owned());
     Failure { bad_system: Some(system.clone()), hint, ..permanent(message) }
 }
 
@@ -39,9 +40,10 @@ pub fn with_hint(failure: Failure, hint: impl Into<String>) -> Failure {
 pub fn from_exec_error(doing: &str, error: &ExecError) -> Failure {
     let message = format!("{doing}: {error}");
     match error {
-        ExecError::Missing { program } => {
-            with_hint(permanent(message), format!("install {program}; `nix8s doctor` lists what is needed"))
-        }
+        ExecError::Missing { program } => with_hint(
+            permanent(message),
+            format!("install {program}; `nix8s doctor` lists the required programs"),
+        ),
         ExecError::WrongKey { .. } | ExecError::UnknownKey { .. } => with_hint(
             permanent(message),
             "compare the fingerprint with the host key on the machine's console, then run again with `--accept-host-key NODE=FINGERPRINT`",

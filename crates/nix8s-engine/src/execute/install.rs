@@ -175,7 +175,8 @@ async fn ensure_system_fits(
         return Ok(());
     }
     // The failure is transient: the next plan sees the installer, and stays blocked until the cause is corrected.
-    let advice = "nothing was erased. The machine runs an installer now; a restart boots its previous system";
+    let advice =
+        "nothing was erased. The machine now runs an installer; reboot it to return to the previous system";
     Err(with_hint(transient(format!("{} {}", machine.name, MisfitList(misfits))), advice))
 }
 

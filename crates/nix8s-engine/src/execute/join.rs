@@ -46,7 +46,9 @@ const JOIN_POLL: Duration = Duration::from_secs(1);
 pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
     if probe_machine(world, machine, "checking the machine for a datastore").await?.datastore {
-        return Err(transient("a datastore has appeared since the plan was made, and nix8s keeps it"));
+        return Err(transient(
+            "a datastore has appeared since the plan was made, and nix8s does not overwrite it",
+        ));
     }
     ensure_images_are_reachable(world, machine).await?;
     match world.cluster.distribution {
@@ -91,7 +93,7 @@ async fn prepare_kubeadm_keys(world: &World, machine: &Machine) -> Result<(), Fa
     if secrets.encryption_at_rest {
         run_checked(
             world,
-            "creating the key that encrypts Secrets",
+            "creating the encryption key for Secrets",
             &kubeadm::create_encryption_key(machine),
         )
         .await?;
@@ -131,8 +133,7 @@ pub async fn keep_running_kubernetes(
         Distribution::Kubeadm => {
             let probe = probe_machine(world, machine, "checking whether it runs Kubernetes").await?;
             if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
-                let message =
-                    "a running kubeadm cluster cannot get pki, network.mesh or secrets.encryptionAtRest";
+                let message = "pki, network.mesh and secrets.encryptionAtRest cannot be added to a running kubeadm cluster";
                 return Err(with_hint(permanent(message), "remove these keys, then `nix8s node retry`"));
             }
             Ok(())
@@ -165,7 +166,7 @@ async fn keep_k3s_running(world: &World, machine: &Machine, token: Option<&File>
         let message = "k3s on this machine uses an external database, which nix8s does not support";
         return Err(with_hint(
             permanent(message),
-            "move the cluster to etcd first, or leave the machine alone: `skip: true`",
+            "migrate the cluster to etcd first, or set `skip: true` to skip the machine",
         ));
     }
     if let Some(token) = token.filter(|_| !world.cluster.has_own_kubernetes())
@@ -235,7 +236,7 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
         Role::ControlPlane => {
             remove_unstarted_members(world, via).await?;
             if world.cluster.secrets.encryption_at_rest {
-                let doing = format!("copying the key that encrypts Secrets from {}", via.name);
+                let doing = format!("copying the encryption key for Secrets from {}", via.name);
                 let keys = run_checked(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE))
                     .await?
                     .stdout;
@@ -292,7 +293,7 @@ async fn read_join_error(world: &World, name: &MachineName) -> Option<String> {
 
 fn choose_join_hint(world: &World, name: &MachineName, refusal: &str) -> String {
     if !refusal.contains(journal::NOT_AUTHORIZED) {
-        return format!("`nix8s logs {name}` shows more");
+        return format!("run `nix8s logs {name}` for details");
     }
     let cluster = &world.cluster.name;
     format!(

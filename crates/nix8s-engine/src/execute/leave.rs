@@ -81,8 +81,9 @@ pub async fn delete_node(world: &World, name: &MachineName, uid: &str) -> StepRe
             return Ok(None);
         }
         if world.ports.clock.now() >= deadline {
-            let failure =
-                transient("the node is deleted, but a finalizer has kept it for a minute".to_owned());
+            let failure = transient(
+                "the Node was deleted a minute ago, but is still blocked by a finalizer".to_owned(),
+            );
             let advice = format!(
                 "`kubectl get node {name} -o yaml` shows the finalizer, which its controller has to remove"
             );

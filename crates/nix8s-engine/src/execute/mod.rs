@@ -161,7 +161,7 @@ pub async fn execute(
         record_step_ends(world, journal, &mut schedule, ended, hear, &mut carried)?;
     }
     let why = match stop.level() {
-        Level::Go if world.ports.clock.now() >= limits.deadline => "the time limit of this run is reached",
+        Level::Go if world.ports.clock.now() >= limits.deadline => "this run has reached its time limit",
         Level::Go => "an earlier step is not in this plan",
         Level::AfterRunning | Level::Now => "nix8s was asked to stop",
     };

@@ -390,7 +390,7 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(300);
 
 async fn delete_for_replacement(world: &World, id: &ObjectId, live: &Value) -> Result<(), Failure> {
     let objects = world.ports.kube.objects();
-    let doing = |error: KubeError| from_kube(&format!("deleting {id}, which cannot be changed"), &error);
+    let doing = |error: KubeError| from_kube(&format!("deleting {id} to recreate it"), &error);
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
     world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;
     let until = world.ports.clock.now() + OBJECT_WAIT_TIMEOUT;
@@ -399,7 +399,7 @@ async fn delete_for_replacement(world: &World, id: &ObjectId, live: &Value) -> R
             break;
         }
         if world.ports.clock.now() >= until {
-            return Err(transient(format!("{id} was deleted, and is still there after a minute")));
+            return Err(transient(format!("{id} was deleted, but still exists after a minute")));
         }
         world.sleep(Duration::from_secs(1)).await;
     }

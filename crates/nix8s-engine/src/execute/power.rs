@@ -38,7 +38,7 @@ pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> St
     let machine = find_machine(world, name)?;
     match check_restart(world, machine, true).await? {
         (probe, _) if probe.boot_id.as_deref() != Some(boot) => {
-            return Ok(Some("the machine had rebooted already".to_owned()));
+            return Ok(Some("the machine had already rebooted".to_owned()));
         }
         (_, Some(why)) => return Err(transient(why)),
         (_, None) => {}
@@ -84,7 +84,7 @@ pub async fn power_off(world: &World, name: &MachineName) -> StepResult {
         }
     }
     Err(with_hint(
-        transient("the machine still answers 5 minutes after the order to shut down"),
+        transient("the machine still answers 5 minutes after the shutdown command"),
         format!("`nix8s logs {name}` shows the cause"),
     ))
 }
@@ -124,7 +124,7 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
         session.verify_identity(machine, uuid).await?;
     }
     if session.is_on {
-        return Ok(Some("the machine was on already".to_owned()));
+        return Ok(Some("the machine was already on".to_owned()));
     }
     if netboot {
         session.request_action(BmcAction::NetbootOnce).await?;

@@ -97,7 +97,7 @@ fn explain_missing_machine(script: &Script) -> Failure {
 fn explain_exec_error(what: &str, command: &Command, error: &ExecError) -> Failure {
     match error {
         ExecError::TimedOut => {
-            permanent(format!("{what} did not end within {} s", command.timeout.as_secs()))
+            permanent(format!("{what} did not finish within {} s", command.timeout.as_secs()))
         }
         ExecError::Refused
         | ExecError::WrongKey { .. }

@@ -320,12 +320,12 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
     if !before.is_full || is_another_fragmented(world, name).await {
         return Ok(None);
     }
-    run_checked(world, "letting etcd accept writes again", &etcd::disarm_alarms(machine)).await?;
+    run_checked(world, "clearing etcd's alarms", &etcd::disarm_alarms(machine)).await?;
     if databases().await?.is_full {
         let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
-            "etcd is read-only: its database is full even without earlier revisions. Delete objects that are not needed, or \
-             raise `quota-backend-bytes` (`{settings}`)"
+            "etcd is read-only: its database is full even after compaction. Delete objects that are not needed, or raise \
+             `quota-backend-bytes` (`{settings}`)"
         )));
     }
     Ok(None)
@@ -351,7 +351,7 @@ async fn find_reason_not_to_restart(
     own: Option<Vec<EtcdMember>>,
 ) -> Option<&'static str> {
     if !voted && own.as_ref().is_some_and(|members| is_healthy_voter(members, name)) {
-        return Some("its etcd works again");
+        return Some("its etcd member is healthy again");
     }
     let members = match own {
         None => fetch_members_from_peer(world, name).await,

@@ -139,8 +139,10 @@ fn assign_owners(
             } else {
                 // Neither set is applied: it is not clear which object the user wants.
                 for (one, another) in [(owner, other), (other, owner)] {
-                    let problem =
-                        format!("{id} is also in {}: remove the object from one of them", sets[another].name);
+                    let problem = format!(
+                        "{id} is also defined in {}: remove one of the definitions",
+                        sets[another].name
+                    );
                     sets[one].problems.push(problem);
                 }
             }

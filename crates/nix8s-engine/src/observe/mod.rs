@@ -98,7 +98,8 @@ pub async fn observe(
     let changes: Vec<What> = changes::detect_changes(world, &seen);
     if let Some(hold) = seen.history.hold.as_ref().filter(|_| changes.contains(&What::HoldEnded)) {
         let text = format!(
-            "the configuration has changed, so the hold at run {} ends: all machines get the configured systems, including the changes that were rolled back",
+            "the configuration has changed, so the cluster is no longer held at run {}: all machines get the configured systems, \
+             including the changes that were rolled back",
             hold.run
         );
         hear.on_progress(&Progress::Warning { text });

@@ -170,7 +170,7 @@ async fn request_systems(
     redact_in_place(&mut output.stderr);
     if nix::classify_failure(&output) == nix::Refusal::NoOutput {
         let error = format!(
-            "the flake has no systems of {} with Kubernetes {}: correct `version`, or add the cluster to the flake. Nix says: {}",
+            "the flake has no systems for {} with Kubernetes {}: correct `version`, or add the cluster to the flake. Nix reports: {}",
             what.cluster,
             what.version,
             nix::extract_error(&output.stderr)

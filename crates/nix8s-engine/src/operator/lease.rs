@@ -69,7 +69,7 @@ impl Election {
             let text = match self.try_acquire(&mut seen).await {
                 Ok(Ok(held)) => return held,
                 Ok(Err(holder)) => format!("{holder} is the leader; this instance waits."),
-                Err(error) => format!("The lease {} cannot be taken: {error}", self.name),
+                Err(error) => format!("The lease {} could not be acquired: {error}", self.name),
             };
             if text != last_message {
                 tell(&text);

@@ -242,9 +242,9 @@ impl Resources {
         let patched = with_timeout(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
         patched.map(|object| self.written.add(about.kind, strip_managed_fields(object))).map_err(|error| {
             match error {
-                kube::Error::Api(status) if status.code == PATCH_TEST_FAILED => {
-                    KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
-                }
+                kube::Error::Api(status) if status.code == PATCH_TEST_FAILED => KubeError::Refused {
+                    message: format!("the {field} of {about} were changed concurrently"),
+                },
                 error => failure::classify_error(&about.to_string(), &error),
             }
         })

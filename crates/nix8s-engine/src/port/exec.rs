@@ -96,7 +96,7 @@ impl ExecError {
             Self::UnknownKey { .. } => ConnectionFailureCause::UnknownKey.advice(),
             Self::NotConnected { .. } | Self::Lost => ConnectionFailureCause::Closed.advice(),
             Self::Denied { message } => choose_denied_hint(message),
-            Self::Missing { .. } => "`nix8s doctor` lists what is needed",
+            Self::Missing { .. } => "`nix8s doctor` lists the required programs",
         };
         format!("{self}: {advice}")
     }

@@ -87,7 +87,7 @@ impl Passwords {
         let kept =
             self.write_script(name, &program).map_or_else(|error| format!(" ({error})"), |()| String::new());
         Some(format!(
-            "the password in {file} was refused, and is tried again in an hour, or when the file changes{kept}"
+            "the password in {file} was refused; nix8s retries in an hour, or when the file changes{kept}"
         ))
     }
 

@@ -72,7 +72,8 @@ pub fn import_facts(world: &World, journal: &mut Journal, mut facts: Vec<Fact>) 
             // The marker of an earlier `node delete` would undo a `node undelete` from another computer.
             Fact::Removal(name, _) => {
                 if *fact == fact.to_empty() && store.read(&layout::delete_marker_path(name))?.is_some() {
-                    store.warn(format!("another computer has cancelled the removal of {name}: repeat `nix8s node delete {name}` if you still want it"));
+                    store.warn(format!("another computer has cancelled the removal of {name}: to remove the machine, run `nix8s \
+                     node delete {name}` again"));
                 }
                 store.remove(&layout::delete_marker_path(name))?;
             }

@@ -194,7 +194,7 @@ fn a_missing_configuration_is_reported_with_what_was_searched_for() {
     assert_eq!(
         fails("two"),
         format!(
-            "{here}/two holds several configurations: nix8s.yaml, nix8s.json; keep one or name it with --config"
+            "{here}/two contains several configurations: nix8s.yaml, nix8s.json; keep only one, or choose one with --config"
         )
     );
 }

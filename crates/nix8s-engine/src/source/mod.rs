@@ -85,7 +85,7 @@ pub enum SourceError {
         names: Vec<String>,
     },
     /// Several files are each a whole configuration.
-    #[error("{dir} holds several configurations: {}; keep one or name it with --config", names.join(", "))]
+    #[error("{dir} contains several configurations: {}; keep only one, or choose one with --config", names.join(", "))]
     Several {
         /// The directory.
         dir: PathBuf,

@@ -203,8 +203,8 @@ impl StateDir {
             )
         } else {
             format!(
-                "{path} is damaged in {damage}; restore it from a backup, or delete the damaged line and all later lines (`sed -i '{from},$d' {path}`): \
-                 nix8s then checks the machines for what is missing"
+                "{path} is damaged in {damage}; restore it from a backup, or delete the damaged line and all later lines (`sed -i \
+                 '{from},$d' {path}`): nix8s then reads the missing information from the machines"
             )
         };
         io::Error::new(io::ErrorKind::InvalidData, message)

@@ -62,10 +62,13 @@ pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, 
     let dropped = match dropped.as_slice() {
         [] => String::new(),
         all => {
-            format!(" Earlier requests are dropped, because they may be done already: {}.", all.join(", "))
+            format!(
+                " Earlier requests were dropped, because they may have been completed already: {}.",
+                all.join(", ")
+            )
         }
     };
-    store.warn(format!("{is}. nix8s checks the machines for what is missing.{dropped}"));
+    store.warn(format!("{is}. nix8s reads the missing information from the machines.{dropped}"));
 }
 
 /// Writes the current end of the log into the overview and the last observation.

@@ -48,8 +48,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The warning for a team in which some members have no age key.
-pub const UNREADABLE_FOR_SOME: &str =
-    "backups are encrypted for age keys only: the PGP, SSH and KMS keys of the secrets cannot open them";
+pub const UNREADABLE_FOR_SOME: &str = "backups are encrypted only for age recipients: the secrets' PGP, SSH and KMS keys cannot decrypt backups";
 
 /// Makes a backup, trying the candidate control planes one after another, and prunes old backups.
 pub fn create_backup(

@@ -24,7 +24,7 @@ pub fn examine_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Finding> {
         Ok(places) => results.extend(places.iter().map(|(name, place)| {
             place
                 .ensure_usable()
-                .map(|()| Finding::ok(Check::Backup, format!("the backup destination {name} can be listed")))
+                .map(|()| Finding::ok(Check::Backup, format!("the backup destination {name} is readable")))
         })),
         Err(error) => results.push(Err(error)),
     }

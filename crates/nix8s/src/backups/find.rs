@@ -159,7 +159,7 @@ pub fn open_backup(
         if names.is_empty() {
             return Err(CliError::new(
                 ErrorKind::File,
-                format!("there is no file {from}, and no stored backup"),
+                format!("the file {from} does not exist, and there are no stored backups"),
             ));
         }
         return Err(suggest::explain_unknown_name("backup", from, names));
@@ -188,7 +188,7 @@ pub fn warn_about_future_dates<'n>(cx: &Cx<'_>, names: impl IntoIterator<Item = 
     let names: Vec<&str> = names.into_iter().collect();
     if !names.is_empty() {
         cx.out.print_message(&format!(
-            "warning: these backups are dated in the future, so they are neither pruned nor preferred as `{NEWEST}`. \
+            "warning: these backups are dated in the future, so pruning skips them and `{NEWEST}` prefers other backups. \
              Check this computer's clock.\n  {}",
             names.join("\n  ")
         ));

@@ -15,17 +15,17 @@ Examples:
   nix8s status --simulate               show the state of the machines
 
 Exit codes:
-    0  done
+    0  success
     1  failed, or did not converge
     2  changes are pending (plan --detailed-exitcode)
-    3  the configuration is wrong
-    4  refused: lock, approval, policy, safety rule
-    5  a needed program is missing or too old
+    3  the configuration has errors
+    4  refused by a lock, a missing approval, a policy or a safety rule
+    5  a required program is missing or too old
     6  a machine was rolled back
-   64  wrong usage
+   64  invalid command line
   130  interrupted";
 
-/// From bare metal to a Ready Kubernetes cluster on NixOS, from one declaration.
+/// From bare metal to a Ready Kubernetes cluster on NixOS, with one declarative configuration.
 #[derive(Debug, Parser)]
 #[command(name = "nix8s", version, after_help = EXAMPLES, max_term_width = 110, infer_long_args = false)]
 #[command(disable_help_subcommand = true, subcommand_required = true, arg_required_else_help = false)]
@@ -80,7 +80,7 @@ pub enum Command {
     Certs(commands::certs::CertsArgs),
     Reset(commands::reset::ResetArgs),
     Destroy(commands::destroy::DestroyArgs),
-    /// Update nixpkgs and disko for the systems of a YAML project, in nix8s.lock
+    /// Update the versions of nixpkgs and disko in the nix8s.lock of a YAML project
     Update(commands::update::UpdateArgs),
     State(commands::state::StateArgs),
     Support(commands::support::SupportArgs),

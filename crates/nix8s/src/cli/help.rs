@@ -13,7 +13,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Use and watch a cluster", &["kubeconfig", "status", "events", "logs", "ssh", "exec", "report"]),
     ("Keep a cluster running", &["run", "operator", "monitoring", "reboot", "shutdown", "start"]),
     ("Protect and repair a cluster", &["backup", "restore", "recover", "secrets", "certs", "support"]),
-    ("Work without the internet", &["images", "bundle"]),
+    ("Air-gapped clusters", &["images", "bundle"]),
     ("Practise without machines", &["rehearse", "simulate"]),
     ("Network boot and virtual machines", &["pxe", "discover", "lima"]),
     ("Inspect the configuration and the state", &["config", "objects", "graph", "hive", "state", "reset"]),

@@ -8,10 +8,10 @@ const STATUS: &str = "`nix8s status` shows clusters and their machines. For ever
 const APPLY: &str = "`nix8s apply` makes all pending changes; `nix8s plan` shows them first.";
 const PLAN: &str = "`nix8s plan` shows what `apply` would do, and changes nothing on machines.";
 const VALIDATE: &str =
-    "`nix8s validate` checks the configuration, `nix8s doctor` this computer and the machines.";
+    "`nix8s validate` checks the configuration; `nix8s doctor` checks this computer and the machines.";
 const CONFIGURATION: &str =
-    "Change the configuration (nix8s.yaml): `nix8s plan` shows the effect, and `nix8s apply` carries it out.";
-const SHOW: &str = "`nix8s node show NODE` shows a machine, `nix8s config show` the configuration with its \
+    "Change the configuration (nix8s.yaml): `nix8s plan` shows the changes, and `nix8s apply` applies them.";
+const SHOW: &str = "`nix8s node show NODE` shows a machine; `nix8s config show` shows the configuration with its \
                     defaults.";
 const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine; `nix8s node undrain NODE` \
     resumes the machine.";
@@ -19,12 +19,12 @@ const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one 
                          `nix8s ssh NODE -- poweroff`.";
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \
                       removes a whole cluster, after asking for its name.";
-const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
-const LOCK: &str = "A lock is released when the process that holds it ends: `nix8s apply` names that process. `nix8s start` unlocks encrypted disks.";
+const ONE_MACHINE: &str = "`nix8s node --help` lists the commands for a single machine.";
+const LOCK: &str = "A lock is released when its process exits; `nix8s apply` shows the lock's holder. `nix8s start` unlocks encrypted disks.";
 
 /// Commands of other tools, with their equivalents in nix8s.
 pub const COMMANDS: &[(&[&str], &str)] = &[
-    (&["upgrade"], "To upgrade a cluster, change its `version` in the configuration; then `nix8s apply`."),
+    (&["upgrade"], "To upgrade a cluster, change its `version` in the configuration, and run `nix8s apply`."),
     (
         &[
             "bootstrap",
@@ -67,7 +67,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["down", "nuke", "teardown", "uninstall"],
         "`nix8s destroy CLUSTER` removes a whole cluster, after asking for its name.",
     ),
-    (&["revert", "undo"], "`nix8s rollback` returns the machines to the systems of an earlier run."),
+    (&["revert", "undo"], "`nix8s rollback` rolls the machines back to the systems of an earlier run."),
     (
         &["etcd", "snapshot"],
         "`nix8s backup now` backs up the cluster, including etcd, and `nix8s restore` restores it.",
@@ -75,12 +75,12 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
     (&["rebuild", "reinstall", "replace", "retry"], ONE_MACHINE),
     (
         &["console", "exec-on", "login", "shell"],
-        "`nix8s ssh NODE` opens a shell on a machine, `nix8s exec` runs a command on all.",
+        "`nix8s ssh NODE` opens a shell on a machine; `nix8s exec` runs a command on all machines.",
     ),
     (&["dmesg", "journal"], "`nix8s logs NODE` shows a machine's journal."),
     (
         &["dashboard", "ui"],
-        "`nix8s report` writes an HTML page; `nix8s run --listen 127.0.0.1:8080` serves one.",
+        "`nix8s report` writes an HTML page; `nix8s run --listen 127.0.0.1:8080` serves a status page.",
     ),
     (&["watch"], "`nix8s status --watch` shows every change."),
     (&["export", "import"], "`nix8s config import` and `nix8s config export` convert configurations."),
@@ -88,7 +88,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
     (&["force-unlock", "unlock"], LOCK),
     (
         &["context", "use", "workspace"],
-        "One configuration can have many clusters: `nix8s plan CLUSTER` selects one.",
+        "One configuration can have many clusters: `nix8s plan CLUSTER` selects a cluster.",
     ),
 ];
 
@@ -101,25 +101,31 @@ pub const FLAGS: &[(&[&str], &str)] = &[
     ),
     (
         &["--var"],
-        "A configuration has no variables, but a program can generate it: `nix8s plan --config -` reads it \
+        "A configuration has no variables, but you can generate it with a program: `nix8s plan --config -` reads the configuration \
          from stdin.",
     ),
-    (NO_PROMPT_FLAGS, "`nix8s apply --yes` does not ask: `policy` in the configuration decides."),
+    (
+        NO_PROMPT_FLAGS,
+        "`nix8s apply --yes` skips the prompt, and runs only the steps that `policy` approves.",
+    ),
     (
         &["--limit", "--nodes", "--on", "--target", "-n"],
-        "`nix8s apply --node NODE` changes one machine only; clusters are named without a flag.",
+        "`nix8s apply --node NODE` changes a single machine. To select a cluster, pass its name as an argument.",
     ),
-    (&["--cluster", "--context"], "Name the cluster without a flag: `nix8s plan CLUSTER`."),
+    (&["--cluster", "--context"], "Pass the cluster's name as an argument: `nix8s plan CLUSTER`."),
     (
         &["--destroy", "--prune"],
         "`nix8s destroy CLUSTER` removes a whole cluster, after asking for its name.",
     ),
     (
         &["--delete", "--remove"],
-        "`nix8s apply` asks before it removes a machine; with --yes, `policy.remove` in the configuration decides.",
+        "`nix8s apply` asks before it removes a machine; with --yes, a removal requires `policy.remove: true`.",
     ),
     (&["--rebuild", "--reinstall", "--replace", "--retry", "--taint"], ONE_MACHINE),
-    (&["--out"], "`nix8s plan --out FILE` saves a plan, and `nix8s apply --plan FILE` carries it out."),
+    (
+        &["--out"],
+        "`nix8s plan --out FILE` saves a plan, and `nix8s apply --plan FILE` applies the saved plan.",
+    ),
     (&["--json"], "Use `-o json`: `nix8s status -o json`."),
     (&["--no-color", "--no-colour"], "Use `--color never`: `nix8s plan --color never`."),
     (&["--debug", "--trace"], "Use `-v` for all details: `nix8s plan -v`."),
@@ -127,8 +133,8 @@ pub const FLAGS: &[(&[&str], &str)] = &[
     (&["--refresh"], "Every plan checks the machines; `nix8s plan --offline` uses the last observation."),
     (
         &["--forks", "--parallel", "--parallelism"],
-        "Set `reconciler.concurrency` in the configuration for parallel steps, and `upgrade.maxUnavailable` \
-         for machines that may be down at once.",
+        "In the configuration, `reconciler.concurrency` limits parallel steps, and `upgrade.maxUnavailable` \
+         limits how many machines may be down at once.",
     ),
     (&["--lock", "--lock-timeout"], LOCK),
     (&["--state"], "Choose the state directory with --state-dir: `nix8s status --state-dir DIR`."),
@@ -169,8 +175,10 @@ pub fn find_argument_hint(word: &str, command: &str) -> Option<String> {
     }
     if ["-n", "--tail", "--limit"].contains(&flag) {
         match command {
-            "events" => return Some("`nix8s events --last 5` shows the last five.".to_owned()),
-            "rehearse" => return Some("`nix8s rehearse --runs 5` runs it five times.".to_owned()),
+            "events" => return Some("`nix8s events --last 5` shows the last five events.".to_owned()),
+            "rehearse" => {
+                return Some("`nix8s rehearse --runs 5` runs the simulation five times.".to_owned());
+            }
             _ => {}
         }
     }

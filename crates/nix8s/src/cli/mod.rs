@@ -129,7 +129,7 @@ fn check_flags(global: &Global, command: &Command) -> Result<(), CliError> {
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     if global.simulate && global.ask_sudo_password {
-        let message = "--ask-sudo-password is for real machines: simulated ones have no sudo";
+        let message = "--ask-sudo-password cannot be combined with --simulate";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     if global.quiet && global.verbose {

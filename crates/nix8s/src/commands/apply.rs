@@ -25,30 +25,30 @@ use crate::serve::boot_server::Audience;
 const EXAMPLES: &str = "\
 Examples:
   nix8s apply --simulate                           show the plan, ask, and apply
-  nix8s apply prod --simulate --yes --faults many  approved by policy
-  nix8s apply staging prod --simulate              one after the other
+  nix8s apply prod --simulate --yes --faults many  no prompt, with faults
+  nix8s apply staging prod --simulate              two clusters, in this order
   nix8s apply --simulate --pace 1                  slow enough to watch
   nix8s apply --simulate --erase w3:foreign        erase w3 even if it has data
-  nix8s apply --simulate --phase provisioning      only install
-  nix8s apply --plan prod.plan                     only the saved plan
-  nix8s apply --serve                              with network boot
+  nix8s apply --simulate --phase provisioning      only install the machines
+  nix8s apply --plan prod.plan                     apply a saved plan
+  nix8s apply --serve                              also run the PXE boot server
 
-Ctrl-C finishes the running steps and stops; a second Ctrl-C stops at once. In both cases `apply` resumes later.";
+On Ctrl-C, `apply` finishes the running steps and exits; a second Ctrl-C exits immediately. To resume, run `apply` again.";
 
 /// Show the plan, ask for approval, and change the machines to match the configuration
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ApplyArgs {
-    /// The clusters, in this order [default: all]
+    /// The clusters to apply, in this order [default: all]
     #[arg(value_name = "CLUSTER", add = ArgValueCandidates::new(complete::list_clusters))]
     clusters: Vec<String>,
-    /// Do not ask; run only the steps that `policy` in the configuration or other flags approve
+    /// Do not prompt; run only the steps that are approved by `policy` in the configuration or by other flags
     #[arg(short, long)]
     yes: bool,
     /// Only show the plan, as `nix8s plan` does
     #[arg(long, conflicts_with_all = ["serve", "accept_host_key", "phase"])]
     dry_run: bool,
-    /// Carry out the plan that `nix8s plan --out` has saved, and refuse if that plan is outdated
+    /// Apply a plan saved by `nix8s plan --out`; fails if the plan is outdated
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     plan: Option<PathBuf>,
     /// Give up after this time, for example 30m [default: reconciler.timeout]
@@ -58,16 +58,16 @@ pub struct ApplyArgs {
     /// `bootstrap.phases`
     #[arg(long, value_name = "PHASE", add = ArgValueCandidates::new(complete::list_phases))]
     phase: Option<String>,
-    /// Accept this SSH host key of a machine from now on, as NODE=SHA256:...; may be repeated
+    /// Trust this SSH host key for a machine from now on (NODE=SHA256:...); may be repeated
     #[arg(long, value_name = "NODE=FINGERPRINT", value_parser = host_key::parse_accepted_key)]
     accept_host_key: Vec<AcceptedHostKey>,
-    /// Also serve machines that boot over the network, as `nix8s pxe serve` does
+    /// Also run the PXE boot server, as `nix8s pxe serve` does
     #[arg(long)]
     serve: bool,
-    /// With --serve, also offer an installer to the machines of the provisioner nixos-anywhere
+    /// With --serve, also offer an installer to machines that use the nixos-anywhere provisioner
     #[arg(long, requires = "serve")]
     serve_all: bool,
-    /// With --serve, the address of the web page: ADDRESS:PORT [default: 127.0.0.1:8090]
+    /// With --serve, serve the web page on ADDRESS:PORT [default: 127.0.0.1:8090]
     #[arg(long, value_name = "ADDR", requires = "serve")]
     listen: Option<SocketAddr>,
     #[command(flatten)]

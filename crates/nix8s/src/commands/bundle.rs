@@ -60,7 +60,7 @@ pub fn run(cx: &Cx<'_>, args: &BundleArgs) -> Result<Exit, CliError> {
         BundleCommand::Create(_) => (
             create_bundle(cx, &cluster, path)?,
             "Bundled",
-            "Carry the bundle and the project into the cluster's network, and run `nix8s bundle load`.",
+            "Copy the bundle and the project to the cluster's network, and run `nix8s bundle load`.",
         ),
         BundleCommand::Load(_) => (load_bundle(cx, &cluster, path)?, "Loaded", "Next, run `nix8s apply`."),
     };

@@ -45,7 +45,7 @@ enum Verb {
     /// Show when certificates expire; exit with 1 if a certificate expires within 30 days
     #[command(after_help = EXAMPLES)]
     Check(ClusterArgument),
-    /// Renew the certificates of control planes with the next `apply`
+    /// Make the next `apply` renew the certificates of the control planes
     #[command(after_help = EXAMPLES)]
     Renew(ClusterArgument),
     Rotate(rotate::RotateArgs),
@@ -141,12 +141,7 @@ fn request_renewal(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError>
     let whats = found.iter().map(|found| What::Renew { machine: found.machine.clone() }).collect();
     requests::submit_requests(cx, first, "certs renew", whats)?;
     for found in &found {
-        requests::print_request(
-            cx,
-            found,
-            "renew",
-            "will get new certificates in the rollout of the next apply",
-        );
+        requests::print_request(cx, found, "renew", "will get new certificates during the next apply");
     }
     Ok(Exit::Done)
 }

@@ -15,7 +15,7 @@ Examples:
   nix8s completions zsh > ~/.zfunc/_nix8s
   nix8s completions fish > ~/.config/fish/completions/nix8s.fish
 
-The script asks nix8s, so names of machines and clusters are always current. It honours --config and --state-dir on the command line.";
+The script calls nix8s, so machine and cluster names are always up to date. Completion honours --config and --state-dir on the command line.";
 
 /// Print a completion script for your shell
 #[derive(Debug, clap::Args)]

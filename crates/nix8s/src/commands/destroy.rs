@@ -32,14 +32,15 @@ use crate::report::waits;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s destroy dev                  show what it does, and ask for the name
-  nix8s destroy dev --confirm dev    ask nothing
-  nix8s destroy dev --simulate       the same with simulated machines
+  nix8s destroy dev                  show the plan, and ask for confirmation
+  nix8s destroy dev --confirm dev    skip the prompt
+  nix8s destroy dev --simulate       destroy the simulated cluster
 
 Kubernetes and its state are removed from every machine of this cluster: workers first, control planes last. NixOS and \
-data disks are not touched. This also works after the cluster was removed from the configuration. Machines that do not answer are listed; run the command again to continue.";
+data disks are not touched. This also works after the cluster was removed from the configuration. Unreachable machines are \
+listed; run the command again to continue.";
 
-/// Remove a whole cluster: Kubernetes is removed from all its machines
+/// Destroy a cluster: remove Kubernetes from all its machines
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DestroyArgs {
@@ -85,11 +86,11 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
         Format::Text => {
             let machines = pluralise(cleaned, "machine");
             cx.out.print_data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));
-            cx.out.print_message(&format!("Its former state is in {}", directory.display()));
+            cx.out.print_message(&format!("The cluster's state was moved to {}", directory.display()));
             // A cluster that was removed from the configuration has no configured machines.
             if !cluster.machines.is_empty() {
                 cx.out.print_message(&format!(
-                    "{name} is still in the configuration: remove it there, or the next `apply` creates it again."
+                    "{name} is still in the configuration. Remove it, or the next `apply` creates the cluster again."
                 ));
             }
             print_remaining_vms(cx, &cluster, &state);
@@ -107,7 +108,7 @@ fn print_remaining_vms(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
         |all: Vec<(&MachineName, _)>| all.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(" ");
     if !of_lima.is_empty() {
         cx.out.print_message(&format!(
-            "Its virtual machines still exist: `limactl delete --force {}` destroys them.",
+            "The cluster's virtual machines still exist: `limactl delete --force {}` destroys them.",
             names(of_lima)
         ));
     }
@@ -119,7 +120,7 @@ fn print_remaining_vms(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
             Some(TerraformFiles::Written { .. }) | None => state.root().join(layout::TERRAFORM),
         };
         cx.out.print_message(&format!(
-            "Its virtual machines still exist: {}. `{} -chdir={} destroy -var cluster={} -var 'machines={{}}' -var 'user_data={{}}'` \
+            "The virtual machines still exist: {}. `{} -chdir={} destroy -var cluster={} -var 'machines={{}}' -var 'user_data={{}}'` \
              destroys them.",
             names(of_terraform),
             program.as_str(),

@@ -22,7 +22,7 @@ Examples:
 
 /// List machines that booted over the network and are not configured
 ///
-/// `nix8s pxe serve` boots them, and they report what they are made of. `nix8s node approve` makes one a member.
+/// `nix8s pxe serve` boots these machines, which then report their hardware. `nix8s node approve` adds a machine to a cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DiscoverArgs {}

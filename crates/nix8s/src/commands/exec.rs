@@ -33,11 +33,11 @@ Examples:
   nix8s exec prod -- 'df -h / | tail -1'
   nix8s exec prod -o json -- uname -r
 
-Exits with 0 if the command succeeded on every machine, else with 1.";
+Exits with 0 if the command succeeded on every machine, and with 1 otherwise.";
 
 /// Run a command on all machines of a cluster in parallel
 ///
-/// It runs as the SSH user of each machine and never asks: machines with an unknown host key are skipped. Ctrl-C and
+/// The command runs as each machine's SSH user. nix8s never prompts, and skips machines with an unknown host key. Ctrl-C and
 /// the timeout also stop the command on the machines.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -62,11 +62,11 @@ pub struct ExecArgs {
 /// The roles by which `--role` selects machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum RoleFilter {
-    /// API server and etcd
+    /// Runs the API server and etcd
     ControlPlane,
     /// Runs pods
     Worker,
-    /// Outside Kubernetes
+    /// Is not a Kubernetes node
     None,
 }
 

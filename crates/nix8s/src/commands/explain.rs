@@ -18,7 +18,7 @@ use crate::report::json::VERSION;
 const EXAMPLES: &str = "\
 Examples:
   nix8s explain                    all topics
-  nix8s explain N8S-0030           a code, as `validate` prints it
+  nix8s explain N8S-0030           an error or warning code
   nix8s explain rule 4             a safety rule
   nix8s explain not-ready          why a step is blocked
   nix8s explain joined             a stage of a machine

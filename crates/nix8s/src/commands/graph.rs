@@ -25,13 +25,13 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s graph > fleet.svg              clusters, machines, and their API
+  nix8s graph > fleet.svg              clusters, machines and API endpoints
   nix8s graph prod --format mermaid    for a README
   nix8s graph --of plan --simulate --out plan.svg
                                        the steps of a plan, and their order
   nix8s graph --of reconcilers --format dot | dot -Tpng > reconcilers.png";
 
-/// Draw the fleet, a plan, or the reconcilers
+/// Draw a diagram of the clusters, a plan, or the reconcilers
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct GraphArgs {
@@ -52,9 +52,9 @@ pub struct GraphArgs {
 /// What `--of` can draw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Subject {
-    /// Clusters, their machines, and how these reach the API
+    /// Clusters, their machines, and how the machines reach the Kubernetes API
     Topology,
-    /// What each reconciler reads, and what writes it
+    /// The reconcilers and the data flow between them
     Reconcilers,
     /// The steps of a plan and their order
     Plan,
@@ -63,11 +63,11 @@ enum Subject {
 /// The formats of a drawing, for `--format`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Drawing {
-    /// A drawing that browsers show, in light and dark
+    /// An image for browsers, with light and dark themes
     Svg,
     /// For Graphviz
     Dot,
-    /// For documents on code hosts
+    /// For Markdown files, for example on GitHub
     Mermaid,
 }
 
@@ -78,7 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
         Subject::Reconcilers if cluster.is_some() => {
             return Err(CliError::new(
                 ErrorKind::Usage,
-                "reconcilers are the same for every cluster: leave out the cluster's name",
+                "reconcilers are the same for every cluster: omit the cluster's name",
             ));
         }
         Subject::Reconcilers => graph::reconcilers::build_reconciler_graph(),
@@ -93,7 +93,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
         (None, Some(other)) => {
             let message = format!("graphs can be svg, dot or mermaid, but not {other}");
             return Err(CliError::new(ErrorKind::Usage, message)
-                .hint("Choose one with --format or with the file's extension."));
+                .hint("Choose a format with --format or with the file extension."));
         }
     };
     let text = match (cx.out.format, format) {

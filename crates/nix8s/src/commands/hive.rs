@@ -12,10 +12,10 @@ use crate::operations::hive::run_colmena;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s hive build                      the systems of every machine
-  nix8s hive deploy                     colmena deploys them to the machines
-  nix8s hive deploy -- --on prod-w1     only to prod-w1
-  nix8s hive deploy -- --reboot boot    any other argument of colmena
+  nix8s hive build                      build the systems of all machines
+  nix8s hive deploy                     deploy the systems with colmena
+  nix8s hive deploy -- --on prod-w1     deploy only to prod-w1
+  nix8s hive deploy -- --reboot boot    pass other arguments to colmena
 
 colmena deploys the same systems as `nix8s apply`. You can switch between colmena and `nix8s apply` at any time.";
 

@@ -21,7 +21,7 @@ Examples:
 
 /// List the container images that a cluster needs
 ///
-/// The list has the images of the Kubernetes distribution, of the charts and manifests, and of `extraImages`. No machine
+/// The list includes the images of the Kubernetes distribution, the charts, the manifests and `extraImages`. No machine
 /// is contacted.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]

@@ -37,16 +37,16 @@ Examples:
   nix8s init                            find the machines that run the installer
   nix8s init 192.168.1.11 192.168.1.12  use the machines at these addresses
   nix8s init clusters/home              create the project in another directory
-  nix8s init --example                  an example project, without machines
-  nix8s init --format flake             the example in Nix, with flake-parts
+  nix8s init --example                  create an example project
+  nix8s init --format flake             create the example with flake-parts
 
-At a terminal, `init` searches the local network for machines that run the image of `nix8s iso build`. If it finds no machine, it writes \
+On a terminal, `init` searches the local network for machines that run the installer from `nix8s iso build`. If no machine is found, it writes \
 the example. `init` only reads the hardware of the machines; `nix8s apply` then installs them.
 
 Existing files are not overwritten. Secrets are encrypted with your age key. `init` creates the key in $XDG_CONFIG_HOME/nix8s/age/keys.txt \
 if the key does not exist yet. The project contains only the public key.";
 
-/// Create a project, with a configuration for your machines or with an example
+/// Create a project with a configuration for your machines, or an example project
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct InitArgs {
@@ -82,7 +82,7 @@ struct MachineArgs {
     /// The system disk of a machine, by its path or its serial number; may be repeated
     #[arg(long, value_name = "ADDRESS=PATH", value_parser = parse_disk)]
     disk: Vec<(IpAddr, String)>,
-    /// Accept the SSH host key with this fingerprint; may be repeated. A search then ignores all other machines
+    /// Accept the SSH host key with this fingerprint; may be repeated. The search then ignores machines with other keys
     #[arg(long, value_name = "FINGERPRINT", value_parser = inspect::parse_fingerprint)]
     accept_host_key: Vec<String>,
     /// Accept the proposed disks and roles without asking. The host keys must still be confirmed
@@ -91,7 +91,8 @@ struct MachineArgs {
 }
 
 fn parse_disk(text: &str) -> Result<(IpAddr, String), String> {
-    let (address, path) = text.split_once('=').ok_or("write ADDRESS=PATH, such as 192.168.1.11=/dev/sda")?;
+    let (address, path) =
+        text.split_once('=').ok_or("expected ADDRESS=PATH, such as 192.168.1.11=/dev/sda")?;
     Ok((inspect::parse_address(address)?, path.to_owned()))
 }
 
@@ -100,7 +101,7 @@ fn parse_disk(text: &str) -> Result<(IpAddr, String), String> {
 enum ProjectFormat {
     /// One YAML file
     Yaml,
-    /// A flake, which takes the Nix side of nix8s as an input
+    /// A flake that has nix8s as an input
     Flake,
 }
 
@@ -137,7 +138,7 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
             .for_each(|text| cx.out.print_message(&text));
     }
     if matches!(format, ProjectFormat::Flake) && flake_url.is_none() {
-        cx.out.print_message("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");
+        cx.out.print_message("The source directory of this nix8s build no longer exists. In flake.nix, set nix8s.url to your clone of nix8s.");
     }
     match cx.out.format {
         Format::Json => cx.out.print_json(&InitOutput {
@@ -175,7 +176,7 @@ fn split_directory_and_addresses(places: &[PathBuf]) -> Result<(&Path, Vec<IpAdd
         // A mistyped address must not become the name of a directory.
         let is_numeric = text.starts_with(|c: char| c.is_ascii_digit()) && text.matches('.').count() >= 2;
         match inspect::parse_address(&text) {
-            Ok(ip) if addresses.contains(&ip) => return Err(refuse(format!("{ip} is named twice"))),
+            Ok(ip) if addresses.contains(&ip) => return Err(refuse(format!("{ip} is listed twice"))),
             Ok(ip) => addresses.push(ip),
             Err(why) if !place.is_dir() && (is_numeric || text.contains('@') && !text.contains('/')) => {
                 return Err(refuse(why).hint(format!("For a directory with that name, write ./{text}.")));
@@ -198,17 +199,14 @@ fn find_machines(
     let wants_example = args.example || matches!(args.format, ProjectFormat::Flake) || cx.global.simulate;
     if needs_machines && wants_example {
         let (flag, hint) = match args.format {
-            ProjectFormat::Flake => (
-                "--format flake",
-                "For a flake with your machines, create the project in YAML, and convert it with `nix8s config export`.",
-            ),
+            ProjectFormat::Flake => ("--format flake", "To use your machines, remove --format flake."),
             ProjectFormat::Yaml if args.example => ("--example", "Remove --example to use your machines."),
             ProjectFormat::Yaml => {
                 ("--simulate", "Remove --simulate to use your machines. `init` only reads their hardware.")
             }
         };
         let message = format!(
-            "{flag} writes the unchanged example, so it takes no address and no flag about machines. Edit the addresses in the example instead"
+            "{flag} only writes the example, and accepts no addresses or machine flags. Edit the addresses in the example instead"
         );
         return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }
@@ -234,7 +232,7 @@ fn find_machines(
     if machines.is_empty() && !addresses.is_empty() {
         let error = CliError::new(
             ErrorKind::MachineFailed,
-            "none of the announced machines can be used, so nothing was written",
+            "none of the discovered machines can be used, so nothing was written",
         );
         return Err(error.hint("`nix8s init --example` writes an example instead."));
     }
@@ -248,7 +246,7 @@ fn find_machines(
             .hint(format!("{advice}.")));
         }
         (true, false) => cx.out.print_message(&format!(
-            "Found no machine, so the project gets an example. {advice}, after you have deleted nix8s.yaml.\n"
+            "No machine was found, so `init` writes an example. {advice} (delete nix8s.yaml first).\n"
         )),
         (false, _) => {}
     }
@@ -283,6 +281,7 @@ fn describe_next_steps(
         }
     };
     format!(
-        "{keys}\n\nNext: read {configuration}, which has comments, and try it.{go}{seen}\n  nix8s validate                 shows errors\n  nix8s apply --simulate         carries it out on simulated machines"
+        "{keys}\n\nNext: read the comments in {configuration}, and try the example.{go}{seen}\
+         \n  nix8s validate                 checks for errors\n  nix8s apply --simulate         installs the cluster on simulated machines"
     )
 }

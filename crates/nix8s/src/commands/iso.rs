@@ -25,14 +25,14 @@ use crate::operations::iso::generic::build_generic_image;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s iso build --write /dev/sdb       the generic installer, on a USB stick
-  nix8s iso build w1                     the image of w1, in ./w1.iso
+  nix8s iso build --write /dev/sdb       write the generic installer to a stick
+  nix8s iso build w1                     build the image for w1 as ./w1.iso
   nix8s iso build prod                   one image for all machines of prod
-  nix8s iso build w1 --write /dev/sdb    write it to a USB stick, after asking
-  nix8s iso build w1 --image w1.iso --write /dev/sdb   an earlier image
+  nix8s iso build w1 --write /dev/sdb    write the image for w1 to a USB stick
+  nix8s iso build w1 --image w1.iso --write /dev/sdb   write an existing image
 
-The generic installer needs no configuration: boot your machines from the stick, and run `nix8s init`. The image of a machine or a \
-cluster contains the systems. Install the machine with `nix8s apply`, or without a network by running `setup` at the machine's console.";
+The generic installer needs no configuration: boot your machines from the stick, and run `nix8s init`. An image for a machine or a \
+cluster contains the NixOS systems. Install the machine with `nix8s apply`, or without a network by running `setup` at the machine's console.";
 
 /// Build an installer image for a USB stick
 #[derive(Debug, clap::Args)]
@@ -46,7 +46,7 @@ pub struct IsoArgs {
 enum Verb {
     /// Build an installer image, and write it to a USB stick
     ///
-    /// No image contains secrets: `nix8s apply` delivers those.
+    /// Images never contain secrets; `nix8s apply` delivers the secrets later.
     #[command(after_help = EXAMPLES)]
     Build(BuildArgs),
 }
@@ -65,7 +65,7 @@ struct BuildArgs {
     /// Erase this disk, and write the image to it: a whole, unused disk such as /dev/sdb
     #[arg(long, value_name = "DEVICE")]
     write: Option<PathBuf>,
-    /// Write this image instead of building one
+    /// Write this existing image, and skip the build
     #[arg(long, value_name = "FILE", requires = "write")]
     image: Option<PathBuf>,
     /// Do not ask before erasing the disk
@@ -92,7 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
     };
     let Some(device) = &args.write else {
         cx.out.print_data(&format!("{}\n", image.display()));
-        cx.out.print_message("`--write DEVICE` writes it to a USB stick.");
+        cx.out.print_message("To write the image to a USB stick, add `--write DEVICE`.");
         return Ok(Exit::Done);
     };
     ensure_image_is_for(&image, name)?;
@@ -119,7 +119,7 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
 fn continue_as_root(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> CliError {
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return explain_file_error("could not find the nix8s program", error),
+        Err(error) => return explain_file_error("could not find the nix8s binary", error),
     };
     cx.out.print_message(&format!(
         "Only root may write to {}, so nix8s continues with sudo.",

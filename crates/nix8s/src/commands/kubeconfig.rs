@@ -29,7 +29,7 @@ use crate::output::Format;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s kubeconfig                   fetch it, and show how to use it
+  nix8s kubeconfig                   fetch the admin kubeconfig
   nix8s kubeconfig prod --merge      merge it into ~/.kube/config
   nix8s kubeconfig prod --out prod.yaml
   nix8s kubeconfig prod --check      test the saved kubeconfig
@@ -45,7 +45,7 @@ pub struct KubeconfigArgs {
     /// The cluster [default: the only one]
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Merge the kubeconfig into $KUBECONFIG or ~/.kube/config, after a backup; the current context is kept
+    /// Merge the kubeconfig into $KUBECONFIG or ~/.kube/config; the file is backed up first, and the current context is kept
     #[arg(long, conflicts_with = "out")]
     merge: bool,
     /// Write the kubeconfig to this file; `-` is stdout
@@ -54,10 +54,10 @@ pub struct KubeconfigArgs {
     /// Only report whether the saved kubeconfig is missing, stale or working
     #[arg(long, conflicts_with_all = ["merge", "out"])]
     check: bool,
-    /// Issue a short-lived certificate for this user, who has only the rights that role bindings give
+    /// Issue a short-lived certificate for this user, who has only the permissions granted by role bindings
     #[arg(long, value_name = "NAME", requires = "out", conflicts_with_all = ["merge", "check"])]
     user: Option<String>,
-    /// A group of that user; may be repeated
+    /// A group for --user; may be repeated
     #[arg(long = "group", value_name = "NAME", requires = "user")]
     groups: Vec<String>,
     /// How long the user's certificate is valid
@@ -79,7 +79,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     if let (Some(name), Some(path)) = (user, out) {
         let text = issue_kubeconfig(cx, &cluster, &User { name, groups, lifetime: *ttl })?;
         let end = kubeconfig::read_certificate_expiry(&text)
-            .map(|end| format!(" It expires at {end}."))
+            .map(|end| format!(" The certificate expires at {end}."))
             .unwrap_or_default();
         return print_or_write(
             cx,

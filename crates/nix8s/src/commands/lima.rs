@@ -27,9 +27,9 @@ use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s lima up            create, start and install them; the cluster is Ready
-  nix8s lima down          shut them down; `up` starts the same cluster again
-  nix8s lima status        list them, and show which are running";
+  nix8s lima up            create and start the VMs, and install the cluster
+  nix8s lima down          stop the VMs; `up` starts the same cluster again
+  nix8s lima status        list the VMs and their state";
 
 /// Run a cluster in Lima virtual machines on this computer
 #[derive(Debug, clap::Args)]
@@ -46,7 +46,7 @@ enum Verb {
     Up {
         #[command(flatten)]
         of: ClusterArgument,
-        /// Do not ask; run only the steps that `policy` in the configuration approves
+        /// Do not prompt; run only the steps that `policy` in the configuration approves
         #[arg(short, long)]
         yes: bool,
     },

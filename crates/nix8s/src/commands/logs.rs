@@ -15,7 +15,7 @@ use crate::error::Exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s logs w1                          the last lines from Kubernetes
+  nix8s logs w1                          recent logs of the Kubernetes units
   nix8s logs w1 --follow
   nix8s logs cp1 --unit sshd.service --lines 50";
 
@@ -26,7 +26,7 @@ pub struct LogsArgs {
     /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
-    /// Only this unit; may be repeated [default: the units of Kubernetes]
+    /// Only this systemd unit; may be repeated [default: the Kubernetes units]
     #[arg(long, value_name = "UNIT")]
     unit: Vec<String>,
     /// Number of lines

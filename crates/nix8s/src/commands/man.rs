@@ -13,10 +13,10 @@ use crate::error::Exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s man | man -l -                 read it now
-  nix8s man ~/.local/share/man/man1    a page for nix8s, and one per command";
+  nix8s man | man -l -                 read the man page
+  nix8s man ~/.local/share/man/man1    install the man pages of all commands";
 
-/// Print the man page, or write one for each command into a directory
+/// Print the man page, or write the man pages of all commands into a directory
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ManArgs {

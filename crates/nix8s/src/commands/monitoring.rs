@@ -10,8 +10,8 @@ use crate::output::Format;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s monitoring alerts > alerts.yaml        for rule_files of Prometheus
-  nix8s monitoring dashboard > dashboard.json  import it in Grafana
+  nix8s monitoring alerts > alerts.yaml        for Prometheus's rule_files
+  nix8s monitoring dashboard > dashboard.json  for import into Grafana
   nix8s monitoring alerts --resource | kubectl apply -f -";
 
 /// Print alerts for Prometheus, or a dashboard for Grafana
@@ -27,7 +27,7 @@ pub struct MonitoringArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum MonitoringFile {
-    /// Rules for Prometheus
+    /// Alerting rules for Prometheus
     Alerts,
     /// A dashboard for Grafana
     Dashboard,

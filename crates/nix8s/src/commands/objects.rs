@@ -32,7 +32,7 @@ pub struct ObjectsArgs {
     /// Print the data of Secrets and of encrypted files, too
     #[arg(long)]
     reveal: bool,
-    /// Do not render the charts that are listed on stdin, for nix8s itself
+    /// Internal: do not render the charts that are listed on stdin
     #[arg(long, hide = true)]
     skip_known: bool,
 }

@@ -38,10 +38,10 @@ Examples:
   nix8s plan prod --simulate --offline     from the last observation
   nix8s plan prod --simulate --erase w3:foreign
                                            with approval to erase w3
-  nix8s plan prod --out prod.plan          save it for `apply --plan`
+  nix8s plan prod --out prod.plan          save the plan for `apply --plan`
   nix8s plan prod --markdown               for a pull request
   nix8s plan --simulate --detailed-exitcode -q
-                                           2 if the cluster differs
+                                           exit with 2 if the cluster differs
 
 `plan` changes neither the machines nor their recorded state. It writes a generated flake to the state directory, and creates nix8s.lock in \
 the project directory if that file is missing.";
@@ -72,9 +72,9 @@ pub struct PlanArgs {
 /// When the exit code reports changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ExitCodeCondition {
-    /// The cluster is not as configured, even if that needs approval
+    /// The cluster differs from its configuration, even if the changes need approval
     Differs,
-    /// There are steps that can be carried out now
+    /// At least one step can run now
     Now,
 }
 
@@ -137,7 +137,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     print_plans(cx, *markdown, (texts, documents), gone);
     if let Some(path) = out {
         let command = saved_plan::write_plan(cx, path, approval, saved_plans)?;
-        cx.out.print_message(&format!("The plan is saved. To carry it out, run `{command}`."));
+        cx.out.print_message(&format!("The plan is saved. To apply it, run `{command}`."));
     }
     if cx.global.simulate {
         project::print_unchecked_notice(cx);

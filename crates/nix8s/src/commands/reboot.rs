@@ -35,8 +35,8 @@ Examples:
   nix8s reboot w3                   drain, reboot, check health, uncordon
   nix8s reboot --all                workers first, then each control plane
   nix8s reboot label:zone=a         the machines with this label
-  nix8s reboot --all --later        leave it to `nix8s run` or the next apply
-  nix8s reboot --all --cancel       withdraw the reboots that are left
+  nix8s reboot --all --later        reboot during `nix8s run` or the next apply
+  nix8s reboot --all --cancel       cancel the pending reboots
 
 If the command is interrupted, run it again: the machines that have rebooted are not rebooted a second time.";
 
@@ -53,10 +53,10 @@ pub struct RebootArgs {
     /// The cluster; optional if there is only one cluster, or if the machine names are unique
     #[arg(long, value_name = "CLUSTER", add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Only record the request, which `nix8s run` or the next `apply` carries out
+    /// Only record the request; `nix8s run` or the next `apply` reboots the machines
     #[arg(long, conflicts_with_all = ["dry_run", "cancel"])]
     later: bool,
-    /// Withdraw the request to reboot these machines
+    /// Cancel the pending reboots of these machines
     #[arg(long, conflicts_with = "dry_run")]
     cancel: bool,
     #[command(flatten)]
@@ -110,7 +110,7 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
             .filter(|name| history.machines.get(*name).is_some_and(|machine| machine.reboot.is_some())),
     );
     if !left.is_empty() && !task.dry_run {
-        cx.out.print_message(&format!("The reboot of {left} is still requested, and the next `apply` continues it. `--cancel` withdraws the request."));
+        cx.out.print_message(&format!("The reboot of {left} is still pending, and the next `apply` resumes it. To cancel, use `--cancel`."));
     }
     exit
 }

@@ -13,12 +13,12 @@ use crate::procedures::Order;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s recover prod --lost cp2 --lost cp3    they are gone for good
+  nix8s recover prod --lost cp2 --lost cp3    cp2 and cp3 are permanently lost
   nix8s recover prod --confirm prod
   nix8s recover prod --lost cp2 --lost cp3 --simulate
 
 The command shows the plan, and asks you to type the cluster's name. etcd continues with the member that has the newest data, and \
-the others join it again. If most control planes can be started again, do that instead: then nothing is lost. \
+the other members rejoin. If you can restart a majority of the control planes, do that instead, because no data is lost. \
 If the command is interrupted, run it again: it continues where it stopped.";
 
 /// Recover a cluster from one control plane, when etcd has lost its quorum
@@ -31,7 +31,7 @@ pub struct RecoverArgs {
     /// A control plane that is permanently lost; may be repeated
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
-    /// The control plane whose data is used; by default the control plane with the newest data
+    /// The control plane whose data is used [default: the control plane with the newest data]
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
     /// Confirm with the cluster's name instead of answering the prompt

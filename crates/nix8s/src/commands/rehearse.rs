@@ -26,13 +26,14 @@ Examples:
   nix8s rehearse                                   from the last observation
   nix8s rehearse prod --simulate --faults many     from the simulated machines
   nix8s rehearse --simulate --runs 1 --seed 37 -v  one run, with its history
-  nix8s rehearse --lose cp1,cp2 --runbook drill.md a fire drill
+  nix8s rehearse --lose cp1,cp2 --runbook drill.md
+                                                   run a fire drill
   nix8s rehearse --runs 1000 -o json               as JSON
 
 Everything happens in memory: neither machines nor their recorded state change. The rehearsal answers yes to every question of `apply`, and \
 restarts `apply` up to ten times if `apply` stops early.";
 
-/// Run `apply` many times in simulation, with faults, or practise a disaster
+/// Run `apply` many times in simulation, with injected faults, or practise disaster recovery
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
@@ -42,7 +43,7 @@ pub struct RehearseArgs {
     /// Number of runs; each run has a different seed and different faults
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     runs: u32,
-    /// Run a fire drill instead: lose these machines with their disks, and bring the cluster back; may be repeated
+    /// Run a fire drill instead: simulate the loss of these machines and their disks, and recover the cluster; may be repeated
     #[arg(long, value_name = "NODE", value_delimiter = ',', conflicts_with_all = ["runs", "ApprovalArgs"], add = ArgValueCandidates::new(complete::list_machines))]
     lose: Vec<String>,
     /// Save the result of the fire drill as a Markdown runbook

@@ -40,7 +40,7 @@ use crate::report::words;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s report --simulate > prod.html             its state, and 100 runs
+  nix8s report --simulate > prod.html             state and the last 100 runs
   nix8s report prod --simulate --out prod.html
   nix8s report --simulate --run last > last.html  the last run only
 
@@ -126,7 +126,7 @@ fn open_single_cluster(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<Recorde
             ErrorKind::Usage,
             "a report covers one cluster, but this computer has the state of several clusters",
         )
-        .hint(format!("Choose one: {}.", words::format_sentence_list(&names))));
+        .hint(format!("Choose a cluster: {}.", words::format_sentence_list(&names))));
     }
     Ok(clusters.pop())
 }

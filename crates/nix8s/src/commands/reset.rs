@@ -20,10 +20,10 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s reset prod                   show what it would move; exits with 4
-  nix8s reset prod --confirm prod    moves it aside
+  nix8s reset prod                   only show what would be moved; exits with 4
+  nix8s reset prod --confirm prod    move the state aside
   nix8s reset prod --confirm prod --simulate --machines
-                                     begins with blank simulated machines
+                                     also delete the simulated machines
 
 The machines are not touched, and the next `apply` adopts the machines that it finds. The cluster's state directory is only renamed, so you \
 can move it back. To remove the cluster itself: `nix8s destroy`.";
@@ -47,7 +47,7 @@ pub struct ResetArgs {
 pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     let ResetArgs { cluster, confirm, machines } = args;
     if *machines && !cx.global.simulate {
-        return Err(CliError::new(ErrorKind::Usage, "--machines is for simulated machines")
+        return Err(CliError::new(ErrorKind::Usage, "--machines needs --simulate")
             .hint("To erase a real machine, run `nix8s node reinstall`."));
     }
     let found = known_clusters::open_clusters(cx, Some(cluster))?.remove(0);
@@ -65,7 +65,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     let directory = move_state_aside(&state, &memory, *machines)?;
     if *machines && cx.out.format == Format::Text {
         cx.out.print_data(&format!(
-            "{name} and its simulated machines are forgotten. Their former state is in {}\n",
+            "{name} and its simulated machines were reset. The state was moved to {}\n",
             directory.display()
         ));
         return Ok(Exit::Done);
@@ -77,9 +77,9 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
 fn explain_missing_confirmation(name: &ClusterName, memory: &LocalState, confirm: Option<&str>) -> CliError {
     let why = match confirm {
         Some(other) => format!("{name} was not reset: --confirm must be {name}, but is {other:?}"),
-        None => format!("{name} can only be forgotten with --confirm {name}"),
+        None => format!("{name} was not reset: add --confirm {name}"),
     };
-    let heading = std::iter::once("What would be forgotten:".to_owned());
+    let heading = std::iter::once("A reset would move this state aside:".to_owned());
     let about = memory.about.iter().map(|line| format!("  {line}"));
     CliError::new(ErrorKind::NotApproved, why).with_output(heading.chain(about).collect()).hint(format!(
         "The cluster keeps running: only this computer forgets it. To remove the cluster itself: `nix8s \
@@ -105,7 +105,10 @@ fn print_result(
         });
         return;
     }
-    cx.out.print_data(&format!("{name} is forgotten. Its former state is in {}\n", directory.display()));
+    cx.out.print_data(&format!(
+        "{name} was reset on this computer. The state was moved to {}\n",
+        directory.display()
+    ));
     for line in &memory.about {
         cx.out.print_data(&format!("  {line}\n"));
     }
@@ -118,7 +121,7 @@ fn print_result(
         cx.out.print_message(&format!("Then move users-kubeconfig-{number} to {}", merged.path.display()));
     }
     cx.out.print_message(&format!(
-        "The cluster keeps running: the next `nix8s apply` adopts its machines, and erases none without \
+        "The cluster keeps running: the next `nix8s apply` adopts its machines, and erases no machine without \
          `--erase NODE`. To remove the cluster itself: `nix8s destroy {name}`."
     ));
 }

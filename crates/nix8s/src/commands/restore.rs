@@ -15,23 +15,23 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s restore prod --from newest
   nix8s restore prod --from prod-20261220T233400Z.tar.gz.age --confirm prod
-  nix8s restore prod --from newest --lost cp3    cp3 is gone for good
+  nix8s restore prod --from newest --lost cp3    cp3 is permanently lost
 
 The command shows the plan, and asks you to type the cluster's name. One control plane is restored from the backup, and the other control \
 planes join it. Pods on the workers keep running. Install new machines first with `nix8s apply`. If the command is interrupted, run it again: \
 it continues where it stopped.";
 
-/// Restore a cluster from a backup, on the same machines or on new ones
+/// Restore a cluster from a backup, on the same machines or on new machines
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
     /// The cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
-    /// A file, a name from `backup list`, or `newest`
+    /// The backup: a file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP")]
     from: String,
-    /// The control plane to restore first; by default the first in the configuration
+    /// The control plane to restore first [default: the first control plane in the configuration]
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
     /// A control plane that is permanently lost; may be repeated

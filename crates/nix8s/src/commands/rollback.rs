@@ -33,27 +33,27 @@ use crate::report::table::Cell;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s rollback prod --list       the runs that changed a system
-  nix8s rollback prod              return to the previous run
-  nix8s rollback prod --to 3       return to run 3
-  nix8s rollback prod --release    let the configuration apply again
+  nix8s rollback prod --list       list the runs that changed a system
+  nix8s rollback prod              roll back to the previous run
+  nix8s rollback prod --to 3       roll back to run 3
+  nix8s rollback prod --release    let `apply` roll out the configuration again
 
 Nothing is evaluated, built or downloaded. Kubernetes objects and secrets are not rolled back.";
 
-/// Return the machines to the systems of an earlier run
+/// Roll the machines back to the systems of an earlier run
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RollbackArgs {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// The number of the run [default: the newest run with other systems]
+    /// The number of the run [default: the newest run whose systems differ from the current systems]
     #[arg(long, value_name = "RUN")]
     to: Option<u32>,
     /// List the runs
     #[arg(long, conflicts_with_all = ["to", "release", "yes", "dry_run"])]
     list: bool,
-    /// End the hold, so that the next `apply` rolls out the configured systems
+    /// End the hold that a rollback sets, so that the next `apply` rolls out the configured systems
     #[arg(long, conflicts_with_all = ["to", "dry_run"])]
     release: bool,
     #[command(flatten)]
@@ -81,7 +81,7 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
             )
         })?;
         cx.out.print_message(&format!(
-            "{name} is not held any more. `nix8s apply` and `nix8s run` roll out the configured systems."
+            "{name} is no longer held at an earlier run. `nix8s apply` and `nix8s run` roll out the configured systems."
         ));
         return Ok(Exit::Done);
     }

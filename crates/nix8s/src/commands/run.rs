@@ -21,7 +21,7 @@ use crate::serve::unit;
 const EXAMPLES: &str = "\
 Examples:
   nix8s run prod                                 check and repair until stopped
-  nix8s run prod --listen 127.0.0.1:9108         /metrics, /healthz, and a page
+  nix8s run prod --listen 127.0.0.1:9108         /metrics, /healthz, status page
   nix8s run prod --branch main                   deploy each new commit of main
   nix8s run prod --unit > nix8s-prod.service     print a systemd unit
   nix8s run --simulate --pace 1 --faults some    on simulated machines
@@ -30,7 +30,7 @@ Examples:
 when its files change. If the new configuration has errors, `run` reports them and keeps the previous configuration. On Ctrl-C or SIGTERM, \
 `run` finishes the running steps and exits.";
 
-/// Reconcile a cluster continuously, with the steps that `policy` approves
+/// Reconcile a cluster continuously, running only the steps that `policy` approves
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RunArgs {
@@ -43,7 +43,7 @@ pub struct RunArgs {
     /// Follow this branch of the remote `origin` in the project's Git clone
     #[arg(long, value_name = "NAME")]
     branch: Option<String>,
-    /// Accept only commits that a key in FILE has signed: OpenSSH allowed signers, or OpenPGP public keys
+    /// Accept only commits signed by a key in FILE (OpenSSH allowed signers, or OpenPGP public keys)
     #[arg(long, value_name = "FILE", requires = "branch")]
     signers: Option<PathBuf>,
     /// Print a systemd unit for this command line, directory and user, and exit

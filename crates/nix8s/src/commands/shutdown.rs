@@ -47,7 +47,7 @@ pub struct StartArgs {
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Accepted as with `shutdown`; `start` asks no question
+    /// Ignored, because `start` never prompts
     #[arg(short, long, hide = true)]
     yes: bool,
 }

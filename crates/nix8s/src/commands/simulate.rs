@@ -18,10 +18,10 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s simulate power-off server2    a control plane dies
-  nix8s plan --simulate               how nix8s would react
-  nix8s simulate power-on server2     it comes back
-  nix8s simulate new-machine          one that is not configured yet
+  nix8s simulate power-off server2    switch off a control plane
+  nix8s plan --simulate               show how nix8s would react
+  nix8s simulate power-on server2     switch the control plane on again
+  nix8s simulate new-machine          boot an unconfigured machine
 
 Changes to simulated machines persist until you undo them.";
 
@@ -59,45 +59,45 @@ enum IncidentCommand {
     /// Replace a machine with a new machine that has blank disks and runs an installer
     #[command(after_help = "Example:\n  nix8s simulate replace w1")]
     Replace(MachineArgument),
-    /// Replace the system disk of a machine with a blank one; the machine runs an installer
+    /// Replace the system disk of a machine with a blank disk, and boot an installer
     #[command(after_help = "Example:\n  nix8s simulate new-disk w1")]
     NewDisk(MachineArgument),
-    /// Give a machine hardware that its configuration may not expect, also before its installation
+    /// Simulate unexpected hardware on a machine, before or after its installation
     #[command(
-        after_help = "Examples:\n  nix8s simulate hardware w1 bios secure-boot\n  nix8s simulate hardware w1     ordinary hardware again"
+        after_help = "Examples:\n  nix8s simulate hardware w1 bios secure-boot\n  nix8s simulate hardware w1     return to the default hardware"
     )]
     Hardware {
         #[command(flatten)]
         on: MachineArgument,
-        /// How the machine differs; these replace earlier differences
+        /// The differences from the default hardware; they replace any earlier differences
         #[arg(value_enum)]
         differences: Vec<Difference>,
     },
-    /// Put another Linux on the system disk of a machine, and boot it; also before the machine's installation
+    /// Install and boot another Linux distribution on a machine, before or after nix8s installs the machine
     #[command(after_help = "Example:\n  nix8s simulate other-linux w1")]
     OtherLinux(MachineArgument),
-    /// Boot a machine from an installer, as from a USB stick; its disks stay as they are
+    /// Boot a machine from an installer, as from a USB stick; the disks are not changed
     #[command(after_help = "Example:\n  nix8s simulate boot-installer w1")]
     BootInstaller(MachineArgument),
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum Difference {
-    /// It has an ARM processor
+    /// An ARM processor
     Aarch64,
-    /// Its firmware has no UEFI
+    /// Legacy BIOS firmware without UEFI
     Bios,
-    /// Its firmware enforces Secure Boot
+    /// Firmware that enforces Secure Boot
     SecureBoot,
-    /// It has 700 MiB of memory
+    /// Only 700 MiB of memory
     LittleMemory,
-    /// Its network cards are called enp9s0, enp9s1 and so on
+    /// Network interfaces named enp9s0, enp9s1 and so on
     OtherInterface,
-    /// Its disks need a driver that is not in the default initrd
+    /// Disks that need a driver that is not in the default initrd
     RareController,
-    /// Its network cards need a driver that is not part of Linux
+    /// Network cards that need an out-of-tree driver
     VendorDriver,
-    /// Its running system is reached over a tagged VLAN
+    /// A running system that is reached over a tagged VLAN
     Vlan,
 }
 

@@ -20,8 +20,8 @@ Examples:
 
 /// Log in to a machine, or run a command there
 ///
-/// This uses your own SSH configuration, agent and keys, and the cluster's deploy key. An unknown host key is shown for
-/// you to compare; a changed one is refused.
+/// nix8s uses your own SSH configuration, agent and keys, and the cluster's deploy key. You are asked to verify an unknown
+/// host key; a changed host key is refused.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SshArgs {

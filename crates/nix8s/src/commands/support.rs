@@ -18,10 +18,10 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s support prod                      for everyone who can read the secrets
-  nix8s support prod --recipient age1…    for one other person
-  age -d -i KEYS FILE | tar -tz           list its content
-  age -d -i KEYS FILE | tar -xz           unpack it
+  nix8s support prod                      encrypt for the secrets' recipients
+  nix8s support prod --recipient age1…    encrypt for another recipient
+  age -d -i KEYS FILE | tar -tz           list the files
+  age -d -i KEYS FILE | tar -xz           extract the files
 
 The command queries the machines and changes nothing. Known secrets, and strings that look like secrets, are removed; the file is also encrypted.";
 
@@ -32,7 +32,7 @@ pub struct SupportArgs {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// The file, which must not exist yet [default: nix8s-support-CLUSTER-TIME.tar.gz.age, here]
+    /// The output file, which must not exist yet [default: ./nix8s-support-CLUSTER-TIME.tar.gz.age]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// An age public key (`age1…`) to encrypt the file for; may be repeated [default: the recipients of the cluster's secrets]

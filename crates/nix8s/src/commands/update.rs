@@ -24,7 +24,7 @@ pub fn run(cx: &Cx<'_>, _: &UpdateArgs) -> Result<Exit, CliError> {
         }
         Some(before) => {
             let (had, has) = (systems::describe_lock(&before), systems::describe_lock(&text));
-            format!("{LOCK_FILE} had {had}.\nIt now has {has}. `nix8s plan` shows what that changes.")
+            format!("{LOCK_FILE} had {had}.\nThe file now has {has}. Run `nix8s plan` to see the resulting changes.")
         }
         None => format!("Wrote {LOCK_FILE}: {}.", systems::describe_lock(&text)),
     });

@@ -74,8 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
                 text.push('\n');
                 let first = problems.iter().find(|problem| problem.severity == Severity::Error);
                 if let Some(problem) = first.or(problems.first()) {
-                    let hint =
-                        format!("`nix8s explain {}` explains this code, and all others.", problem.code);
+                    let hint = format!("Run `nix8s explain {}` for details.", problem.code);
                     text.push_str(&format!("{}\n", cx.out.paint.dim(hint)));
                     if first.is_none() {
                         let hint = format!(

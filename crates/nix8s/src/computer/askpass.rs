@@ -37,7 +37,7 @@ pub fn ask_sudo_password(global: &Global) -> Result<(), CliError> {
     let answer = answer.map_err(|error| {
         CliError::new(ErrorKind::Computer, "could not ask for the sudo password")
             .because(error)
-            .hint("Without a terminal, set $SUDO_ASKPASS to a program that prints it.")
+            .hint("Without a terminal, set $SUDO_ASKPASS to a program that prints the password.")
     })?;
     SUDO_PASSWORD.get_or_init(|| answer);
     Ok(())
@@ -54,7 +54,8 @@ fn ask_program(mut program: Command) -> io::Result<Redacted> {
         return Err(io::Error::other("the program in $SUDO_ASKPASS failed"));
     }
     take_first_line(
-        String::from_utf8(output.stdout).map_err(|_| io::Error::other("its output is not UTF-8"))?,
+        String::from_utf8(output.stdout)
+            .map_err(|_| io::Error::other("the output of $SUDO_ASKPASS is not UTF-8"))?,
     )
 }
 
@@ -103,7 +104,7 @@ fn read_unbuffered_line(mut terminal: &File) -> io::Result<String> {
     while bytes.len() < BYTES_MAX && terminal.read(&mut one)? == 1 && one != *b"\n" {
         bytes.push(one[0]);
     }
-    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
+    String::from_utf8(bytes).map_err(|_| io::Error::other("the password is not UTF-8"))
 }
 
 #[cfg(test)]

@@ -98,8 +98,8 @@ pub fn suggest_copying_identity() -> String {
     let path = locate_default_path()
         .map_or_else(|_| "this user's home".to_owned(), |path| path.display().to_string());
     format!(
-        "Copy the age identity of someone who can read the secrets to {path}, for example from the computer \
-         where the project was made. Or set $SOPS_AGE_KEY_FILE to another file."
+        "Copy an age identity that can decrypt the secrets to {path}, for example from the computer where the project \
+         was created. Or set $SOPS_AGE_KEY_FILE to another file."
     )
 }
 

@@ -87,8 +87,8 @@ pub fn stop_on_signal(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop
         for (asked, _) in signals.forever().enumerate() {
             STOP_REQUESTED.store(true, Ordering::Relaxed);
             let text = match asked {
-                0 => "stopping after the running steps; press Ctrl-C again to stop at once",
-                1 => "stopping at once",
+                0 => "stopping after the running steps; press Ctrl-C again to stop immediately",
+                1 => "stopping immediately",
                 _ => {
                     end_running_programs();
                     std::process::exit(i32::from(Exit::Interrupted.code()))

@@ -44,7 +44,7 @@ pub fn refuse_simulated(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
 /// Refuses `-o json` for a command that prints a machine's own output.
 pub fn refuse_json(cx: &Cx<'_>, command: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json {
-        let message = format!("`{command}` prints the machine's own output, which is not JSON");
+        let message = format!("`{command}` prints the machine's raw output, which is not JSON");
         return Err(CliError::new(ErrorKind::Usage, message).hint("Remove `-o json`."));
     }
     Ok(())

@@ -141,10 +141,10 @@ impl PlanConfirmer<'_> {
 fn ask_about_risk(out: &Output, risk: Risk) -> Answer {
     let paint = out.paint_err;
     let what = match risk {
-        Risk::None => paint.bold("Carry this out?"),
-        Risk::Interrupts => paint.yellow("Carry this out? It interrupts running workloads."),
-        Risk::Removes => paint.yellow("Carry this out? The items that the plan marks with `-` are removed."),
-        Risk::Erases => paint.red("Carry this out? It erases disks that contain data."),
+        Risk::None => paint.bold("Apply this plan?"),
+        Risk::Interrupts => paint.yellow("Apply this plan? Running workloads will be interrupted."),
+        Risk::Removes => paint.yellow("Apply this plan? Items marked with `-` will be removed."),
+        Risk::Erases => paint.red("Apply this plan? Disks that contain data will be erased."),
     };
     let answer = prompt_for_line(out, &format!("{what} [y/N] ")).to_ascii_lowercase();
     match answer.as_str() {

@@ -97,7 +97,7 @@ impl Environment {
     pub fn check_safety_rules(&self) -> Result<(), CliError> {
         let broken = self.simulation.as_ref().map(Simulation::violations).unwrap_or_default();
         let Some(first) = broken.first() else { return Ok(()) };
-        let message = format!("the simulation saw a broken safety rule, which is a bug in nix8s: {first}");
+        let message = format!("a safety rule was broken in the simulation, which is a bug in nix8s: {first}");
         Err(CliError::new(ErrorKind::Rule, message))
     }
 }

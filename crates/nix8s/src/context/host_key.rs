@@ -42,7 +42,9 @@ pub fn parse_accepted_key(text: &str) -> Result<AcceptedHostKey, String> {
         Some((node, fingerprint)) if fingerprint.starts_with("SHA256:") => {
             Ok(AcceptedHostKey { node: node.to_owned(), fingerprint: fingerprint.to_owned() })
         }
-        Some(_) | None => Err("it must be NODE=SHA256:..., as shown by a plan or ssh-keygen -l".to_owned()),
+        Some(_) | None => {
+            Err("expected NODE=SHA256:..., as shown in the plan or by ssh-keygen -l".to_owned())
+        }
     }
 }
 
@@ -57,7 +59,7 @@ pub fn accept_host_keys(
         return Ok(());
     }
     if cx.global.simulate {
-        let message = "--accept-host-key is for real machines: simulated ones have no host keys";
+        let message = "--accept-host-key works only with real machines: simulated machines have no host keys";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&cluster.name));

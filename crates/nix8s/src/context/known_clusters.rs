@@ -83,17 +83,14 @@ pub fn open_clusters(cx: &Cx<'_>, name: Option<&str>) -> Result<Vec<RecordedClus
                 let begins = "Run `nix8s apply` first.";
                 return Err(CliError::new(
                     ErrorKind::Usage,
-                    format!(
-                        "this computer has no state of {name} \
-                                                                    yet"
-                    ),
+                    format!("this computer has no state for {name} yet"),
                 )
                 .hint(begins));
             }
             None => {
                 let known = names.iter().map(ToString::to_string).collect();
                 let error = suggest::explain_unknown_name("cluster", name, known);
-                return Err(error.hint("Only clusters that `apply` has worked on have state."));
+                return Err(error.hint("A cluster has state only after its first `apply`."));
             }
         },
     };
@@ -227,9 +224,8 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
             Ok(found)
         }
         None if !meant.is_empty() => {
-            let message = format!("{name} is configured, but this computer has no state of the machine yet");
-            let hint = "Run `nix8s apply`, which installs the machine or recognises an installation from \
-                another computer.";
+            let message = format!("{name} is configured, but this computer has no state for the machine yet");
+            let hint = "Run `nix8s apply` to install the machine, or to detect an installation made from another computer.";
             Err(CliError::new(ErrorKind::Usage, message).hint(hint))
         }
         None => Err(suggest::explain_unknown_name_among("machine", name, known, &members)),

@@ -63,7 +63,7 @@ impl InvalidMember {
     pub fn report(self, cx: &Cx<'_>) -> CliError {
         let error = project::ensure_valid(cx, None::<()>, self.problems, &self.sources).err();
         error.unwrap_or_else(|| {
-            CliError::new(ErrorKind::Configuration, "the machine would not become a member")
+            CliError::new(ErrorKind::Configuration, "the machine cannot be added as a member")
         })
     }
 }

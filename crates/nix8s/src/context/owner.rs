@@ -149,8 +149,8 @@ fn refuse_other_project(
         owner.map_or_else(|| "another project".to_owned(), |directory| format!("the project in {directory}"));
     let message = format!("the state of {name} in {} belongs to {whose}", state.root().display());
     let hint = format!(
-        "None of the {} machines in that state is configured here. Choose another directory with \
-         --state-dir or $NIX8S_STATE_DIR, or rename this cluster from {name}.",
+        "None of the {} machines in that state is in this configuration. Choose another directory with --state-dir or \
+         $NIX8S_STATE_DIR, or give this cluster a name other than {name}.",
         machines.len()
     );
     Err(CliError::new(ErrorKind::State, message).hint(hint))

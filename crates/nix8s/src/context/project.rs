@@ -55,7 +55,9 @@ pub fn ensure_valid<T>(
         && cx.out.detail != Detail::Quiet
     {
         let head = cx.out.paint_err.yellow("warning:");
-        cx.out.print_message(&format!("{head} the configuration has {counts}; `nix8s validate` shows them."));
+        cx.out.print_message(&format!(
+            "{head} the configuration has {counts}; run `nix8s validate` for details."
+        ));
     }
     Ok(value)
 }
@@ -76,13 +78,12 @@ pub fn select_cluster(fleet: &Fleet, name: Option<&str>) -> Result<Arc<Cluster>,
         (None, 0) => {
             let message = "the configuration has no clusters: there is nothing to change";
             Err(CliError::new(ErrorKind::Usage, message).hint(
-                "`nix8s plan` lists clusters that still have machines, and `nix8s destroy CLUSTER` \
-                       removes one.",
+                "`nix8s plan` lists clusters that still have machines. To remove a cluster, run `nix8s destroy CLUSTER`.",
             ))
         }
         (None, number) => {
             let names = fleet.clusters.keys().map(ToString::to_string).collect();
-            let message = format!("the configuration has {number} clusters: name the one to change");
+            let message = format!("the configuration has {number} clusters: specify which cluster to change");
             Err(suggest::add_known_names(CliError::new(ErrorKind::Usage, message), names))
         }
     }

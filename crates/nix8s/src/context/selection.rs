@@ -53,7 +53,7 @@ pub fn select_in_one_cluster(
             cluster.name, other.cluster.name
         );
         return Err(CliError::new(ErrorKind::Usage, message)
-            .hint("Select the machines of one cluster, or name them."));
+            .hint("Select machines from a single cluster, or specify the machines by name."));
     }
     Ok((cluster, selected.iter().map(|found| found.machine.name.clone()).collect()))
 }

@@ -133,8 +133,8 @@ pub fn explain_source_error(error: SourceError) -> CliError {
         }
         SourceError::Exposed { .. } => {
             let hints = [
-                "Keep keys in another directory; or make the project a Git repository, where Nix only sees \
-                 tracked files: `git init`, then `git add` everything that is not secret.",
+                "Move the keys to another directory. Or use Git, so that Nix sees only tracked files: run `git init`, \
+                 then `git add` every file that is not secret.",
                 "If the keys were already copied into the Nix store, every user of this computer could \
                  read them. `nix-collect-garbage` removes the copies.",
             ];
@@ -183,12 +183,12 @@ pub fn suggest_evaluation_fixes(error: &EvaluateError) -> Vec<String> {
              creates an example."
         }
         EvaluateError::Refused { why: Refusal::NotTracked, .. } => {
-            "In a Git repository, Nix only sees tracked files: `git add` them; a commit is not needed."
+            "In a Git repository, Nix sees only tracked files. Run `git add` on the files; a commit is not needed."
         }
         EvaluateError::Refused { why: Refusal::Function, .. } => {
             "The output must be plain data, as in JSON, without functions or modules."
         }
-        EvaluateError::NotJson(_) => "Is the `nix` on your PATH the package manager?",
+        EvaluateError::NotJson(_) => "Check that `nix` on your PATH is the Nix package manager.",
         EvaluateError::Exec(_)
         | EvaluateError::TooLong { .. }
         | EvaluateError::Refused { why: Refusal::Other, .. }

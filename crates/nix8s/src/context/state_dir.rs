@@ -138,11 +138,12 @@ fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
         ),
         OpenError::Lock(LockError::Held(_)) => (
             ErrorKind::State,
-            "Wait until the other command finishes, or stop that command; its progress is kept.",
+            "Wait for the other command to finish, or stop that command; its progress is saved.",
         ),
-        OpenError::OtherKind { .. } => {
-            (ErrorKind::State, "Simulated and real machines are kept apart: choose another --state-dir.")
-        }
+        OpenError::OtherKind { .. } => (
+            ErrorKind::State,
+            "Simulated and real machines cannot share a state directory: choose another --state-dir.",
+        ),
     };
     CliError::new(kind, format!("could not work on {cluster}")).because(error).hint(hint)
 }

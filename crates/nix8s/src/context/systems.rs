@@ -210,8 +210,10 @@ pub fn wrap_own_flake(cx: &Cx<'_>, cluster: &Cluster, dir: &Path) -> Result<(), 
     };
     // Only a run that outlasts a garbage collection needs the link.
     let _ = link.parent().map(fs::create_dir_all);
-    let _ =
-        run_nix(&nix::keep_source(&own, &link.display().to_string()), "could not keep the flake's source");
+    let _ = run_nix(
+        &nix::keep_source(&own, &link.display().to_string()),
+        "could not protect the flake's source from garbage collection",
+    );
     Ok(())
 }
 
@@ -227,7 +229,7 @@ fn ensure_keys_stay_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Res
 
 /// Finds the nix8s-node programs that are installed with this nix8s.
 pub fn find_node_programs() -> Result<Programs, CliError> {
-    Programs::find().map_err(|error| explain_file_error("could not read the nix8s-node program", error))
+    Programs::find().map_err(|error| explain_file_error("could not read the nix8s-node binary", error))
 }
 
 /// Copies nix8s-node next to the generated flake, so that images contain it: an installer without it reports nothing.
@@ -252,8 +254,7 @@ pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError>
         number += 1;
     }
     if number == 0 {
-        let message =
-            "this nix8s has no static nix8s-node program, which installers need to report their hardware";
+        let message = "this build of nix8s lacks the static nix8s-node binary, which installers need to report their hardware";
         return Err(
             CliError::new(ErrorKind::NoProgram, message).hint("In a clone of nix8s, run `make install`.")
         );
@@ -292,7 +293,7 @@ pub fn write_flake(
     let document = nix8s_core::input::load_systems_document(&sources, cluster.name.as_str());
     let mut document = document.ok_or_else(|| {
         CliError::new(ErrorKind::Configuration, "the configuration has changed and now has errors")
-            .hint("`nix8s validate` shows them.")
+            .hint("Run `nix8s validate` for details.")
     })?;
     pin_state_versions(&mut document, history, dir)?;
     let mut named = project_flake::list_project_entries(&document).map_err(|module| {
@@ -361,9 +362,9 @@ fn pin_state_versions(
     let place = dir.with_file_name(layout::RELEASES);
     let unread = |error| {
         explain_file_error(format!("could not read {}", place.display()), error).hint(
-            "The file records the NixOS release that each machine was installed with. Restore the file \
-             from a copy. Or set `stateVersion` of each machine to that release (see /etc/nixos or \
-             `nixos-option system.stateVersion` there), and remove the file.",
+            "The file records the NixOS release that each machine was installed with. Restore the file from a copy. Or \
+             set each machine's `stateVersion` to that release (see /etc/nixos or `nixos-option system.stateVersion` on \
+             the machine), and delete the file.",
         )
     };
     let before = match fs::read(&place) {
@@ -409,8 +410,7 @@ pub fn run_nix(command: &Command, doing: &str) -> Result<String, CliError> {
             let error = CliError::new(ErrorKind::ProgramFailed, doing)
                 .with_output(output.into_iter().rev().collect());
             Err(error.hint(
-                "Nix looks up nixpkgs and disko once on github.com; after that, nix8s.lock pins \
-                            them.",
+                "Nix needs github.com once to resolve nixpkgs and disko; after that, nix8s.lock pins both inputs.",
             ))
         }
         Err(error @ ExecError::Missing { .. }) => {

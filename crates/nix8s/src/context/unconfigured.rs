@@ -40,7 +40,7 @@ impl LeftoverCluster {
         let Self { cluster, machines } = self;
         let machines = pluralise(*machines, "machine");
         format!(
-            "{cluster} is no longer in the configuration and still has {machines}: `nix8s destroy {cluster}`\n"
+            "{cluster} is no longer in the configuration but still has {machines}: run `nix8s destroy {cluster}`\n"
         )
     }
 }
@@ -91,8 +91,8 @@ pub fn find_configured_or_recorded(cx: &Cx<'_>, name: &str) -> Result<Arc<Cluste
     let found = known_clusters::open_clusters(cx, Some(name))?.remove(0);
     if let Owner::Other(directory) = owner::read_owner(cx, &found.state)? {
         let message =
-            format!("{name} is not in the configuration here: it belongs to the project in {directory}");
-        return Err(CliError::new(ErrorKind::State, message).hint("Run the command there."));
+            format!("{name} is not in this configuration: it belongs to the project in {directory}");
+        return Err(CliError::new(ErrorKind::State, message).hint("Run the command in that directory."));
     }
     reconstruct_cluster(&found)
 }

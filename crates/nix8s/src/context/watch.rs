@@ -119,7 +119,7 @@ fn create_watcher(tell: mpsc::Sender<WatchEvent>) -> Result<RecommendedWatcher, 
 fn explain_watch_error(error: notify::Error) -> CliError {
     CliError::new(ErrorKind::Computer, "could not watch the state directory")
         .because(error)
-        .hint("Leave out --watch or --follow. Too many watches may be in use (fs.inotify.max_user_watches).")
+        .hint("Run the command without --watch or --follow. The inotify limit may be too low (fs.inotify.max_user_watches).")
 }
 
 fn listen_for_end(tell: mpsc::Sender<WatchEvent>) -> Result<(), CliError> {

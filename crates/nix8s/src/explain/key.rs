@@ -93,7 +93,8 @@ fn build_page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, d
     let mut text = Vec::new();
     let mut see = Vec::new();
     match key.note {
-        KeyStatus::Older(now) => {
+        KeyStatus::Older(None) => text.push(format!("The key has no effect: {}.", key.about)),
+        KeyStatus::Older(Some(now)) => {
             text.push(format!(
                 "An older spelling of `{now}`. If both keys are set, nix8s uses the current key (N8S-0106)."
             ));

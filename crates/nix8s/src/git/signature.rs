@@ -50,7 +50,7 @@ impl Repository {
         );
         verified.map(drop).map_err(|error| {
             let cause = if has_signature {
-                "its key is unknown or has expired, or its signature is wrong"
+                "the signing key is unknown or has expired, or the signature is invalid"
             } else {
                 "it has no signature"
             };
@@ -59,7 +59,7 @@ impl Repository {
                 format!("the commit {commit:.12} is not signed by an allowed signer: {cause}"),
             )
             .with_output(error.output)
-            .hint("Push a signed commit on top of it, after you have reviewed its changes.")
+            .hint("Review the commit's changes, then push a signed commit on top.")
         })
     }
 }

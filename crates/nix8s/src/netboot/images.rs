@@ -49,7 +49,7 @@ pub fn build_images(
             &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
         )?;
         systems::add_node_programs(cx, &cluster)?;
-        cx.out.print_message(&format!("Building the image {name}, which takes minutes."));
+        cx.out.print_message(&format!("Building the image {name}. This takes several minutes."));
         build_image(&systems::find_flake_reference(cx, &cluster)?, &configuration, &directory.join(&name))?;
         cx.out.print_message(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
     }

@@ -93,7 +93,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &MemberRequest) -> Result<Draft, CliError
         None => reports::match_template(&fleet, &found)?.ok_or_else(|| {
             let there = words::format_sentence_list(&list_templates(&sources));
             CliError::new(ErrorKind::Usage, format!("no rule assigns a template to {mac}"))
-                .hint(format!("Choose one with --template: {there}."))
+                .hint(format!("Choose a template with --template: {there}."))
                 .hint("`provisioning.pxe.discovery.rules` assigns templates by hardware.")
         })?,
     };
@@ -121,7 +121,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &MemberRequest) -> Result<Draft, CliError
             "reserve the new address in your DHCP server and "
         };
         next.push(format!(
-            "The machine has {} now: {first}restart it, so that it gets {}.",
+            "The machine's current address is {}: {first}reboot the machine so that it gets {}.",
             found.ip, wanted.ip
         ));
     }

@@ -105,7 +105,7 @@ pub fn converge_cluster(
                 format!("could not record the completed steps in {}", state.root().display()),
             )
             .because(error)
-            .hint(format!("{fix} No more steps were started: run `nix8s {command}` again to resume."))
+            .hint(format!("{fix} No further steps were started: run `nix8s {command}` again to resume."))
         })
     })?;
     // A finished task says nothing about the rest of the configuration, and has a closing line of its own.
@@ -145,10 +145,8 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
                     format!("rule {} ({}), {}: {}", v.rule.row().number, v.rule.row().name, v.step, v.text)
                 })
                 .collect();
-            let message = format!(
-                "the plan would break a safety rule, so none of it was carried out: {}",
-                broken.join("; ")
-            );
+            let message =
+                format!("the plan would break a safety rule, so no steps were run: {}", broken.join("; "));
             Err(CliError::new(ErrorKind::Rule, message)
                 .hint("This is a bug in nix8s: please report it with the configuration."))
         }
@@ -163,7 +161,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
             let names = words::format_sentence_list(&names);
             Err(CliError::new(
                 ErrorKind::NotConverged,
-                format!("everything is as configured, but {names} failed"),
+                format!("the cluster matches its configuration, but {names} failed"),
             )
             .hint("`nix8s status` shows the errors of custom reconcilers."))
         }
@@ -173,7 +171,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
         )),
         Ending::WaitsOutside { .. } => Err(CliError::new(
             ErrorKind::NotConverged,
-            format!("{name} did not converge: it is blocked, as listed above"),
+            format!("{name} did not converge: the steps listed above are blocked"),
         )),
         Ending::TimedOut { .. } => {
             Err(CliError::new(ErrorKind::NotConverged, format!("{name} did not converge in time"))

@@ -135,7 +135,8 @@ fn select_named_clusters(
     approval: &ApprovalArgs,
 ) -> Result<Vec<Arc<Cluster>>, CliError> {
     if approval.names_machines() {
-        let message = "--node and --erase need exactly one cluster: name the cluster that has these machines";
+        let message =
+            "--node and --erase need exactly one cluster: specify the cluster that has these machines";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let mut chosen: Vec<Arc<Cluster>> = Vec::new();

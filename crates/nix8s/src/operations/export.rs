@@ -26,7 +26,7 @@ pub enum ExportFormat {
     Yaml,
     /// One JSON file.
     Json,
-    /// The cluster.nix of k3s with keepalived.
+    /// A cluster.nix for the NICO operator (k3s with keepalived).
     ClusterNix,
     /// A hive.nix for colmena.
     Colmena,
@@ -88,7 +88,7 @@ fn export_document(
         path,
         why: Why::Secret,
         message: "is a secret in the configuration; its value was not exported".to_owned(),
-        help: "keep it in the encrypted file of the cluster's secrets".to_owned(),
+        help: "store the value in the cluster's encrypted secrets file".to_owned(),
     };
     let notes = written.secrets.into_iter().map(note).chain(withheld).collect();
     Ok((Exported { text, notes }, Some(document)))
@@ -115,7 +115,7 @@ fn export_cluster(
         }
         (None, _) => {
             let message = format!(
-                "{} can only contain one cluster, and there are {}: name one",
+                "{} can contain only one cluster, but there are {}: specify a cluster",
                 to.as_str(),
                 names.len()
             );

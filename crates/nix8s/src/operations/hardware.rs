@@ -29,7 +29,7 @@ pub fn write_hardware_module<'m>(
 ) -> Result<(&'m str, Description), CliError> {
     let name = &machine.name;
     let Some(place) = &machine.hardware else {
-        let message = format!("the system of {name} would not use its hardware file");
+        let message = format!("the system of {name} is configured not to use a hardware file");
         let key = format!("provisioning.{}.hardwareConfig", machine.provisioner.as_str());
         return Err(CliError::new(ErrorKind::Usage, message).hint(format!(
             "Remove {key}: false from the \

@@ -25,7 +25,7 @@ use crate::operations::objects::source::SetErrorCause;
 pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
     if cluster.has_own_kubernetes() {
         let message = format!(
-            "nix8s cannot tell which images {} needs, because your flake configures its Kubernetes",
+            "nix8s cannot list the images that {} needs, because your own flake configures Kubernetes",
             cluster.name
         );
         return Err(CliError::new(ErrorKind::Usage, message)
@@ -71,7 +71,8 @@ fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<Ima
     let build = nix::build_part(flake, &cluster.name, &machine.name, &cluster.version, "nix8sImages");
     let program = systems::run_nix(&build, &doing)?;
     let output = source::run_for_stdout(&Command::local([program.trim()], Duration::from_secs(120))).map_err(|error| {
-        let hint = "This computer must be able to run programs of the control planes' architecture. With k3s, it must also reach github.com.";
+        let hint = "This computer must be able to run binaries for the control planes' architecture. With k3s, access to \
+            github.com is also required.";
         CliError::new(ErrorKind::ProgramFailed, &doing).with_output(vec![error.message]).hint(hint)
     })?;
     let parse = |name: &str| {

@@ -102,9 +102,9 @@ pub fn find_merge_target() -> Result<PathBuf, CliError> {
         if let [path] = paths.as_slice() {
             return Ok(path.clone());
         }
-        let message = format!("$KUBECONFIG names {} files", paths.len());
+        let message = format!("$KUBECONFIG lists {} files", paths.len());
         return Err(CliError::new(ErrorKind::Usage, message)
-            .hint("Set the variable to the one file to merge into: KUBECONFIG=FILE."));
+            .hint("Set the variable to a single file to merge into: KUBECONFIG=FILE."));
     }
     from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).ok_or_else(|| {
         CliError::new(ErrorKind::File, "there is no file to merge into: neither $KUBECONFIG nor $HOME is set")

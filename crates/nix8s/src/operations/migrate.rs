@@ -29,7 +29,7 @@ pub fn locate_default_directory(cluster: &Cluster) -> Result<PathBuf, CliError> 
             "could not locate the state to import: neither $XDG_STATE_HOME nor \
                                          $HOME is set",
         )
-        .hint("Choose its directory with --from.")
+        .hint("Specify the directory with --from.")
     })
 }
 
@@ -41,7 +41,7 @@ pub fn read_migration(cluster: &Cluster, dir: &Path) -> Result<Migration, CliErr
             .hint("Choose another directory with --from.")
     })?;
     if files.contains_key(layout::LOG) {
-        let message = format!("{} is already a state directory of nix8s", dir.display());
+        let message = format!("{} is already a nix8s state directory", dir.display());
         return Err(CliError::new(ErrorKind::State, message)
             .hint("No import is needed: pass the directory with --state-dir."));
     }
@@ -67,7 +67,7 @@ fn refuse_events(state: &nix8s_engine::state::dir::StateDir, cluster: &Cluster) 
     if events.is_empty() {
         return Ok(());
     }
-    let message = format!("there is already state of {} in {}", cluster.name, state.root().display());
+    let message = format!("state for {} already exists in {}", cluster.name, state.root().display());
     Err(CliError::new(ErrorKind::Exists, message).hint(
         "State can only be imported once, before the first `apply`. `nix8s events` shows what is recorded.",
     ))

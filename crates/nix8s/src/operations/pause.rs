@@ -84,7 +84,7 @@ fn run_in_world<T>(
 fn explain_failed_drain(name: &MachineName, failure: PauseError) -> CliError {
     let (Failure { message, hint, .. }, state) = match failure {
         PauseError::Cordon(failure) => {
-            (failure, format!("No pod was evicted. `nix8s node drain {name}` tries again."))
+            (failure, format!("No pod was evicted. To retry, run `nix8s node drain {name}`."))
         }
         PauseError::Drain(failure) => (
             failure,
@@ -113,8 +113,7 @@ pub fn predict_api_outage(api: &ObservedApi, name: &MachineName) -> Option<Strin
     let others = others.count();
     (others * 2 <= all).then(|| {
         format!(
-            "While {name} is switched off, the API is unavailable: {others} of {all} control planes are \
-             not enough for an etcd quorum."
+            "While {name} is powered off, the API is unavailable: {others} of {all} control planes are not enough for an etcd quorum."
         )
     })
 }

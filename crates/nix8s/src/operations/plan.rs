@@ -174,8 +174,7 @@ pub fn plan_offline(
     else {
         let message = format!("{} has not been checked yet", cluster.name);
         return Err(CliError::new(ErrorKind::NotKnownYet, message).hint(
-            "`apply` and `run` record their observations. Without --offline, `plan` checks the \
-                   machines itself.",
+            "Run `plan` without --offline to check the machines now. `apply` and `run` record the observations that --offline uses.",
         ));
     };
     let seen = format!("{} as observed at {:.0}", cluster.name, observation.at);
@@ -310,7 +309,7 @@ async fn record_plan(
     if seen.wanted_version.minor < version.minor {
         let next = &seen.wanted_version;
         cx.out.print_message(&format!(
-            "The saved plan takes {name} to Kubernetes {next}. Each further minor release needs a new plan."
+            "The saved plan upgrades {name} to Kubernetes {next}. Each further minor release needs a new plan."
         ));
     }
     let steps: Vec<&Step> = steps.collect();
@@ -341,7 +340,8 @@ fn list_gaps(cluster: &Cluster, seen: &Observed, steps: &[&Step]) -> Vec<String>
         );
     }
     if has_step(EffectKind::PlanMachines) && !has_step(EffectKind::ApplyMachines) {
-        gaps.push("the saved plan does not include Terraform's changes to existing resources. Use `nix8s apply` for those.".to_owned());
+        gaps.push("the saved plan does not include Terraform's changes to existing resources. Run `nix8s apply` to make \
+            those changes.".to_owned());
     }
     gaps
 }

@@ -125,7 +125,7 @@ fn create_progress_bar(out: &Output, start: &Start, settings: Settings) -> Progr
 fn print_worst_run(cx: &Cx<'_>, start: &Start, settings: Settings, runs: &[Run], stop: &Stop) {
     let Some(worst) = tally::find_worst_run(runs) else { return };
     let at = u32::try_from(worst.seed.wrapping_sub(settings.seed)).expect("a run's seed follows the first");
-    cx.out.print_data(&format!("The run of seed {}:\n", worst.seed));
+    cx.out.print_data(&format!("Run with seed {}:\n", worst.seed));
     let screen = Screen::new(cx.out, Time::Jumps);
     rehearse::rehearse_once(start, settings, at, stop, &mut ScreenObserver(&screen));
     cx.out.print_data("\n");
@@ -158,11 +158,11 @@ pub fn ensure_converged(rehearsal: &Rehearsal) -> Result<(), CliError> {
     if let Some(bug) = rehearsal.bugs.first() {
         let number = rehearsal.bugs.len();
         let message = format!(
-            "a rule was broken in {number} of {} runs on {name}, which is a bug in nix8s: {}",
+            "a safety rule was broken in {number} of {} runs on {name}, which is a bug in nix8s: {}",
             rehearsal.runs, bug.text
         );
         return Err(CliError::new(ErrorKind::Rule, message)
-            .hint("Please report it with the configuration and the command that replays it."));
+            .hint("Please report the bug with your configuration and the replay command."));
     }
     let missed = rehearsal.runs - rehearsal.converged - rehearsal.stopped_by_rollback;
     if missed == 0 {

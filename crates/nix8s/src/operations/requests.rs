@@ -38,9 +38,9 @@ pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
     };
     if is_server(machine) && !overview.machines.keys().any(|other| other != machine && is_server(other)) {
         cx.out.print_message(&format!(
-            "{machine} is the only control plane, and has the only copy of the cluster's data. While the machine works, nix8s erases it \
-             only after another control plane has joined. If its disk is lost, `apply` installs the machine and stops: then run \
-             `nix8s restore {} --from newest`.",
+            "{machine} is the only control plane and holds the only copy of the cluster's data. If the machine still \
+             works, nix8s erases it only after another control plane has joined. If its disk is lost, `apply` \
+             reinstalls the machine and stops; then run `nix8s restore {} --from newest`.",
             cluster.name
         ));
     }
@@ -54,11 +54,11 @@ pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMa
     let cluster = match (clusters.pop(), clusters.len()) {
         (Some(cluster), 0) => cluster,
         (None, _) => {
-            let error = CliError::new(ErrorKind::Usage, "this computer has no state of any cluster yet");
+            let error = CliError::new(ErrorKind::Usage, "this computer has no state for any cluster yet");
             return Err(error.hint("Run `nix8s apply` first."));
         }
         (Some(_), _) => {
-            let message = "this computer has state of several clusters: name one";
+            let message = "this computer has state for several clusters: specify a cluster";
             return Err(suggest::add_known_names(CliError::new(ErrorKind::Usage, message), names));
         }
     };
@@ -102,11 +102,12 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
             "Run `nix8s apply` first.".to_owned(),
         )
     } else {
-        let hint = format!("`nix8s node undelete {machine}` adds it again with the next `apply`.");
+        let hint =
+            format!("To add the machine again with the next `apply`, run `nix8s node undelete {machine}`.");
         (format!("{machine} was removed from its cluster"), hint)
     };
     let then = format!(
-        "If `apply` reports that other hardware has taken its place, run `nix8s node replace {machine}`."
+        "If `apply` reports that the machine's hardware was replaced, run `nix8s node replace {machine}`."
     );
     Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
 }

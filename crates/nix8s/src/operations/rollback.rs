@@ -40,7 +40,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     locked.ensure_not_shut_down()?;
     if let Some(hold) = history.hold.as_ref().filter(|_| number.is_none()) {
         cx.out.print_message(&format!(
-            "{} is already held at run {}. `--to` chooses another run.",
+            "{} is already held at run {}. To choose another run, use `--to`.",
             cluster.name, hold.run
         ));
         return Ok(Arc::clone(hold));
@@ -53,7 +53,7 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     };
     let run = run.ok_or_else(|| {
         let which = number.map_or_else(
-            || "no earlier run with other systems".to_owned(),
+            || "no earlier run with different systems".to_owned(),
             |number| format!("no run {number}"),
         );
         CliError::new(
@@ -64,13 +64,13 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
     })?;
     if let Some(machine) = find_reenrolled_machine(&events, run) {
         let message = format!(
-            "could not return to run {}: the disk unlock method of {machine} has changed since that run",
+            "could not roll back to run {}: the disk unlock method of {machine} has changed since that run",
             run.number
         );
         return Err(CliError::new(ErrorKind::Rule, message)
             .hint("Restore the earlier configuration, and run `nix8s apply`."));
     }
-    cx.out.print_message(&format!("Returning to run {} of {}.", run.number, format_date(run.at)));
+    cx.out.print_message(&format!("Rolling back to run {} of {}.", run.number, format_date(run.at)));
     let overview = overview::read(&**state).map_err(|error| state_dir::explain_io_error(state, error))?;
     let last_seen =
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);
@@ -101,8 +101,8 @@ fn explain_refusal(run: &EarlierRun, error: &HoldError) -> CliError {
             (ErrorKind::MachineFailed, "Restore the earlier configuration, and run `nix8s apply`.")
         }
         HoldError::Unreadable(..) | HoldError::NoAnswer => {
-            (ErrorKind::MachineFailed, "`nix8s doctor` checks the connections.")
+            (ErrorKind::MachineFailed, "Run `nix8s doctor` to check the connections.")
         }
     };
-    CliError::new(kind, format!("could not return to run {}: {error}", run.number)).hint(hint)
+    CliError::new(kind, format!("could not roll back to run {}: {error}", run.number)).hint(hint)
 }

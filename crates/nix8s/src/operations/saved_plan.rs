@@ -104,16 +104,16 @@ pub fn open_plan(
     match (plan.is_simulated, cx.global.simulate) {
         (true, false) => {
             return Err(refuse("is a plan for simulated machines".to_owned())
-                .hint("Add --simulate, or save a plan without it."));
+                .hint("Add --simulate, or save a new plan without --simulate."));
         }
         (false, true) => {
-            return Err(refuse("is a plan for real machines".to_owned()).hint("Leave out --simulate."));
+            return Err(refuse("is a plan for real machines".to_owned()).hint("Remove --simulate."));
         }
         (true, true) | (false, false) => {}
     }
     if plan.flags != flags.list_machine_flags() {
-        let hint = format!("Repeat the flags of the plan: `{}`.", format_apply_command(path, &plan));
-        return Err(refuse("was saved with other values for --node and --erase".to_owned()).hint(hint));
+        let hint = format!("Use the same flags as the saved plan: `{}`.", format_apply_command(path, &plan));
+        return Err(refuse("was saved with different values for --node and --erase".to_owned()).hint(hint));
     }
     if let Some(name) = named.iter().find(|name| plan.clusters.keys().all(|saved| saved.as_str() != *name)) {
         return Err(refuse(format!("has no plan for {name}, only for {}", List::new(plan.clusters.keys()))));

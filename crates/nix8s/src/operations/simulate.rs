@@ -55,8 +55,10 @@ pub fn simulate_incident(
     let precedes_installation = matches!(incident, Incident::Hardware(_) | Incident::OtherLinux);
     if !precedes_installation && !state.root().join(journal::FILE).is_file() {
         let message = format!("there are no simulated machines of {} yet", cluster.name);
-        return Err(CliError::new(ErrorKind::NotKnownYet, message)
-            .hint(format!("`nix8s apply {} --simulate` creates and installs them.", cluster.name)));
+        return Err(CliError::new(ErrorKind::NotKnownYet, message).hint(format!(
+            "To create and install simulated machines, run `nix8s apply {} --simulate`.",
+            cluster.name
+        )));
     }
     let state = state_dir::open_locked(cx, &cluster.name, "simulate")?;
     let text = environment::build_runtime(cx.global)?.block_on(async {
@@ -126,7 +128,7 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
         }
         Incident::Hardware(quirks) => {
             alter::set_quirks(world, name, quirks.iter().copied());
-            if quirks.is_empty() { "has ordinary hardware" } else { "has other hardware now" }
+            if quirks.is_empty() { "has ordinary hardware" } else { "now has different hardware" }
         }
         Incident::OtherLinux => {
             alter::install_foreign_os(world, name, "Debian GNU/Linux 13");

@@ -124,7 +124,7 @@ pub fn run_task(
             cx.out,
             asked,
             Risk::Interrupts,
-            "`--yes` carries out the plan without asking.",
+            "With `--yes`, nix8s applies the plan without asking.",
         )?;
     }
     record_events(state, planned.plan.at, task.as_str(), events)?;

@@ -19,13 +19,14 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
     let unfound = |error| systems::explain_file_error("could not find the project directory", error);
     if let Some(directory) = systems::find_user_flake(cx).map_err(unfound)? {
         let message = format!("the systems are in your own flake, {}", directory.display());
-        return Err(CliError::new(ErrorKind::Usage, message).hint("`nix flake update` updates its inputs."));
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("To update the flake's inputs, run `nix flake update`."));
     }
     let fleet = project::load_fleet(cx)?;
     let Some(cluster) = fleet.clusters.values().find(|cluster| cluster.systems_from.is_none()) else {
         return Err(CliError::new(
             ErrorKind::Configuration,
-            "the configuration has no clusters whose systems nix8s generates",
+            "nix8s does not generate the systems of any configured cluster",
         ));
     };
     nix_failure::ensure_version(nix::OLDEST_SUPPORTED)?;

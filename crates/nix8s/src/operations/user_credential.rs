@@ -70,7 +70,7 @@ fn ensure_user_is_ordinary(user: &User<'_>) -> Result<(), CliError> {
         if name.trim().is_empty() || name.chars().any(char::is_control) {
             return Err(CliError::new(
                 ErrorKind::Usage,
-                format!("{name:?} is not the name of a user or a group"),
+                format!("{name:?} is not a valid user or group name"),
             ));
         }
         if name.starts_with("system:") {

@@ -85,7 +85,7 @@ pub fn build_status(
             status.record_applied(commit, &child.spec, now);
             Finding::new("Applied", true, "Success", "")
         }
-        None => Finding::new("Applied", false, "Changing", "The cluster's conditions show the progress."),
+        None => Finding::new("Applied", false, "Changing", "See the cluster's conditions for progress."),
     };
     status.conditions = update_conditions(&before.conditions, vec![finding], child.metadata.generation, now);
     status

@@ -95,7 +95,7 @@ async fn read_cluster(
     let found = all.into_iter().find(|it| it["metadata"]["name"] == name);
     found.and_then(|found| serde_json::from_value(found).ok()).ok_or_else(|| {
         CliError::new(ErrorKind::Usage, format!("there is no KubernetesCluster {name} in {namespace}"))
-            .hint("Choose its namespace with -n.")
+            .hint("Specify the namespace with -n.")
     })
 }
 
@@ -131,10 +131,11 @@ impl<'a> BorrowedCluster<'a> {
                     {EXEC_ANNOTATION}.")))
             }
             None if self.copy.find_unsaved_config().is_some() => {
-                let message =
-                    format!("the operator has resumed {name} without the unsaved state in {directory}");
+                let message = format!(
+                    "the operator has resumed {name} without the local state in {directory}, which was never uploaded"
+                );
                 Err(CliError::new(ErrorKind::State, message)
-                    .hint("Move that directory away. Keep it if a command has changed secrets in it."))
+                    .hint("Move that directory away. Do not delete the directory if a command changed secrets there."))
             }
             None => Ok(()),
         }
@@ -216,8 +217,7 @@ impl<'a> BorrowedCluster<'a> {
         let (workspace, name) = (&self.copy.workspace, &self.args.cluster);
         if order.repository.is_none() && !order.is_leaving() && workspace.locate_last_config(name).exists() {
             let message = format!(
-                "the configuration of {name} comes from a Git repository that the KubernetesCluster \
-                     does not name"
+                "the configuration of {name} comes from a Git repository that the KubernetesCluster does not specify"
             );
             return Err(
                 CliError::new(ErrorKind::Usage, message).hint("Pass the repository with --default-git-repo.")
@@ -225,7 +225,7 @@ impl<'a> BorrowedCluster<'a> {
         }
         let written = document::write_config(workspace, self.cx.global, order, &operator.counts)?.map_err(
             |refusals| {
-                CliError::new(ErrorKind::Configuration, format!("{name} has values that cannot be used"))
+                CliError::new(ErrorKind::Configuration, format!("{name} has invalid values"))
                     .with_output(refusals.iter().map(ToString::to_string).collect())
             },
         )?;

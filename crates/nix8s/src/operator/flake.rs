@@ -76,5 +76,5 @@ pub fn lock_inputs(from: &Repository, place: &Path) -> Result<(), CliError> {
         local.join(", ")
     );
     Err(CliError::new(ErrorKind::Configuration, message)
-        .hint("Use URLs for them, or add them to the repository."))
+        .hint("Use URLs for these inputs, or add the inputs to the repository."))
 }

@@ -33,7 +33,7 @@ pub fn list_clusters(
     let all: Vec<KubernetesCluster> = all.filter(is_wanted).collect();
     if let (Some(name), []) = (name, all.as_slice()) {
         return Err(CliError::new(ErrorKind::Usage, format!("there is no KubernetesCluster {name}"))
-            .hint("Choose its namespace with -n."));
+            .hint("Specify the namespace with -n."));
     }
     Ok(all)
 }

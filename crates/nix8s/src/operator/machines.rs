@@ -120,7 +120,7 @@ impl Operator {
             };
             let about = ResourceRef { kind: Kind::Machine, metadata: &machine.metadata };
             match self.resources.pin_host_key(about, key.as_str()).await {
-                Ok(()) => log_line(&format!("{about}: the first host key is now trusted: {}", key.as_str())),
+                Ok(()) => log_line(&format!("{about}: trusted the host key on first use: {}", key.as_str())),
                 Err(error) => log_line(&format!("{about}: {error}")),
             }
         }

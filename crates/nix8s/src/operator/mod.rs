@@ -27,4 +27,4 @@ mod worker;
 mod workspace;
 
 /// Advice for a command that did not reach the operator's resources.
-const KUBECONFIG_HINT: &str = "Set $KUBECONFIG to the cluster in which the operator runs, as for kubectl.";
+const KUBECONFIG_HINT: &str = "Set $KUBECONFIG to the kubeconfig of the cluster in which the operator runs.";

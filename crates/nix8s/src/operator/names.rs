@@ -21,7 +21,8 @@ pub fn choose_default_image() -> String {
 pub fn warn_about_local_image(cx: &Cx<'_>, setting: &str) {
     if choose_default_image() == LOCAL_IMAGE {
         cx.out.print_message(&format!(
-            "No registry has the image {LOCAL_IMAGE}.\nBuild the image as docs/guides/operator.md describes, push it to your registry, and name it with {setting}."
+            "The image {LOCAL_IMAGE} is not published in any registry.\nBuild the image (see docs/guides/operator.md), \
+             push it to your registry, and specify it with {setting}."
         ));
     }
 }

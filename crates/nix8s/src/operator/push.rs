@@ -126,7 +126,7 @@ fn read_host_keys(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<MachineName
                 ErrorKind::MachineFailed,
                 format!("could not read the host key of {}: {why}", machine.name),
             )
-            .hint("Every machine has to be installed and to answer, or to have `ssh.hostKey`.")
+            .hint("Every machine must be installed and reachable, or have `ssh.hostKey` set.")
         })?;
         keys.insert(machine.name.clone(), key.into());
     }
@@ -184,7 +184,7 @@ fn create_resources(parcel: Handover) -> Result<(), CliError> {
             if there.is_some_and(|there| there.get(KEY) != Some(key)) {
                 return Err(CliError::new(
                     ErrorKind::Exists,
-                    format!("there is already a Secret {secret} with another key"),
+                    format!("the Secret {secret} already exists with a different key"),
                 ));
             }
         }
@@ -217,7 +217,7 @@ fn create_resources(parcel: Handover) -> Result<(), CliError> {
         state::push_state(opening).await.map_err(|error| {
             CliError::new(ErrorKind::State, "could not write the state of the cluster")
                 .because(error)
-                .hint("Run this again.")
+                .hint("Run the command again.")
         })?;
         resources.apply(Kind::KubernetesCluster, namespace, name, &cluster).await.map_err(refused)?;
         Ok(())

@@ -98,8 +98,8 @@ async fn lead_and_supervise(
         CliError::new(ErrorKind::ProgramFailed, "could not reach the API server of the operator's cluster")
             .because(error)
             .hint(
-                "The operator uses $KUBECONFIG, or the cluster in which it runs. `nix8s operator \
-                 manifests` prints the objects that the operator needs there.",
+                "The operator uses $KUBECONFIG or its in-cluster credentials. `nix8s operator manifests` prints the \
+                 objects that the operator needs.",
             )
     };
     let resources = Resources::connect(&instance).await.map_err(unreached)?;
@@ -119,7 +119,7 @@ async fn lead_and_supervise(
         tokio::select! {
             why = election.renew_until_lost(&mut held) => {
                 // Exit immediately: another instance takes over, and the work that is running here would be done twice.
-                eprintln!("This instance is no longer the leader and stops: {why}.");
+                eprintln!("This instance is no longer the leader and is stopping: {why}.");
                 std::process::exit(1);
             }
             _ = back => election.release(held).await,

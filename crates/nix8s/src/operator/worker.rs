@@ -256,7 +256,7 @@ impl Worker {
         let outage =
             outage.map(|error| format!("The last commit stays in use: {}", format_in_one_line(error)));
         if lock(&self.report).outage != outage {
-            self.log_message(outage.as_deref().unwrap_or("The repository answers again."));
+            self.log_message(outage.as_deref().unwrap_or("The repository is reachable again."));
             self.update_report(|report| report.outage = outage);
         }
     }
@@ -407,7 +407,8 @@ impl Worker {
                 vec![report.ending.as_str().to_owned()]
             }
         };
-        Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").with_output(waits))
+        Err(CliError::new(ErrorKind::NotConverged, "some machines have not been released yet")
+            .with_output(waits))
     }
 
     /// Builds the progress callback that updates the log, the report for the status, and the metrics.

@@ -29,9 +29,9 @@ use serde_json::Value;
 /// `-o`: the form of what is printed on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs: one versioned document, or one per line for running things.
+    /// One versioned JSON document, or JSON lines for long-running commands.
     Json,
 }
 
@@ -40,9 +40,9 @@ pub enum Format {
 pub enum Colour {
     /// On a terminal, unless NO_COLOR is set.
     Auto,
-    /// Also in files and pipes.
+    /// Always, even in files and pipes.
     Always,
-    /// Not even on a terminal.
+    /// Never.
     Never,
 }
 

@@ -72,7 +72,7 @@ impl Delivery {
             },
             Progress::StepSkipped { step, why } => {
                 if let Effect::Procedure { machine, action: ProcedureAction::WriteSecrets } = &step.effect {
-                    self.failed.entry(machine.clone()).or_insert_with(|| format!("it was not tried: {why}"));
+                    self.failed.entry(machine.clone()).or_insert_with(|| format!("not attempted: {why}"));
                 }
             }
             Progress::StepFailed { step, failure, .. } => {

@@ -49,9 +49,7 @@ pub fn run_drill(cx: &Cx<'_>, start: Start, names: &[String]) -> Result<DrillRep
             "a fire drill needs a running cluster, and this computer has not observed {} yet",
             cluster.name
         );
-        return Err(
-            CliError::new(ErrorKind::NotKnownYet, message).hint("`nix8s apply` observes the machines.")
-        );
+        return Err(CliError::new(ErrorKind::NotKnownYet, message).hint("Run `nix8s apply` first."));
     };
     let mut backup = backups::read_last_backup(cx, &cluster)?;
     if let Some(backup) = &mut backup {

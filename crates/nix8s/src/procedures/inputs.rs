@@ -25,7 +25,7 @@ pub fn resolve_restart(cluster: &Cluster, lost: &[String], on: Option<&str>) -> 
         lost.iter().map(|name| find_control_plane(cluster, name)).collect::<Result<_, _>>()?;
     match on.map(|name| find_control_plane(cluster, name)).transpose()? {
         Some(on) if lost.contains(&on) => {
-            Err(CliError::new(ErrorKind::Usage, format!("{on} is named in both --on and --lost")))
+            Err(CliError::new(ErrorKind::Usage, format!("{on} is listed in both --on and --lost")))
         }
         on => Ok(Restart { lost, on }),
     }

@@ -94,7 +94,7 @@ impl<'o> Order<'o> {
         ensure_nothing_is_postponed(&done)?;
         cx.out.print_message(&preview::describe_result(cluster, request, &done));
         let Some(state) = state else { return Ok(Exit::Done) };
-        cx.out.print_message("nix8s now applies the configuration, which also lets missing machines join.");
+        cx.out.print_message("Applying the configuration, which also joins any missing machines.");
         let cluster = procedure::skip_lost_machines(cluster, &approved.survey.lost);
         systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
         let report = apply::converge_cluster(
@@ -216,8 +216,7 @@ impl<'o> Order<'o> {
                 };
                 match record {
                     Some(record) if record.rotates.is_some() => error.hint(
-                        "If the fix needs another nix8s command, first run the rotation or delivery \
-                         command again with `--cancel`.",
+                        "If the fix needs another nix8s command, first cancel the rotation or delivery: repeat its command with `--cancel`.",
                     ),
                     Some(record) if record.on == machine && has_other_choice(record) => error.hint(format!(
                         "If the cluster cannot start on {machine}, choose another control plane with `--on`."
@@ -233,9 +232,9 @@ pub(super) fn ensure_nothing_is_postponed(done: &ProcedurePlan) -> Result<(), Cl
     if done.postponed.is_empty() {
         return Ok(());
     }
-    let message = format!("{} did not get the new credentials", List::new(done.postponed.keys()));
+    let message = format!("{} did not receive the new credentials", List::new(done.postponed.keys()));
     let causes = done.postponed.iter().map(|(machine, cause)| format!("{machine}: {cause}")).collect();
     Err(CliError::new(ErrorKind::MachineFailed, message)
         .with_output(causes)
-        .hint("When the machines work, run the same command again to continue."))
+        .hint("Repair the machines, then run the same command again to continue."))
 }

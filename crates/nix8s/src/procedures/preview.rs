@@ -66,16 +66,16 @@ pub async fn describe_plan(
     if matches!(request, Request::RotateAuthorities(_)) && !creates_cas {
         lines.insert(
             0,
-            "This continues an earlier rotation, and creates no further certificate authorities.".to_owned(),
+            "This resumes an earlier rotation and does not create new certificate authorities.".to_owned(),
         );
     }
     lines.extend(
-        procedure.postponed.iter().map(|(machine, cause)| format!("{machine} is left out for now: {cause}")),
+        procedure.postponed.iter().map(|(machine, cause)| format!("{machine} is skipped for now: {cause}")),
     );
     if !survey.lost.is_empty() {
         lines.push(format!(
-            "{} must stay off. If you ever switch lost control planes on again, start one at a time and \
-             run `nix8s apply` after each. Two old etcd members together would form a second cluster.",
+            "{} must stay powered off. If you ever power lost control planes on again, start them one at a time and run \
+             `nix8s apply` after each. Two old etcd members together would form a second cluster.",
             List::new(&survey.lost)
         ));
     }
@@ -86,23 +86,22 @@ pub fn describe_result(cluster: &Cluster, request: &Request, done: &ProcedurePla
     let (name, is_k0s) = (&cluster.name, cluster.distribution == Distribution::K0s);
     match (request, &done.record) {
         (Request::RotateAuthorities(_), None) if is_k0s => {
-            format!("{name} trusts no former authorities: with k0s there is nothing to finish.")
+            format!("{name} does not trust any old CAs: with k0s, there is nothing to finish.")
         }
         (Request::RotateAuthorities(_), _) if is_k0s => format!(
-            "Every machine of {name} uses the new authorities. Restart your own pods that use the API."
+            "Every machine of {name} uses the new CAs. Restart any of your pods that use the Kubernetes API."
         ),
         (Request::RotateAuthorities(Goal::New), _) => format!(
-            "Every machine of {name} uses the new authorities. The old CAs stay trusted until you run \
-             `nix8s certs rotate {name} --finish`."
+            "Every machine of {name} uses the new CAs. The old CAs stay trusted until you run `nix8s certs rotate {name} --finish`."
         ),
         (Request::RotateAuthorities(Goal::NewAlone), _) => {
-            format!("{name} no longer trusts any former authorities.")
+            format!("{name} no longer trusts the old CAs.")
         }
         (Request::Cancel(_), Some(record)) => {
             format!("After the repair, complete the {} with `{}`.", record.noun(), record.finishing_command())
         }
         (_, Some(record)) => format!("The {} of {name} has ended.", record.noun()),
-        (_, None) => format!("No procedure of {name} is unfinished."),
+        (_, None) => format!("{name} has no unfinished procedure."),
     }
 }
 
@@ -114,7 +113,7 @@ fn describe_recovery(survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
             "This finishes the recovery of {cluster}, whose etcd has already restarted on {first}."
         ));
     } else {
-        lines.push(format!("etcd of {cluster} continues with the data of {first} alone:"));
+        lines.push(format!("etcd of {cluster} will restart with only the data on {first}:"));
         let newest = survey.control_planes.iter().filter_map(|present| present.log_end).max();
         lines.extend(survey.control_planes.iter().filter_map(|present| {
             let end = present.log_end?;
@@ -128,7 +127,7 @@ fn describe_recovery(survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
     let others = List::new(survey.other_control_planes(first).map(SurveyedMachine::name));
     if !others.is_empty() {
         lines.push(format!(
-            "{others}: Kubernetes is removed, with the data kept in {REPLACED_ETCD_DIR}, then they join again."
+            "{others}: Kubernetes is removed (the data is kept in {REPLACED_ETCD_DIR}), then the machines rejoin."
         ));
     }
     lines
@@ -150,7 +149,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
     )];
     if returns_to_earlier_release(&world.cluster, survey) {
         lines.push(format!(
-            "  all machines: return to Kubernetes {}, as configured, and restart it",
+            "  all machines: return to the configured Kubernetes {}, and restart Kubernetes",
             world.cluster.version.minor_only()
         ));
     }
@@ -160,17 +159,16 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         survey.other_control_planes(first).filter(|other| !is_blank(other)).map(SurveyedMachine::name),
     );
     if !members.is_empty() {
-        lines.push(format!("  {members}: Kubernetes is removed, then they join again"));
+        lines.push(format!("  {members}: Kubernetes is removed, then the machines rejoin"));
     }
     let blank = List::new(survey.other_control_planes(first).filter(is_blank).map(SurveyedMachine::name));
     if !blank.is_empty() {
         lines.push(format!("  {blank}: will join the restored cluster"));
     }
-    lines.push("  workers keep their pods; the API is unavailable for some minutes".to_owned());
+    lines.push("  workers keep their pods; the API is unavailable for a few minutes".to_owned());
     if survey.find_finished_restore(&world.cluster, manifest.at).is_some() {
         lines.push(
-            "An earlier restore of this backup has finished. This command restores the backup a second time."
-                .to_owned(),
+            "This backup was already restored once. This command restores the backup again.".to_owned(),
         );
     }
     match list_creation_times(world, survey, &[KINDS]).await {
@@ -213,28 +211,29 @@ async fn describe_rotation(world: &World, history: &History, survey: &Survey, go
     if cluster.distribution == Distribution::K0s {
         return vec![
             format!(
-                "{} gets new certificate authorities. k0s cannot trust the old and the new authorities at the same time:",
+                "{} gets new certificate authorities (CAs). k0s cannot trust the old and new CAs at the same time:",
                 cluster.name
             ),
-            "  all control planes restart together, and the API is unavailable for some minutes".to_owned(),
-            "  workers log in again, and the pods in kube-system are restarted".to_owned(),
-            "  other pods keep running; you have to restart those that use the API".to_owned(),
-            "Earlier kubeconfigs stop working. `nix8s kubeconfig` fetches new ones.".to_owned(),
+            "  all control planes restart together, and the API is unavailable for a few minutes".to_owned(),
+            "  workers re-authenticate, and the pods in kube-system are restarted".to_owned(),
+            "  other pods keep running; you must restart any pods that use the API".to_owned(),
+            "Existing kubeconfigs stop working. Run `nix8s kubeconfig` to get a new kubeconfig.".to_owned(),
         ];
     }
     let restarts =
-        "Every machine restarts Kubernetes, one control plane after the other. Pods keep running.".to_owned();
+        "Kubernetes restarts on every machine, one control plane at a time. Pods keep running.".to_owned();
     if goal == Goal::New {
         return vec![
-            format!("{name} gets new certificate authorities, which reissue all certificates."),
+            format!("{name} gets new certificate authorities (CAs), and all certificates are reissued."),
             restarts,
             format!("The old CAs stay trusted until you run `nix8s certs rotate {name} --finish`."),
         ];
     }
     let mut lines = vec![
-        format!("{name} will stop trusting its former certificate authorities."),
+        format!("{name} will stop trusting its old certificate authorities."),
         restarts,
-        "Kubeconfigs from before the rotation stop working. `nix8s kubeconfig` fetches new ones.".to_owned(),
+        "Kubeconfigs from before the rotation stop working. Run `nix8s kubeconfig` to get a new kubeconfig."
+            .to_owned(),
     ];
     let rotated =
         cluster.control_planes().filter_map(|machine| history.machines.get(&machine.name)?.renewed).max();
@@ -242,7 +241,8 @@ async fn describe_rotation(world: &World, history: &History, survey: &Survey, go
         .await
         .unwrap_or_default();
     let older = pods.into_iter().filter(|(created, _)| Some(*created) < rotated).map(|(_, pod)| pod);
-    let heading = "These pods are older than the new authorities. Those that use the API server may need a restart first:";
+    let heading =
+        "These pods started before the CA rotation. Pods that use the API server may need a restart first:";
     lines.extend(list_objects(heading, older.collect()));
     lines
 }

@@ -129,7 +129,9 @@ fn write_older_spellings(out: &mut String, older: &[Row]) {
     );
     for (name, known) in older {
         if let KeyStatus::Older(now) = known.key.note {
-            writeln!(out, "| `{}` | `{}` |", escape_table_cell(name), escape_table_cell(now))
+            let replacement =
+                now.map_or_else(|| format!("no effect: {}", known.key.about), |now| format!("`{now}`"));
+            writeln!(out, "| `{}` | {} |", escape_table_cell(name), escape_table_cell(&replacement))
                 .expect("a string can be written to");
         }
     }

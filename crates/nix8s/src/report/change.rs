@@ -20,7 +20,7 @@ pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Ve
             .extend(describe_cluster_changes(was, now, paint).into_iter().map(|text| format!("{at} {text}")));
     }
     for gone in before.iter().filter(|was| after.iter().all(|now| now.cluster != was.cluster)) {
-        lines.push(format!("{}: is no longer remembered", paint.bold(&gone.cluster)));
+        lines.push(format!("{}: is no longer recorded", paint.bold(&gone.cluster)));
     }
     lines
 }

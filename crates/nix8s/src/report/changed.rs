@@ -97,7 +97,7 @@ fn describe_change(was: Option<&String>, is: Option<&String>) -> String {
         }
         (Some(was), Some(is)) => format!("{was} → {is}"),
         (None, Some(is)) if is.chars().count() <= VALUE_MAX => format!("{is} (was not set)"),
-        (None, _) => "set (was not)".to_owned(),
+        (None, _) => "set (was not set)".to_owned(),
         (Some(was), None) if was.chars().count() <= VALUE_MAX => format!("not set any more (was {was})"),
         (Some(_), None) => "not set any more".to_owned(),
     }

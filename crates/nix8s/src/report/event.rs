@@ -98,9 +98,9 @@ fn describe_event(what: &What, paint: Paint) -> String {
         What::Ready { machine } => saw("observed", machine, "its node is Ready again"),
         What::MarkedDelete { machine, replace: true, .. } => saw("request ", machine, "replace it"),
         What::MarkedDelete { machine, lost: false, .. } => saw("request ", machine, "remove it"),
-        What::MarkedDelete { machine, lost: true, .. } => saw("request ", machine, "remove it; it is lost"),
-        What::Undeleted { machine } => saw("request ", machine, "keep it, or add it again"),
-        What::Retry { machine } => saw("request ", machine, "retry what failed"),
+        What::MarkedDelete { machine, lost: true, .. } => saw("request ", machine, "remove the lost machine"),
+        What::Undeleted { machine } => saw("request ", machine, "undo the removal"),
+        What::Retry { machine } => saw("request ", machine, "retry the failed steps"),
         What::WaitBegan { machine, cause, text } => {
             let (word, cause) = (paint.yellow("blocked "), format_cause(*cause));
             match machine {
@@ -139,7 +139,7 @@ fn describe_event(what: &What, paint: Paint) -> String {
         }
         What::HoldEnded => format!("{} the configured systems apply again", paint.cyan("released")),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
-        What::Reinstall { machine, scope: None } => saw("request ", machine, "do not reinstall it"),
+        What::Reinstall { machine, scope: None } => saw("request ", machine, "cancel the reinstallation"),
         What::BackupFound { name } => {
             format!("{} the backup {}", paint.cyan("found   "), escape_controls(name))
         }

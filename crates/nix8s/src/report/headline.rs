@@ -12,32 +12,35 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 
+use crate::output::Detail;
 use crate::output::Paint;
 use crate::report::names::format_thousands;
 use crate::report::names::pluralise;
 use crate::report::objects;
 use crate::report::view::View;
 use crate::report::waits;
+use crate::report::words::describe_effect_kind;
 use crate::report::words::format_sentence_list;
+use crate::report::words::format_transitive_verb;
 use crate::report::words::is_internal;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
-pub fn render(view: View<'_>, paint: Paint) -> String {
+pub fn render(view: View<'_>, detail: Detail, paint: Paint) -> String {
     let name = paint.bold(&view.cluster.name);
     let all: Vec<&Step> = view.plan.steps.iter().chain(view.forecast).collect();
     let waiting = describe_waits(view);
     if all.is_empty() {
         return format!("{name}: nothing to do now. {waiting}").trim_end().to_owned();
     }
-    let follow = match view.forecast.len() {
+    let follow = match view.select_shown_forecast(detail).len() {
         0 => String::new(),
         more => format!(" and about {} to follow", format_thousands(more)),
     };
     let outcome = describe_outcome(&all);
     let risk = describe_risk(&all, &outcome, paint);
     let outcome = format_sentence_list(&outcome);
-    let steps = pluralise(view.plan.steps.len(), "step");
+    let steps = pluralise(view.select_shown_steps(detail).len(), "step");
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
 }
 
@@ -48,12 +51,12 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
         machines.entry(step.effect.kind()).or_default().insert(step.effect.machine());
     }
     let number = |kind: EffectKind| machines.get(&kind).map_or(0, BTreeSet::len);
-    let counted = |verb: &str, kind: EffectKind| {
-        (number(kind) > 0).then(|| format!("{verb} {}", pluralise(number(kind), "machine")))
-    };
-    let (replacements, removals) = describe_removals(&machines);
-    let mut words = Vec::from_iter(replacements);
-    words.extend(counted("installs", EffectKind::Install));
+    let counted = |verb: &str, kind: EffectKind| describe_count(verb, number(kind));
+    let replaced = count_replaced_machines(&machines);
+    let counted_without_replaced =
+        |verb: &str, kind: EffectKind| describe_count(verb, number(kind) - replaced);
+    let mut words = Vec::from_iter(describe_count("replaces", replaced));
+    words.extend(counted_without_replaced("installs", EffectKind::Install));
     words.extend(counted("adopts", EffectKind::Adopt));
     for step in steps {
         if let Effect::Init { machine } = &step.effect {
@@ -80,7 +83,7 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
         if has_units { "restarts services on" } else { "restarts Kubernetes on" },
         EffectKind::Restart,
     ));
-    words.extend(removals);
+    words.extend(counted_without_replaced("removes", EffectKind::Forget));
     let scripts: BTreeSet<&str> = steps
         .iter()
         .filter_map(|step| match &step.effect {
@@ -102,17 +105,15 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     words
 }
 
-/// Returns two phrases: one for machines that are removed and then installed under the same name, and one for all other removals.
-fn describe_removals(
-    machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>,
-) -> (Option<String>, Option<String>) {
-    let Some(removed) = machines.get(&EffectKind::Forget) else { return (None, None) };
-    let replaced = machines.get(&EffectKind::Install).map_or(0, |new| new.intersection(removed).count());
-    let describe = |count: usize, purpose: &str| {
-        (count > 0).then(|| format!("removes {}{purpose}", pluralise(count, "machine")))
-    };
-    let purpose = if replaced == 1 { " to replace it" } else { " to replace them" };
-    (describe(replaced, purpose), describe(removed.len() - replaced, ""))
+/// Returns a phrase such as `installs 2 machines`, or `None` for no machines.
+fn describe_count(verb: &str, machines: usize) -> Option<String> {
+    (machines > 0).then(|| format!("{verb} {}", pluralise(machines, "machine")))
+}
+
+/// Counts the machines that are removed and then installed under the same name.
+fn count_replaced_machines(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> usize {
+    let removed_and_installed = machines.get(&EffectKind::Forget).zip(machines.get(&EffectKind::Install));
+    removed_and_installed.map_or(0, |(removed, installed)| removed.intersection(installed).count())
 }
 
 /// Describes the minor effects, which are only mentioned if the plan has no major effect.
@@ -120,13 +121,17 @@ fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&Machi
     machines
         .iter()
         .map(|(kind, on)| {
-            let verb = crate::report::words::describe_effect_kind(*kind);
-            if on.contains(&None) { verb } else { format!("{verb} on {}", pluralise(on.len(), "machine")) }
+            if on.contains(&None) {
+                describe_effect_kind(*kind)
+            } else {
+                format!("{} {}", format_transitive_verb(*kind), pluralise(on.len(), "machine"))
+            }
         })
         .collect()
 }
 
-/// Describes the risks in a sentence, and leaves out the phrases that `outcome` already contains.
+/// Describes the risks in a sentence, and leaves out the phrases that `outcome` already contains. A plan without risks gets
+/// no sentence.
 fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     let mut worst: BTreeMap<&MachineName, Risk> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.risk > Risk::None) {
@@ -151,16 +156,15 @@ fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
         words.push("removes workloads".to_owned());
     }
     if words.is_empty() && steps.iter().any(|step| step.risk > Risk::None) {
-        return format!(" {}", paint.yellow("Some pods restart or end."));
+        return format!(" {}", paint.yellow("Some pods are restarted or stopped."));
     }
     if words.is_empty() && steps.iter().any(|step| step.effect.kind() == EffectKind::Restart) {
         return " Pods keep running.".to_owned();
     }
-    if words.is_empty() {
-        return " Nothing that runs is touched.".to_owned();
-    }
-    // The outcome also counts the machines that are only forgotten.
-    let names_removal = |text: &String| text.starts_with("removes ") && text.contains(" machine");
+    // The outcome also counts the machines that are replaced, or only forgotten.
+    let names_removal = |text: &String| {
+        (text.starts_with("removes ") || text.starts_with("replaces ")) && text.contains(" machine")
+    };
     words.retain(|word| {
         !(outcome.contains(word) || (names_removal(word) && outcome.iter().any(names_removal)))
     });
@@ -178,8 +182,8 @@ fn describe_waits(view: View<'_>) -> String {
         view.plan.waits.iter().filter(|wait| waits::needs_user(wait) && !is_resolved(wait)),
     ) {
         0 => String::new(),
-        1 => "1 thing waits for you.".to_owned(),
-        some => format!("{} wait for you.", pluralise(some, "thing")),
+        1 => "1 problem needs your attention.".to_owned(),
+        some => format!("{} need your attention.", pluralise(some, "problem")),
     }
 }
 

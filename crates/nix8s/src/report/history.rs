@@ -197,7 +197,7 @@ impl Run {
     fn begin_trouble(&mut self, event: &Event, text: impl Into<String>, trouble: Trouble) {
         self.add_mark(event, text, News::Bad);
         let lasts = LastingTrouble { trouble, to: event.at, is_over: false };
-        self.marks.last_mut().expect("it was just added").lasts = Some(lasts);
+        self.marks.last_mut().expect("the machine was just added").lasts = Some(lasts);
     }
 
     /// Records the end of a problem.
@@ -236,10 +236,10 @@ impl Run {
                 self.close_span(effect, event.at, end);
             }
             What::Held { effect, why } => {
-                let text = format!("{} is held up: {why}", words::describe_effect_kind(effect.kind()));
+                let text = format!("{} is blocked: {why}", words::describe_effect_kind(effect.kind()));
                 self.begin_trouble(event, text, Trouble::Held(effect.kind()));
             }
-            What::Recognised { .. } => self.add_mark(event, "carries our identity mark", News::Good),
+            What::Recognised { .. } => self.add_mark(event, "has the identity mark of nix8s", News::Good),
             What::Joined { role, .. } => self.add_mark(event, format!("is a node ({role})"), News::Good),
             What::ClusterFound => self.add_mark(event, "the cluster exists", News::Good),
             What::ApiLost => self.begin_trouble(event, "the API server does not answer", Trouble::Silent),
@@ -258,16 +258,16 @@ impl Run {
                 self.add_mark(event, "its node is Ready again", News::Good);
             }
             What::MarkedDelete { lost: false, .. } => {
-                self.add_mark(event, "requested: remove it", News::Good);
+                self.add_mark(event, "requested: remove the machine", News::Good);
             }
             What::MarkedDelete { replace: true, .. } => {
-                self.add_mark(event, "requested: replace it", News::Good);
+                self.add_mark(event, "requested: replace the machine", News::Good);
             }
             What::MarkedDelete { lost: true, .. } => {
-                self.add_mark(event, "requested: remove it; it is lost", News::Good);
+                self.add_mark(event, "requested: remove the lost machine", News::Good);
             }
-            What::Undeleted { .. } => self.add_mark(event, "requested: keep it, or add it again", News::Good),
-            What::Retry { .. } => self.add_mark(event, "requested: retry what failed", News::Good),
+            What::Undeleted { .. } => self.add_mark(event, "requested: undo the removal", News::Good),
+            What::Retry { .. } => self.add_mark(event, "requested: retry the failed steps", News::Good),
             What::WaitBegan { machine, cause, text } => self.waits.push(Waited {
                 machine: machine.clone(),
                 cause: *cause,
@@ -299,10 +299,10 @@ impl Run {
             What::HoldEnded => self.add_mark(event, "the configured systems apply again", News::Good),
             What::Renew { .. } => self.add_mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {
-                self.add_mark(event, "requested: erase it and install it again", News::Good);
+                self.add_mark(event, "requested: erase and reinstall the machine", News::Good);
             }
             What::Reinstall { scope: None, .. } => {
-                self.add_mark(event, "requested: do not reinstall it", News::Good);
+                self.add_mark(event, "requested: cancel the reinstallation", News::Good);
             }
             What::Migrated { from, .. } => {
                 self.add_mark(event, format!("taken over from the state in {from}"), News::Good);

@@ -115,7 +115,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     let takes = |machines: &BTreeSet<&MachineName>| {
         let restarts = machines.iter().any(|machine| impact.restarts.contains(machine));
         if restarts {
-            "for as long as a restart takes, usually less than 5 minutes"
+            "until the reboot has finished, usually less than 5 minutes"
         } else {
             "for up to 2 minutes"
         }
@@ -158,7 +158,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
             brings.strip_prefix("helm.").unwrap_or(brings)
         )),
         None if begins && !network.connects_pods => lines.push(
-            "there is no pod network until you install one (Cilium, Calico, flannel, …): `apply` waits for it when the first machine has joined"
+            "you must install a pod network (Cilium, Calico, flannel, …): `apply` waits for the network after the first machine has joined"
                 .to_owned(),
         ),
         Some(_) | None => {}

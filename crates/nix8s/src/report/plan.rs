@@ -57,18 +57,14 @@ pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint
             let _ = writeln!(out, "    {}", escape_controls(&line));
         }
     }
-    let is_shown = |step: &&Step| detail == Detail::Verbose || !words::is_internal(step);
-    let mut now: Vec<&Step> = view.plan.steps.iter().filter(is_shown).collect();
-    if now.is_empty() {
-        now.extend(&view.plan.steps);
-    }
+    let now = view.select_shown_steps(detail);
     if !now.is_empty() {
-        write_heading(out, "now", view.plan.steps.len() - now.len(), paint);
+        let _ = writeln!(out, "\n  {}", paint.bold("now"));
         write_steps(out, view, &now, detail, paint);
     }
-    let later: Vec<&Step> = view.forecast.iter().filter(is_shown).collect();
+    let later = view.select_shown_forecast(detail);
     if !later.is_empty() {
-        write_heading(out, "after that (forecast)", view.forecast.len() - later.len(), paint);
+        let _ = writeln!(out, "\n  {}", paint.bold("after that (forecast)"));
         write_forecast(out, view, &later, detail, paint);
     }
     // The forecast already says what comes after which step.
@@ -83,15 +79,6 @@ pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint
     if !disks.is_empty() {
         let _ = writeln!(out, "\n  {}\n    {}", paint.bold("disks to be erased"), disks.join("\n    "));
     }
-}
-
-/// Writes the heading of a section. The heading mentions the hidden steps, because the headline counts them.
-fn write_heading(out: &mut String, title: &str, hidden_steps: usize, paint: Paint) {
-    let note = match hidden_steps {
-        0 => String::new(),
-        count => paint.dim(format_args!(", with {} that only -v lists", pluralise(count, "internal step"))),
-    };
-    let _ = writeln!(out, "\n  {}{note}", paint.bold(title));
 }
 
 /// The steps of one subject, in the plan's order. A subject is a machine, or `None` for the cluster; a folded group has several
@@ -229,11 +216,11 @@ fn split_into_runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
     let mut runs: Vec<Run<'_>> = Vec::new();
     for step in steps {
         let (kind, risk) = (step.effect.kind(), step.risk);
-        let goes_on = |run: &&mut Run<'_>| {
+        let continues_run = |run: &&mut Run<'_>| {
             let is_same = run.kind == kind && run.risk == risk && step.effect.machine().is_some();
             is_same && run.is_about_machines() && find_script_name(run.steps[0]) == find_script_name(step)
         };
-        match runs.last_mut().filter(goes_on) {
+        match runs.last_mut().filter(continues_run) {
             Some(run) => run.steps.push(step),
             None => runs.push(Run { kind, risk, steps: vec![step] }),
         }
@@ -382,7 +369,7 @@ mod tests {
         };
         let plan = plan(&cluster, steps, vec![silent]);
         insta::assert_snapshot!(shown(&cluster, &plan, &joins(&cluster, "cp1"), Detail::Normal), @r"
-        prod: 1 step now and about 2 to follow: initialises the cluster on cp1 and joins 2 machines. Nothing that runs is touched. 1 thing waits for you.
+        prod: 1 step now and about 2 to follow: initialises the cluster on cp1 and joins 2 machines. 1 problem needs your attention.
 
           now
             + init:cp1  initialise the cluster
@@ -393,7 +380,7 @@ mod tests {
           blocked
             not-there-yet  w2: no answer from 10.0.0.3 yet: boot it into an installer
 
-        + touches nothing that runs   ~ interrupts   - removes   ! erases
+        + no interruption   ~ interrupts   - removes   ! erases data
         ");
     }
 
@@ -402,13 +389,13 @@ mod tests {
         let cluster = sample::build_cluster(3, 12);
         let plan = plan(&cluster, joins(&cluster, "cp1"), Vec::new());
         insta::assert_snapshot!(shown(&cluster, &plan, &[], Detail::Normal), @r"
-        prod: 12 steps now: joins 12 machines. Nothing that runs is touched.
+        prod: 12 steps now: joins 12 machines.
 
           now
             12 workers: w1, w2, … w12, each:
               + join  join as worker via cp1
 
-        + touches nothing that runs   ~ interrupts   - removes   ! erases
+        + no interruption   ~ interrupts   - removes   ! erases data
         ");
         let all = shown(&cluster, &plan, &[], Detail::Verbose);
         assert_eq!(all.matches("join:w").count(), 12, "{all}");
@@ -436,7 +423,7 @@ mod tests {
           after that (forecast)
             ~ 12 workers in turn: w1, w10, … w9: cordon, drain, restart, uncordon
 
-        + touches nothing that runs   ~ interrupts   - removes   ! erases
+        + no interruption   ~ interrupts   - removes   ! erases data
         ");
     }
 

@@ -59,7 +59,7 @@ impl PlanRenderer {
                 write_body(&mut text, view, detail, paint);
             }
             let has_steps = !view.plan.steps.is_empty();
-            NonEmptyPlan { headline: headline::render(view, paint), body: text, has_steps }
+            NonEmptyPlan { headline: headline::render(view, detail, paint), body: text, has_steps }
         });
         PlanText { cluster: view.cluster.name.to_string(), busy }
     }
@@ -100,7 +100,7 @@ pub fn join_texts(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String 
             .map(|risk| format!("{} {}", words::render_risk_symbol(risk, paint), words::describe_risk(risk)));
         let _ = writeln!(out, "{}", legend.join("   "));
     } else if !full && detail == Detail::Normal {
-        let _ = writeln!(out, "Name a cluster, or give -v, to see the steps.");
+        let _ = writeln!(out, "To see the steps, name a cluster or pass -v.");
     }
     out
 }

@@ -240,7 +240,7 @@ fn write_waits(out: &mut String, rows: &[WaitRow], paint: Paint) {
     if rows.is_empty() {
         return;
     }
-    write_heading(out, "What was waited for", paint);
+    write_heading(out, "Causes of waiting", paint);
     let cells: Vec<Vec<Cell>> = rows
         .iter()
         .map(|row| {
@@ -288,11 +288,8 @@ fn write_table(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: 
 fn write_rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     write_heading(out, "Rules", paint);
     for bug in &rehearsal.bugs {
-        let who = if bug.noticed == "world" {
-            "on the simulated machines"
-        } else {
-            "in a plan that was not carried out"
-        };
+        let who =
+            if bug.noticed == "world" { "on the simulated machines" } else { "in a plan that did not run" };
         let text = escape_controls(bug.text.lines().next().unwrap_or_default());
         let _ = writeln!(out, "  {} seed {}, {who}: {text}", paint.red("broken"), bug.seed);
     }

@@ -134,14 +134,13 @@ fn describe_cluster_risks(overview: &Overview, now: Timestamp, paint: Paint) -> 
     });
     let sizes = overview.machines.values().filter_map(|machine| machine.etcd_data);
     let etcd = sizes.max_by_key(|data| data.size).map(|data| {
-        let full =
-            if data.is_full { paint.red(", and is full: it takes no more writes") } else { String::new() };
+        let full = if data.is_full { paint.red(", and is full: etcd is read-only") } else { String::new() };
         format!("{}: {} MB, {} in use{full}", paint.bold("etcd"), data.size >> 20, data.used >> 20)
     });
     let authority = overview.authority_end.filter(|end| *end < now + AUTHORITY_WARNING).map(|end| {
         let end = end.strftime("%Y-%m-%d");
         format!(
-            "{} on {end}: `nix8s doctor` says how to replace it",
+            "{} on {end}: run `nix8s doctor` for the rotation steps",
             paint.red("the certificate authority expires")
         )
     });
@@ -190,7 +189,7 @@ fn format_reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) ->
         let ended =
             outcome.ended.map(|at| format!(", ended {} ago", format_age(now, at))).unwrap_or_default();
         let state = match outcome.state {
-            State::Waiting => "waits for earlier ones".to_owned(),
+            State::Waiting => "waits for earlier scripts".to_owned(),
             State::Running if outcome.starts > 1 => {
                 format!("{}, started {} times", paint.green("runs"), outcome.starts)
             }
@@ -237,8 +236,8 @@ fn format_headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) ->
             paint.red(" A restore, recovery or rotation is unfinished.")
         }
         0 => String::new(),
-        1 => " 1 step was ready to run.".to_owned(),
-        steps => format!(" {} were ready to run.", pluralise(steps, "step")),
+        1 => " 1 step is pending.".to_owned(),
+        steps => format!(" {} are pending.", pluralise(steps, "step")),
     };
     // An older observation may no longer be true, so its date is shown as well.
     let ago = now
@@ -294,7 +293,7 @@ fn render_machine_table(
         out.push(line);
         out.extend(machine.held.iter().map(|held| {
             let head = paint
-                .yellow(format_args!("{} is held up", crate::report::words::describe_effect_kind(held.step)));
+                .yellow(format_args!("{} is blocked", crate::report::words::describe_effect_kind(held.step)));
             format!("    {head} for {}: {}", format_age(now, held.since), escape_controls(&held.why))
         }));
         out.extend(machine.errors.iter().map(|error| {

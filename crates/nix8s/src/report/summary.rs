@@ -138,7 +138,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         }
         Ending::Interrupted => {
             let command = if run.is_specific { "The same command" } else { "`nix8s apply`" };
-            let _ = writeln!(out, "{command} resumes; `nix8s status` shows where everything is.");
+            let _ = writeln!(out, "{command} resumes; `nix8s status` shows the progress.");
         }
         Ending::InPart { .. }
         | Ending::NeedsApproval { .. }

@@ -30,10 +30,10 @@ use crate::report::objects;
 /// The effect of a risk on running workloads.
 pub fn describe_risk(risk: Risk) -> &'static str {
     match risk {
-        Risk::None => "touches nothing that runs",
+        Risk::None => "no interruption",
         Risk::Interrupts => "interrupts",
         Risk::Removes => "removes",
-        Risk::Erases => "erases",
+        Risk::Erases => "erases data",
     }
 }
 
@@ -66,6 +66,7 @@ pub fn format_transitive_verb(kind: EffectKind) -> String {
     match kind {
         EffectKind::CheckGates => "check the health of".to_owned(),
         EffectKind::PowerOff => describe_effect_kind(kind),
+        EffectKind::StartMachine => "start".to_owned(),
         EffectKind::Build => "build the systems of".to_owned(),
         EffectKind::Copy => "copy the systems to".to_owned(),
         EffectKind::SetMetadata => "update the Node objects of".to_owned(),
@@ -87,7 +88,7 @@ pub fn describe_effect_kind(kind: EffectKind) -> String {
 pub fn describe_effect(effect: &Effect) -> String {
     match effect {
         Effect::GenerateSecrets { missing } => format!("generate {}", describe_secrets(missing.iter())),
-        Effect::ElectFirstServer { .. } => "select it to initialise the cluster".to_owned(),
+        Effect::ElectFirstServer { .. } => "select as the first control plane".to_owned(),
         Effect::Install { provisioner, version, scope, remote, .. } => format!(
             "install NixOS with Kubernetes {version}{}{}{}",
             if *provisioner == Provisioner::NixosAnywhere {
@@ -98,7 +99,7 @@ pub fn describe_effect(effect: &Effect) -> String {
             if *remote { ", built on the machine" } else { "" },
             format_erase_suffix(*scope)
         ),
-        Effect::Adopt { .. } => "adopt its NixOS".to_owned(),
+        Effect::Adopt { .. } => "adopt the installed NixOS".to_owned(),
         Effect::WriteMembership { .. } => "write the addresses of the cluster's members".to_owned(),
         Effect::Init { .. } => "initialise the cluster".to_owned(),
         Effect::Join { role, via, .. } => format!("join as {role} via {via}"),
@@ -110,25 +111,27 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::Cordon { .. } => "cordon".to_owned(),
         Effect::Drain { timeout, .. } => format!("drain with a {} timeout", format_duration(*timeout)),
         Effect::UpgradeComponents { version, .. } => {
-            format!("upgrade the components of kubeadm to {version}")
+            format!("upgrade the kubeadm components to {version}")
         }
-        Effect::Switch { action: Action::Switch, .. } => "switch to the system".to_owned(),
-        Effect::Switch { action: Action::Boot, .. } => "select the system for the next boot".to_owned(),
-        Effect::Switch { action: Action::Test, .. } => "switch to the system until a restart".to_owned(),
-        Effect::Confirm { .. } => "confirm the system".to_owned(),
+        Effect::Switch { action: Action::Switch, .. } => "switch to the new system".to_owned(),
+        Effect::Switch { action: Action::Boot, .. } => "select the new system for the next boot".to_owned(),
+        Effect::Switch { action: Action::Test, .. } => {
+            "switch to the new system until the next reboot".to_owned()
+        }
+        Effect::Confirm { .. } => "confirm the new system".to_owned(),
         Effect::CheckGates { .. } => "run health checks".to_owned(),
         Effect::Rollback { .. } => "roll back to the previous system".to_owned(),
         Effect::Uncordon { .. } => "uncordon".to_owned(),
         Effect::WriteSecretFiles { digest: Some(_), .. } => "write secret files".to_owned(),
         Effect::WriteSecretFiles { digest: None, .. } => "delete secret files".to_owned(),
         Effect::RestartUnits { units, .. } => format!("restart {}", units.join(", ")),
-        Effect::Restart { renew: true, .. } => "renew its certificates".to_owned(),
+        Effect::Restart { renew: true, .. } => "renew the certificates".to_owned(),
         Effect::Restart { .. } => "restart Kubernetes".to_owned(),
         Effect::LeaveEtcd { via, .. } => format!("leave etcd via {via}"),
         Effect::Clean { .. } => "remove Kubernetes and its state".to_owned(),
         Effect::DeleteNode { .. } => "delete the Node object".to_owned(),
-        Effect::Forget { tombstone: true, .. } => "record that the machine has left the cluster".to_owned(),
-        Effect::Forget { tombstone: false, .. } => "remove its records".to_owned(),
+        Effect::Forget { tombstone: true, .. } => "record the removal of the machine".to_owned(),
+        Effect::Forget { tombstone: false, .. } => "delete the records of the machine".to_owned(),
         Effect::SetMetadata { patch, .. } => describe_metadata_patch(patch),
         Effect::FetchKubeconfig { via } => format!("fetch an admin kubeconfig from {via}"),
         Effect::InstallPlatform { platform, version } => format!("install {platform} {version}"),
@@ -144,7 +147,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::PowerCycle { .. } => "power-cycle through the BMC".to_owned(),
         Effect::EnrolDisks { finish: false, .. } => "enrol and test the disk keys".to_owned(),
         Effect::EnrolDisks { finish: true, .. } => {
-            "make the configured unlock method the only method of the disks".to_owned()
+            "remove all other unlock methods from the disks".to_owned()
         }
         Effect::Unlock { .. } => "unlock the disks over SSH".to_owned(),
         Effect::BeginShutdown => "record that the cluster is shut down".to_owned(),
@@ -156,10 +159,8 @@ pub fn describe_effect(effect: &Effect) -> String {
             format!("ask Terraform what it would change for {}", pluralise(machines.len(), "machine"))
         }
         Effect::ApplyMachines { changes, .. } => describe_terraform_changes(changes),
-        Effect::StartMachine { .. } => {
-            "start its virtual machine, and create it first if necessary".to_owned()
-        }
-        Effect::DeleteMachine { .. } => "destroy its virtual machine, with its disks".to_owned(),
+        Effect::StartMachine { .. } => "create or start the virtual machine".to_owned(),
+        Effect::DeleteMachine { .. } => "destroy the virtual machine and its disks".to_owned(),
         Effect::CheckBackup => "check that the newest backup can be restored".to_owned(),
     }
 }
@@ -177,7 +178,7 @@ fn describe_action(action: &ProcedureAction) -> String {
         ProcedureAction::StopEtcd => "stop etcd".to_owned(),
         ProcedureAction::SetAside => "remove Kubernetes, and keep a copy of the etcd data".to_owned(),
         ProcedureAction::RestoreBackup => "restore the cluster from the backup".to_owned(),
-        ProcedureAction::ResetEtcd => "restart etcd with this member alone".to_owned(),
+        ProcedureAction::ResetEtcd => "restart etcd as a single-member cluster".to_owned(),
         ProcedureAction::AwaitAddress => "wait until the Node has the machine's address".to_owned(),
         ProcedureAction::TestBackup => "test the backup in a temporary directory".to_owned(),
         ProcedureAction::SendBackup => "copy the backup".to_owned(),

@@ -22,7 +22,7 @@ pub fn apply_while_serving(
     (audience, listen): (Audience, Option<SocketAddr>),
 ) -> Result<Exit, CliError> {
     if cx.global.simulate {
-        let message = "--serve is for real machines: simulated ones boot without a server";
+        let message = "--serve works only with real machines: simulated machines need no boot server";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let clusters = fleet
@@ -38,7 +38,7 @@ pub fn apply_while_serving(
             machine.name
         );
         return Err(CliError::new(ErrorKind::Configuration, message).hint(
-            "Set `network.mac` on each member. A MAC address in a shared template identifies no machine.",
+            "Set `network.mac` on each member. A MAC address in a shared template does not identify a machine.",
         ));
     }
     let approved = args.approval.list_machines_to_erase(fleet);

@@ -151,7 +151,7 @@ impl Board {
             return Some("the machines have not been checked yet".to_owned());
         }
         let broken = self.rested.is_some_and(|(how, _)| how == "bug");
-        broken.then(|| "the plan would break a safety rule, so none of it is carried out".to_owned())
+        broken.then(|| "the plan would break a safety rule, so no steps are run".to_owned())
     }
 
     /// Whether everything was as configured at the last observation. The last ending alone is not enough, because the ending may

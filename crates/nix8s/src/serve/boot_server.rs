@@ -206,14 +206,16 @@ impl BootServer {
              and restart the boot server.",
         );
         let image = self.offer.files.join(GENERIC_IMAGE);
-        let image =
-            format!("There is no installer in {} yet: `nix8s pxe images` builds one.", image.display());
+        let image = format!(
+            "There is no installer in {} yet: run `nix8s pxe images` to build the installer.",
+            image.display()
+        );
         let images = (!images).then_some(image.as_str());
         let key = self
             .logins
             .find_keys(None)
             .is_none()
-            .then_some("There is no deploy key yet: `nix8s secrets generate` makes it.");
+            .then_some("There is no deploy key yet: run `nix8s secrets generate` to create the key.");
         loaders.into_iter().chain(images).chain(key).map(str::to_owned).collect()
     }
 
@@ -302,7 +304,9 @@ impl BootServer {
             Ok(fleet) => {
                 let mut current = self.fleet();
                 if fleet.pxe != current.pxe {
-                    cx.out.print_message("provisioning.pxe has changed: restart the boot server to use it.");
+                    cx.out.print_message(
+                        "provisioning.pxe has changed: restart the boot server to apply the change.",
+                    );
                 }
                 current.clusters = fleet.clusters;
             }
@@ -338,7 +342,7 @@ impl BootServer {
             match server::read_deploy_key(cx, cluster) {
                 Ok(key) => drop(self.logins.of.insert(name.clone(), key)),
                 Err(error) if is_first => cx.out.print_message(&format!(
-                    "Installers of {name} accept only the keys in their image, because its deploy key is not available: {error}"
+                    "The deploy key of {name} is not available, so installers accept only the keys in their image: {error}"
                 )),
                 Err(_) => {}
             }
@@ -355,7 +359,9 @@ impl BootServer {
         match self.interface.check_condition() {
             Condition::Usable => {}
             Condition::Down => {
-                troubles.push(format!("{name} is down or has no address: machines get no answers."));
+                troubles.push(format!(
+                    "{name} is down or has no address: the boot server cannot answer machines."
+                ));
             }
             Condition::Replaced => {
                 let message = format!(
@@ -424,11 +430,11 @@ fn read_images(directory: &Path) -> Result<Images, CliError> {
 fn explain_bind_error(error: BindError) -> CliError {
     let hint = match error.source.kind() {
         std::io::ErrorKind::PermissionDenied => {
-            "Ports below 1024 need a privilege: `sudo setcap cap_net_bind_service,cap_net_raw=ep $(command \
-             -v nix8s)`, or `sudo sysctl net.ipv4.ip_unprivileged_port_start=67`."
+            "Ports below 1024 require privileges: run `sudo setcap cap_net_bind_service,cap_net_raw=ep $(command -v \
+             nix8s)` or `sudo sysctl net.ipv4.ip_unprivileged_port_start=67`."
         }
         std::io::ErrorKind::AddrInUse if error.what.starts_with("HTTP") => {
-            "Another program uses this port: choose others with `port` and `tlsPort` in provisioning.pxe.http."
+            "Another program uses this port: change `port` and `tlsPort` in provisioning.pxe.http."
         }
         std::io::ErrorKind::AddrInUse => {
             "Another server uses this port: stop that server, or run nix8s on another computer. To leave DHCP to that server, set \
@@ -474,12 +480,14 @@ pub fn run_with_boot_server<T>(
                 |news| cx.out.print_message(&format_timed_line(news)),
             );
             // The error is printed now, because `work` may wait for machines for a long time.
-            kept.inspect_err(|error| cx.out.print_message(&format!("No more machines can boot: {error}")))
+            kept.inspect_err(|error| {
+                cx.out.print_message(&format!("Machines can no longer boot over the network: {error}"))
+            })
         });
         let done = work();
         is_over.store(true, Ordering::Relaxed);
         cx.out.print_message(
-            "The boot server and its page stop now. `nix8s pxe serve` keeps them running, for new machines.",
+            "Stopping the boot server and its web page. To keep serving new machines, run `nix8s pxe serve`.",
         );
         match kept.join() {
             Ok(Err(error)) if done.is_ok() => Err(error),

@@ -208,7 +208,7 @@ impl Keeper<'_> {
                 && let Some(state) =
                     state_dir::try_open_locked(self.cx, &cluster.name, state_dir::SERVICE_COMMAND)?
             {
-                self.cx.out.print_message("The other command has ended: continuing.");
+                self.cx.out.print_message("The other command has finished: resuming.");
                 return Ok(Some(state));
             }
             // A person may take hours to answer a question, and the watchdog must not end the service for that.
@@ -262,7 +262,7 @@ impl Keeper<'_> {
                 format!("could not record the completed steps in {}", self.state.root().display()),
             )
             .because(error)
-            .hint(format!("{fix} No more steps were started: run `nix8s run` again to resume."))
+            .hint(format!("{fix} No further steps were started: run `nix8s run` again to resume."))
         })
     }
 

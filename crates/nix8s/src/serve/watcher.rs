@@ -211,7 +211,9 @@ pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<FileChange> 
 fn explain_watch_error(error: notify::Error) -> CliError {
     CliError::new(ErrorKind::Computer, "could not watch the configuration and the state directory")
         .because(error)
-        .hint("Too many watches may be in use (fs.inotify.max_user_watches, fs.inotify.max_user_instances).")
+        .hint(
+            "The inotify limits may be too low (fs.inotify.max_user_watches, fs.inotify.max_user_instances).",
+        )
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ fn no_host_key_is_trusted_if_two_machines_use_one_token_even_across_restarts() {
         status "$url" AAAAthief
         grep -c AAAAthief state/lab/known_hosts
         again
-        report 2>&1 | grep -o 'two machines have used its token'
+        report 2>&1 | grep -o 'two machines have used the same token'
         wc -c <state/lab/known_hosts
         again
         status "$url" AAAAthief
@@ -61,7 +61,7 @@ fn no_host_key_is_trusted_if_two_machines_use_one_token_even_across_restarts() {
         cut -d ' ' -f 3 state/lab/known_hosts
     "#;
     let Some(output) = place.run(&[], &[BEGIN, script].concat()) else { return };
-    assert_eq!(output, "204 1\ntwo machines have used its token\n0\n409 AAAAhost\n");
+    assert_eq!(output, "204 1\ntwo machines have used the same token\n0\n409 AAAAhost\n");
 }
 
 #[test]

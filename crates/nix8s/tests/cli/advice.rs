@@ -61,12 +61,12 @@ const TROUBLES: &[Trouble] = &[
             "yaml w1: { node: metal|w1: { node: other",
         ],
         reported_by: "plan",
-        sentence: "when its disks were installed",
+        sentence: "at installation",
     },
     Trouble {
         story: &["apply --yes --erase w1"],
         reported_by: "plan --erase w1",
-        sentence: "prod-w1 needs no installation",
+        sentence: "prod-w1 is already installed",
     },
     Trouble {
         story: &["simulate power-off w1"],
@@ -76,7 +76,7 @@ const TROUBLES: &[Trouble] = &[
     Trouble {
         story: &["simulate power-off w1", "fails destroy prod --confirm prod", "simulate power-on w1"],
         reported_by: "plan",
-        sentence: "prod was removed from all machines but prod-w1",
+        sentence: "prod was removed from all machines except prod-w1",
     },
     Trouble {
         story: &["reset prod --confirm prod --machines"],
@@ -223,5 +223,8 @@ fn after_a_power_cut_no_control_plane_is_blamed_for_the_missing_quorum() {
     assert!(plan.contains("nix8s restore") && !plan.contains("nix8s recover"), "{plan}");
     project.run(&["simulate", "power-on", "cp1"]);
     let applied = project.run(&["apply", "--simulate", "--yes"]).stdout;
-    assert!(applied.contains("prod-cp1 is running, and cannot") && !applied.contains("restart"), "{applied}");
+    assert!(
+        applied.contains("prod-cp1 is running, and cannot") && !applied.contains("restart Kubernetes"),
+        "{applied}"
+    );
 }

@@ -352,7 +352,7 @@ fn one_apply_covers_all_clusters_and_each_has_its_summary() {
     let unattended = project.run(&["apply", "--simulate"]);
     assert_eq!(unattended.code, 4, "{}", unattended.all());
     assert!(
-        unattended.stdout.contains("prod: 5 steps") && unattended.stdout.contains("dev: 4 steps"),
+        unattended.stdout.contains("prod: 4 steps") && unattended.stdout.contains("dev: 3 steps"),
         "{}",
         unattended.all()
     );
@@ -401,7 +401,7 @@ fn a_phase_limits_the_second_question_too() {
         nix8s_lab::report_skipped("there is no script(1) to make a terminal");
         return;
     };
-    assert_eq!(shown.matches("Carry this out?").count(), 2, "{shown}");
+    assert_eq!(shown.matches("Apply this plan?").count(), 2, "{shown}");
     assert!(shown.contains("updates 3 machines") && !shown.contains("install:prod-w3"), "{shown}");
 }
 

@@ -100,7 +100,7 @@ fn unusable_settings_are_refused() {
             "method: redfish, address: 'https://a', username: admin, password: hunter2".to_owned(),
             "refers to a secret",
         ),
-        (format!("method: redfish, address: 10.0.9.1, {LOGIN}"), "is a URL"),
+        (format!("method: redfish, address: 10.0.9.1, {LOGIN}"), "must be a URL"),
         ("method: wake-on-lan".to_owned(), "network.mac"),
     ] {
         let ran = run(

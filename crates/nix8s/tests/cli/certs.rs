@@ -24,7 +24,7 @@ fn certificates_of_every_distribution_are_shown_and_renewed_once_on_request() {
         assert_eq!(run(&["certs", "renew"]).code, 0);
         let renewed = run(&["apply", "--yes"]);
         assert!(
-            renewed.code == 0 && renewed.all().contains("prod-cp1: renew its certificates"),
+            renewed.code == 0 && renewed.all().contains("prod-cp1: renew the certificates"),
             "{distribution}: {}",
             renewed.all()
         );

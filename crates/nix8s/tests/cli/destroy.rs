@@ -70,8 +70,7 @@ fn a_cluster_is_taken_down_and_can_be_made_again() {
 fn a_cluster_that_is_gone_from_the_configuration_is_named_and_taken_down() {
     let project = applied(&two(), &["prod", "dev"]);
     project.write("nix8s.yaml", SMALL.as_bytes());
-    let says =
-        "dev is no longer in the configuration and still has 2 machines: `nix8s destroy dev --simulate`\n";
+    let says = "dev is no longer in the configuration but still has 2 machines: run `nix8s destroy dev --simulate`\n";
     let plan = project.run(&["plan", "--simulate", "--detailed-exitcode"]);
     assert_eq!((plan.code, plan.stdout.contains(says)), (2, true), "{}", plan.all());
     let status = project.run(&["status", "--simulate"]);
@@ -99,7 +98,7 @@ fn silent_machines_are_named_and_the_state_is_kept() {
     assert!(project.run(&["status", "--simulate"]).stdout.contains("prod-w2"));
     let apply = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(apply.code, 1, "no new cluster is begun: {}", apply.all());
-    assert!(apply.stdout.contains("prod was removed from all machines but prod-w2"), "{}", apply.all());
+    assert!(apply.stdout.contains("prod was removed from all machines except prod-w2"), "{}", apply.all());
     assert_eq!(left(&project, "prod"), ["prod-w2"]);
     world(&project, "prod", |w| {
         w.reboot(&"prod-w2".parse().unwrap());
@@ -160,7 +159,7 @@ fn a_remaining_control_plane_is_reported_with_advice() {
     assert_eq!(project.run(&["destroy", "prod", "--simulate", "--confirm", "prod"]).code, 1);
     assert_eq!(project.run(&["simulate", "power-on", "cp3"]).code, 0);
     let ran = project.run(&["apply", "--simulate", "--yes"]);
-    assert!(ran.stdout.contains("prod was removed from all machines but prod-cp3"), "{}", ran.all());
+    assert!(ran.stdout.contains("prod was removed from all machines except prod-cp3"), "{}", ran.all());
     assert!(!ran.stdout.contains("restart Kubernetes"), "{}", ran.all());
     assert_eq!(project.run(&["destroy", "prod", "--simulate", "--confirm", "prod"]).code, 0);
 }
@@ -248,5 +247,5 @@ fn without_configured_clusters_apply_recommends_destroy() {
     project.write("nix8s.yaml", b"clusters: {}\n");
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 64, "{}", ran.all());
-    assert!(ran.stderr.contains("`nix8s destroy CLUSTER --simulate` removes one"), "{}", ran.all());
+    assert!(ran.stderr.contains("run `nix8s destroy CLUSTER --simulate`"), "{}", ran.all());
 }

@@ -31,7 +31,8 @@ fn a_machine_that_is_switched_on_and_approved_becomes_a_ready_node() {
         "{}",
         ran.all()
     );
-    let advice = "`nix8s node approve 52:54:00:5e:00:01 --template NAME --simulate` adds it to the cluster";
+    let advice =
+        "`nix8s node approve 52:54:00:5e:00:01 --template NAME --simulate` adds the machine to the cluster";
     assert!(ran.stderr.contains(advice), "{}", ran.all());
     assert_eq!(project.run(&["discover"]).stdout, "", "it is not a real one");
     let found = project.run(&["discover", "--simulate", "-o", "json"]);

@@ -70,13 +70,13 @@ fn this_computer_and_machines_that_refuse() {
     let programs_found: Vec<&str> =
         found(&document, "program").iter().map(|finding| finding["text"].as_str().unwrap()).collect();
     let nix = "nix is not installed: it evaluates, builds and copies systems";
-    assert_eq!(programs_found[..3], [nix, "ssh 9.2", "nixos-anywhere is there"]);
+    assert_eq!(programs_found[..3], [nix, "ssh 9.2", "nixos-anywhere is installed"]);
     // Unless this binary is statically linked.
     assert!(programs_found[3..].iter().all(|text| text.contains("cannot run on the NixOS machines")));
     let ssh = found(&document, "ssh");
     assert_eq!(ssh.len(), 3);
     assert_eq!(ssh[0]["text"], "prod-cp1 is up, but nothing listens at 127.0.0.11");
-    assert!(ssh[0]["advice"].as_str().unwrap().starts_with("Start sshd there"));
+    assert!(ssh[0]["advice"].as_str().unwrap().starts_with("Start sshd on the machine"));
     assert_eq!(found(&document, "port")[0]["verdict"], "ok", "nothing has started, and no server listens");
     assert!(found(&document, "secrets")[0]["text"].as_str().unwrap().starts_with("missing secrets: token"));
     let space = found(&document, "space");

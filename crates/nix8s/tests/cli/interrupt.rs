@@ -81,7 +81,7 @@ fn ctrl_c_twice_stops_at_once_and_the_next_apply_resumes() {
     let mut slow = Slow::begin(&project, "0.06");
     assert!(slow.interrupt().contains("stopping after the running steps"));
     let stderr = slow.interrupt();
-    assert!(stderr.contains("stopping at once"), "{stderr}");
+    assert!(stderr.contains("stopping immediately"), "{stderr}");
     let (code, rest) = slow.end();
     assert_eq!(code, Some(130), "{rest}");
     let ran = project.run(&["apply", "--simulate", "--yes"]);

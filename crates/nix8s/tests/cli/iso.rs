@@ -57,7 +57,7 @@ fn nothing_is_written_to_an_unfit_disk_from_a_wrong_image_or_without_approval() 
 fn a_stick_that_stops_taking_data_is_reported_as_not_bootable() {
     let (ran, _) = write("NIX8S-PROD-W1", &json!({}), &["--write", "/dev/full", "--yes"]);
     assert!(ran.code != 0 && ran.stderr.contains("the disk failed after 0 MB were written"), "{}", ran.all());
-    assert!(ran.stderr.contains("The disk is not bootable now: plug it in again"), "{}", ran.all());
+    assert!(ran.stderr.contains("The disk is not bootable. Reconnect the disk"), "{}", ran.all());
 }
 
 #[test]
@@ -80,5 +80,5 @@ fn a_truncated_key_is_refused_with_its_line() {
     let project = Project::new(SMALL);
     project.write("keys", format!("{KEY}\n# a colleague\n{}\n", &KEY[..60]).as_bytes());
     let ran = project.run(&["iso", "build", "--key", "keys"]);
-    assert!(ran.stderr.contains("line 3 of keys is not a whole public SSH key"), "{}", ran.all());
+    assert!(ran.stderr.contains("line 3 of keys is not a complete public SSH key"), "{}", ran.all());
 }

@@ -121,7 +121,7 @@ fn retry_is_recorded_for_the_next_apply() {
     let ran = project.run(&["node", "retry", "w1", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
     let events = project.run(&["events", "--simulate", "--last", "1"]);
-    assert!(events.stdout.contains("prod-w1: retry what failed"), "{}", events.all());
+    assert!(events.stdout.contains("prod-w1: retry the failed steps"), "{}", events.all());
 }
 
 #[test]
@@ -162,11 +162,11 @@ fn a_rebuilt_machine_runs_its_system_once_more_and_only_once() {
     assert_eq!((ran.code, ran.stdout.lines().count()), (0, 3), "{}", ran.all());
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert_eq!(ran.stdout.matches(": switch to the system").count(), 3, "{}", ran.all());
+    assert_eq!(ran.stdout.matches(": switch to the new system").count(), 3, "{}", ran.all());
     assert_eq!(project.run(&["node", "rebuild", "--simulate"]).code, 64, "a machine or --all");
     let ran = Project::new(SMALL).run(&["node", "rebuild", "--all", "--simulate"]);
     assert!(
-        ran.code == 64 && ran.stderr.contains("this computer has no state of any cluster yet"),
+        ran.code == 64 && ran.stderr.contains("this computer has no state for any cluster yet"),
         "{}",
         ran.all()
     );
@@ -183,7 +183,7 @@ fn a_system_for_the_next_reboot_is_shown_as_such() {
     assert_eq!(ran.code, 0, "{}", ran.all());
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(ran.stdout.contains("prod-w1: select the system for the next boot"), "{}", ran.all());
+    assert!(ran.stdout.contains("prod-w1: select the new system for the next boot"), "{}", ran.all());
     let shown = project.run(&["node", "show", "w1", "--simulate"]);
     assert!(shown.stdout.contains("boots "), "{}", shown.all());
     assert!(shown.stdout.contains("at its next restart, as requested"), "{}", shown.all());
@@ -226,7 +226,7 @@ fn a_paused_machine_is_left_alone_until_that_ends() {
     let project = applied();
     let ran = project.run(&["node", "drain", "w1", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(ran.stdout.contains("until `nix8s node undrain prod-w1 --simulate`"), "{}", ran.all());
+    assert!(ran.stdout.contains("until you run `nix8s node undrain prod-w1 --simulate`"), "{}", ran.all());
     let status = project.run(&["status", "--simulate"]);
     assert!(status.stdout.contains("prod-w1 is paused"), "{}", status.all());
     let plan = project.run(&["plan", "--simulate", "--detailed-exitcode"]);
@@ -255,7 +255,7 @@ fn replacing_the_only_control_plane_prints_a_warning() {
     let project = applied();
     for order in ["reinstall", "replace"] {
         let ran = project.run(&["node", order, "cp1", "--simulate"]);
-        let says = "prod-cp1 is the only control plane, and has the only copy of the cluster's data";
+        let says = "prod-cp1 is the only control plane and holds the only copy of the cluster's data";
         assert!(ran.code == 0 && ran.stderr.contains(says), "{}", ran.all());
     }
     let ran = applied().run(&["node", "reinstall", "w1", "--simulate"]);
@@ -297,7 +297,7 @@ fn simulated_machines_can_fail_and_return() {
     let project = Project::new(SMALL);
     let early = project.run(&["simulate", "power-off", "w1"]);
     assert_eq!(early.code, 1, "{}", early.all());
-    assert!(early.stderr.contains("`nix8s apply prod --simulate` creates"), "{}", early.all());
+    assert!(early.stderr.contains("run `nix8s apply prod --simulate`"), "{}", early.all());
     let project = applied();
     for (off, on) in [("power-off", "power-on"), ("cut", "reconnect")] {
         assert_eq!(project.run(&["simulate", off, "w1"]).code, 0);

@@ -125,7 +125,7 @@ fn a_shutdown_names_the_machine_that_it_could_not_reach() {
     run_checked(&project, "simulate cut w1");
     let shutdown = run(&project, "shutdown --yes --simulate");
     assert!(
-        shutdown.code == 1 && shutdown.all().contains("could not log in to prod-w1"),
+        shutdown.code == 1 && shutdown.all().contains("prod-w1 may still be running"),
         "{}",
         shutdown.all()
     );

@@ -96,7 +96,9 @@ fn a_rotation_is_cancelled_to_replace_a_control_plane_and_then_completed() {
         {
             run_checked(&project, line);
         }
-        assert!(run_checked(&project, &format!("{ROTATE} --finish")).contains("no longer trusts any former"));
+        assert!(
+            run_checked(&project, &format!("{ROTATE} --finish")).contains("no longer trusts the old CAs")
+        );
     }
 }
 
@@ -109,7 +111,7 @@ fn a_restore_takes_an_upgrade_back() {
         project.write("nix8s.yaml", yaml.replace("1.35", "1.36").as_bytes());
         run_checked(&project, "apply --yes --simulate");
         project.write("nix8s.yaml", yaml.as_bytes());
-        assert!(run_checked(&project, RESTORE).contains("return to Kubernetes 1.35"));
+        assert!(run_checked(&project, RESTORE).contains("return to the configured Kubernetes 1.35"));
         run_checked(&project, "plan --simulate --detailed-exitcode");
     }
 }
@@ -145,5 +147,5 @@ fn a_restore_that_was_killed_during_the_joins_is_not_carried_out_again() {
         refused.all()
     );
     run_checked(&killed, "apply --yes --simulate");
-    assert!(run_checked(&killed, RESTORE).contains("a second time"));
+    assert!(run_checked(&killed, RESTORE).contains("already restored once"));
 }

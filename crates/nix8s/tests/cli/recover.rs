@@ -59,7 +59,9 @@ fn every_distribution_recovers_and_the_lost_machines_join_again() {
     for distribution in ["k3s", "kubeadm", "k0s"] {
         let project = lose_quorum(distribution);
         run_checked(&project, RECOVER);
-        assert!(run_checked(&project, "events --simulate").contains("restart etcd with this member alone"));
+        assert!(
+            run_checked(&project, "events --simulate").contains("restart etcd as a single-member cluster")
+        );
         let again = run(&project, RECOVER);
         assert!(again.code == 4 && again.stderr.contains("there is nothing to recover"), "{}", again.all());
         for machine in ["cp3", "cp4", "cp5"] {
@@ -116,9 +118,9 @@ fn contradictory_or_unknown_machines_are_refused_before_anything_changes() {
     let project = lose_quorum("k3s");
     for (flags, code, message) in [
         ("--lost cp3", 1, "nix8s recover prod --lost prod-cp3 --lost prod-cp4 --lost prod-cp5"),
-        ("--lost cp3 --on cp3", 64, "prod-cp3 is named in both --on and --lost"),
+        ("--lost cp3 --on cp3", 64, "prod-cp3 is listed in both --on and --lost"),
         ("--lost w1", 64, "control plane"),
-        ("--lost cp2", 4, "prod-cp2 is named as lost, but it answers"),
+        ("--lost cp2", 4, "prod-cp2 was declared lost, but it answers"),
     ] {
         let ran = run(&project, &format!("recover prod --confirm prod --simulate {flags}"));
         assert!(ran.code == code && ran.stderr.contains(message), "{flags}: {}", ran.all());

@@ -46,7 +46,7 @@ fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
         assert_eq!((list_systems(&project), list_done(&project, "build").len()), (first.clone(), builds));
 
         edit_configuration(&project, "[one]", "[two]");
-        assert!(run(&project, "plan --simulate").stderr.contains("the hold at run 1 ends"));
+        assert!(run(&project, "plan --simulate").stderr.contains("no longer held at run 1"));
         run_checked(&project, "apply --yes --simulate");
         assert!(!run_checked(&project, "plan --simulate").contains("held"));
         assert_ne!(list_systems(&project), first);
@@ -82,7 +82,7 @@ fn a_rollback_does_not_downgrade_kubernetes() {
     edit_configuration(&project, "'1.35'", "'1.36'");
     run_checked(&project, "apply --yes --simulate");
     let refused = run(&project, ROLLBACK);
-    assert!(refused.code == 4 && refused.stderr.contains("from Kubernetes v1.36"), "{}", refused.all());
+    assert!(refused.code == 4 && refused.stderr.contains("would change from v1.36"), "{}", refused.all());
     assert!(!run_checked(&project, "plan --simulate").contains("held"));
 }
 

@@ -235,7 +235,7 @@ fn the_service_steps_aside_for_other_commands_and_continues() {
             stdout.read_line(&mut String::new()).unwrap();
         }
         assert!(child.wait().unwrap().success(), "{command:?}");
-        read_until(stderr, "The other command has ended");
+        read_until(stderr, "The other command has finished");
     }
     assert!(project.run(&["status", "--simulate"]).stdout.contains("ready, cordoned"));
     assert_eq!(service.end().0, Some(0));

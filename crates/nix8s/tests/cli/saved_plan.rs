@@ -70,7 +70,7 @@ fn a_plan_is_refused_after_the_project_or_the_cluster_has_changed() {
     assert_refused(&newer, APPLY, "`members.w1` has changed in the configuration");
     run_checked(&newer, "apply --simulate --yes");
     configure(&newer, 2);
-    assert_refused(&newer, APPLY, "other content of manifests.a has been applied");
+    assert_refused(&newer, APPLY, "a different version of manifests.a has been applied");
 
     configure(&switched, 1);
     let before = std::fs::read_to_string(switched.path().join("nix8s.yaml")).unwrap();
@@ -92,7 +92,7 @@ fn a_plan_erases_a_machine_only_once_and_only_with_its_flags() {
     let line = format!("{APPLY} --erase w1");
     run_checked(&project, &line);
     run_checked(&project, "node reinstall w1 --simulate");
-    assert_refused(&project, &line, "prod-w1 has been installed again");
+    assert_refused(&project, &line, "prod-w1 has been reinstalled");
 }
 
 #[test]

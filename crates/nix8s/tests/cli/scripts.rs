@@ -86,7 +86,7 @@ fn a_script_that_takes_too_long_is_ended_with_everything_that_it_started() {
     let project = alone(&format!("\n  activationScripts:\n    slow: {{ text: '{text}', timeout: 1s }}\n"));
     let ran = project.run(&["apply", "--yes"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
-    assert!(ran.all().contains("the script did not end within 1 s"), "{}", ran.all());
+    assert!(ran.all().contains("the script did not finish within 1 s"), "{}", ran.all());
     let pid: i32 = read(&project, "pid").trim().parse().unwrap();
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     assert!(stat.is_empty() || stat.contains(") Z "), "{stat}");

@@ -237,7 +237,7 @@ fn a_new_recipient_reads_after_the_next_generate() {
     assert!(ran.stdout.contains("re-encrypted"), "{}", ran.all());
     let mut command = desk.command(&["secrets", "check"]);
     assert_eq!(Ran::from(command.env("SOPS_AGE_KEY_FILE", other.identity()).output().unwrap()).code, 0);
-    assert!(desk.well(&["secrets", "generate"]).stdout.contains("Nothing is missing"));
+    assert!(desk.well(&["secrets", "generate"]).stdout.contains("No secret is missing"));
 }
 
 #[test]

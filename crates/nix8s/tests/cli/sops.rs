@@ -87,7 +87,11 @@ fn errors_of_sops_are_printed_with_advice() {
     let Some(desk) = desk() else { return };
     desk.project.write(".sops.yaml", b"creation_rules:\n  - path_regex: other/.*\n    age: age1x\n");
     let ran = desk.run(&["secrets", "generate"]);
-    assert!(ran.code == 3 && ran.stderr.contains("give `.sops.yaml` a rule for this file"), "{}", ran.all());
+    assert!(
+        ran.code == 3 && ran.stderr.contains("add a rule for this file to `.sops.yaml`"),
+        "{}",
+        ran.all()
+    );
     assert!(!desk.file().exists());
     std::fs::remove_file(desk.project.path().join(".sops.yaml")).unwrap();
     desk.well(&["secrets", "generate"]);
@@ -98,7 +102,7 @@ fn errors_of_sops_are_printed_with_advice() {
     for other in [value.replace("data:", "data:AAAA"), "hunter2hunter2".to_owned()] {
         std::fs::write(desk.file(), kept.replace(value, &other)).unwrap();
         let ran = desk.run(&["secrets", "check"]);
-        assert!(ran.code == 4 && ran.stderr.contains("it was changed without sops"), "{}", ran.all());
+        assert!(ran.code == 4 && ran.stderr.contains("the file was modified without sops"), "{}", ran.all());
         assert!(!ran.all().contains("hunter2hunter2"), "{}", ran.all());
     }
 }

@@ -124,10 +124,10 @@ fn state_is_imported_once_and_only_from_another_tool() {
     for args in [&migrate[..], &migrate[..4]] {
         let ran = project.run(args);
         assert_eq!(ran.code, 4, "{}", ran.all());
-        assert!(ran.stderr.contains("there is already state of prod"), "{}", ran.all());
+        assert!(ran.stderr.contains("state for prod already exists"), "{}", ran.all());
     }
     let ran = project.run(&["state", "migrate", "--from", "state/prod", "--yes"]);
-    assert!(ran.code == 4 && ran.stderr.contains("already a state directory of nix8s"), "{}", ran.all());
+    assert!(ran.code == 4 && ran.stderr.contains("already a nix8s state directory"), "{}", ran.all());
     project.write("empty/readme", b"");
     let ran = project.run(&["state", "migrate", "--from", "empty"]);
     assert!(ran.code == 4 && ran.stderr.contains("has no record of an installed machine"), "{}", ran.all());

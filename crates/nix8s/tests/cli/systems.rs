@@ -120,7 +120,7 @@ fn only_update_changes_the_lock() {
     let moved = run(&project, &["update"]);
     assert_eq!(
         moved.all(),
-        "exit 0\n--- stderr\nnix8s.lock had nixpkgs aaaa of 1970-01-02.\nIt now has nixpkgs bbbb of 1970-01-03. `nix8s plan` shows what that changes.\n"
+        "exit 0\n--- stderr\nnix8s.lock had nixpkgs aaaa of 1970-01-02.\nThe file now has nixpkgs bbbb of 1970-01-03. Run `nix8s plan` to see the resulting changes.\n"
     );
     assert_eq!(kept(), lock("bbbb", 2));
     let again = run(&project, &["update"]);

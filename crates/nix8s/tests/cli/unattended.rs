@@ -90,7 +90,7 @@ fn unusable_windows_are_refused() {
     for (maintenance, expected) in [
         (
             "timeZone: UTC, windows: [{ start: '02:00', end: '02:10' }]",
-            "the longest window lasts 10m, and a machine needs 15m",
+            "the longest window lasts 10m, but a machine needs 15m",
         ),
         ("timeZone: Mars/Olympus, windows: [{ start: '02:00', end: '04:00' }]", "a time zone such as"),
         ("windows: [{ start: '02:00', end: '04:00' }]", "timeZone"),

@@ -36,7 +36,7 @@ fn a_virtual_machine_is_destroyed_when_it_has_left_and_is_named() {
     project.write("nix8s.yaml", fewer.as_bytes());
     well(&project, APPLY);
     let plan = well(&project, &["plan"]);
-    assert!(plan.contains("shop-w2 has left, and its virtual machine is still there"), "{plan}");
+    assert!(plan.contains("shop-w2 has left the cluster, but its virtual machine still exists"), "{plan}");
     well(&project, &["apply", "--yes", "--quiet", "--erase", "shop-w2"]);
     assert_eq!(well(&project, &["plan"]), "shop: nothing to do.\n");
 }

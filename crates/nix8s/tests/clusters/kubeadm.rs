@@ -31,7 +31,7 @@ pub fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
     }
     let events = nix8s(lab, &["events"], 0);
     let renewals: Vec<&str> =
-        events.lines().filter(|line| line.contains(": renew its certificates")).collect();
+        events.lines().filter(|line| line.contains(": renew the certificates")).collect();
     let is_one = |pair: &[&str]| pair.len() == 2 && pair[0].contains("begins ") && pair[1].contains("done ");
     assert!(renewals.len() == 6 && renewals.chunks(2).all(is_one), "one after the other: {events}");
 }

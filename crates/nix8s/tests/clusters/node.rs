@@ -209,7 +209,7 @@ fn machines_that_run_nixos_already_are_taken_over_and_nothing_is_erased() {
         .unwrap();
     nix8s(&lab, &["init", "../other"]);
     let plan = nix8s(&lab, &["plan"]);
-    assert!(plan.contains("adopt:prod-w1") && plan.contains("nothing is erased"), "{plan}");
+    assert!(plan.contains("adopt:prod-w1") && plan.contains("erases nothing"), "{plan}");
     let apply = Apply::begin(&lab);
     kubernetes.wait_until("/api/v1/nodes", READY);
     drop(apply);

@@ -109,7 +109,7 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     let output = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
     assert!(output.contains("damaged or incomplete"), "{output}");
     for (key, value, reason) in [
-        ("cluster", "other", "it is a backup of other, not of prod"),
+        ("cluster", "other", "the backup is from the cluster other, not from prod"),
         ("uid", "00000000-0000-0000-0000-000000000000", "a backup of another cluster with this name"),
         ("kubernetes", "v1.99.0", "the backup is from Kubernetes v1.99.0"),
     ] {
@@ -126,7 +126,7 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     }
     let runs_on =
         nix8s(lab, &["restore", "prod", "--from", "newest", "--lost", "cp3", "--confirm", "prod"], 4);
-    assert!(runs_on.contains("prod-cp3 is named as lost, but it answers"), "{runs_on}");
+    assert!(runs_on.contains("prod-cp3 was declared lost, but it answers"), "{runs_on}");
     let plan = nix8s(lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("Deployment later in default") && plan.contains("--confirm prod"), "{plan}");
     let seen = revision(lab);
@@ -166,7 +166,7 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
     for words in [
         "record that a recovery has begun",
-        "restart etcd with this member alone",
+        "restart etcd as a single-member cluster",
         "done    prod-cp3: restart etcd",
     ] {
         kill_procedure_at(lab, &recover, words);
@@ -264,7 +264,7 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     let refused = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
     assert!(refused.contains("restore a backup from before the upgrade"), "{refused}");
     let plan = nix8s(&lab, &["restore", "prod", "--from", "newest"], 4);
-    assert!(plan.contains("all machines: return to Kubernetes 1.34"), "{plan}");
+    assert!(plan.contains("all machines: return to the configured Kubernetes 1.34"), "{plan}");
     let output = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
     println!("{output}");
     is_well(&lab, &nodes, &before);

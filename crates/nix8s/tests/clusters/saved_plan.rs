@@ -41,14 +41,14 @@ fn saved_plans_install_and_update_a_cluster_and_an_outdated_plan_is_refused() {
     save("../stale.plan");
     set_greeting(&lab, "third");
     configure(&lab, &[("cp1", r#""release": "26.11""#)]);
-    assert!(apply("../stale.plan", 4).contains("the project now gives prod-cp1 the system"));
+    assert!(apply("../stale.plan", 4).contains("the project now evaluates to the system"));
     configure(&lab, &[]);
     save("../newer.plan");
     apply("../newer.plan", 0);
 
     set_greeting(&lab, "second");
     let refusal = apply("../stale.plan", 4);
-    assert!(refusal.contains("other content of manifests.web has been applied"), "{refusal}");
+    assert!(refusal.contains("a different version of manifests.web has been applied"), "{refusal}");
     assert_eq!(read_greeting(&lab), "third");
 
     configure(&lab, &[("cp1", r#""release": "26.11""#)]);

@@ -172,7 +172,7 @@ fn ipmi_and_wake_on_lan_switch_a_machine_on_and_a_silent_bmc_is_named() {
     try_power(IPMI, "refused the user name or the password");
     user.run("printf correct-horse | nix8s secrets set bmc");
     try_power(IPMI, "done.*switch on");
-    try_power(IPMI, "on already");
+    try_power(IPMI, "already on");
     assert_eq!(
         user.run("cat ~/ipmi/changes").split_whitespace().collect::<Vec<_>>(),
         ["boot", "pxe", "power", "1"]

@@ -63,7 +63,7 @@ fn doctor_finds_what_is_in_the_way_of_real_hosts() {
         found["prod-cp1 space"].iter().find(|(_, text)| text.starts_with("prod-cp1: /nix has ")).unwrap();
     assert_eq!(nix.0, "problem", "its disk has half a gigabyte: {found:#?}");
     let (verdict, text) = &found["prod-w1 ssh"][0];
-    let other = "the SSH host key of prod-w1 is not the known one: it shows SHA256:";
+    let other = "the SSH host key of prod-w1 has changed to SHA256:";
     assert!(verdict == "problem" && text.starts_with(other), "{found:#?}");
 
     // Health checks only run on installed machines.

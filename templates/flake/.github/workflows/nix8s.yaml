@@ -27,7 +27,7 @@ jobs:
           REPOSITORY: ${{ vars.NIX8S_REPOSITORY }}
         run: cargo install --locked --git "${REPOSITORY:?set the repository variable NIX8S_REPOSITORY to the Git URL that you cloned nix8s from}" nix8s
       - name: Install the previous commit on simulated machines, so that the plan shows only this change
-        # The previous commit may have no valid project. The plan then shows a whole installation.
+        # If the previous commit has no valid project, the plan shows a full installation.
         continue-on-error: true
         env:
           REPOSITORY: ${{ vars.NIX8S_REPOSITORY }}

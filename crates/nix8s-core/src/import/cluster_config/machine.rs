@@ -63,7 +63,7 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
     match part.take_value(&["ip"]) {
         Some(ip) => cx.set_in_member(&name, &["ip"], ip),
         None if matches!(kind, "terraform" | "lima") => cx.set_in_member(&name, &["ip"], "auto"),
-        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set its ip"),
+        None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set the member's ip"),
     }
     let cluster = cx.cluster.clone();
     let at = ["clusters", cluster.as_str(), "members", name.as_str()];
@@ -261,7 +261,7 @@ fn import_file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) 
     }
     root.discard_items(&["options"], |option| {
         let gone = matches!(option.text().as_deref(), Some("nobarrier" | "barrier"));
-        gone.then(|| "XFS has had no such mount option since Linux 4.19".to_owned())
+        gone.then(|| "this XFS mount option was removed in Linux 4.19".to_owned())
     });
     if let Some(options) = root.take_value(&["options"]) {
         put(&["install", "filesystem", "options"], options);

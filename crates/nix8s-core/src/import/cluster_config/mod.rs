@@ -158,7 +158,7 @@ fn import_ha(part: &mut Part<'_>, cx: &mut Import<'_>) {
         }
     }
     if enabled == Some(true) && cx.draft.get(&["clusters", &cx.cluster, "ha", "vip"]).is_none() {
-        let help = "set ha.vip to a free address of the machines' network";
+        let help = "set ha.vip to a free address in the machines' network";
         part.add_note(
             Why::Missing,
             &["ha", "loadBalancer", "vip"],

@@ -130,12 +130,7 @@ fn import_nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     match (enable, part.take_value(&["kexec", "image"])) {
         (Some(false), Some(_)) => {
             cx.draft.put(AT, false);
-            part.add_note(
-                Why::Left,
-                &["kexec", "image"],
-                "has no effect: kexec is switched off",
-                "remove it",
-            );
+            part.add_note(Why::Left, &["kexec", "image"], "has no effect: kexec is disabled", "remove it");
         }
         (_, Some(image)) => cx.draft.put(AT, image),
         (Some(enable), None) => cx.draft.put(AT, enable),

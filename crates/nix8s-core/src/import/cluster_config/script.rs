@@ -204,7 +204,7 @@ fn import_reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
             part.discard_with_note(
                 &[&setting],
                 "the reconciler is left out, because its program could not be imported",
-                "set run",
+                "set `run` to the reconciler's command",
             );
         }
         return;

@@ -184,7 +184,7 @@ fn read_version(
         if report.has_unknown_key(path) {
             return default();
         }
-        let message = format!("no version is given; {usual} is used");
+        let message = format!("no version is set, so nix8s uses {usual}");
         let help =
             Some(format!("write version: \"{usual}\", so that updating nix8s does not upgrade Kubernetes"));
         report.add_warning(Problem { code: code::NO_VERSION, span: entry.key_span, path, message, help });
@@ -195,7 +195,7 @@ fn read_version(
             if !check::version::is_offered(&version, distribution) {
                 let (oldest, newest) = distribution.row().offered;
                 let message = format!(
-                    "this nix8s does not provide {distribution} {version}, only 1.{oldest} to 1.{newest}"
+                    "this version of nix8s does not provide {distribution} {version}, only 1.{oldest} to 1.{newest}"
                 );
                 let help = Some(
                     "use one of these versions; for another version, set the Kubernetes package in a flake project"
@@ -336,8 +336,8 @@ fn read_platform(
     let path = &path.key("version");
     let Some(release) = platform::find_release(&written) else {
         let known: Vec<&str> = platform::RELEASES.iter().map(|release| release.version).collect();
-        let message = format!("Cozystack {written} is not known to this nix8s");
-        let help = Some(format!("known versions: {}, or latest", known.join(", ")));
+        let message = format!("this version of nix8s does not support Cozystack {written}");
+        let help = Some(format!("supported versions: {}, or latest", known.join(", ")));
         report.add_error(Problem { code: code::COZYSTACK_VERSION, span, path, message, help });
         return None;
     };

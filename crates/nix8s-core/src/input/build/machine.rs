@@ -313,7 +313,7 @@ impl<'d> MemberBuilder<'_, 'd> {
         if name.len() > 63 && entry.key.parse::<MachineName>().is_ok() {
             let message =
                 format!("the machine name {name} has {} characters; a host name has at most 63", name.len());
-            let help = Some("set name to something shorter".to_owned());
+            let help = Some("set a shorter `name` on the member".to_owned());
             report.add_error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
         }
         name.parse().ok()
@@ -333,7 +333,7 @@ fn read_role(
     let settings = settings?;
     let role = settings.role;
     if role.is_none() && settings.tree.get("role").is_none() {
-        let message = "has no role, and neither has its template".to_owned();
+        let message = "has no role, and does not inherit a role from a template".to_owned();
         let help = Some("set role: control-plane, worker or none".to_owned());
         let template = entry.tree.get("node").and_then(Tree::text).unwrap_or_default();
         let above = Path::Root.key("nodes");
@@ -379,9 +379,9 @@ fn read_ip(
         && !written.items().is_empty()
     {
         let message =
-            "has two addresses of the same IP version, and a node has at most one of each".to_owned();
+            "has two addresses of the same IP version, but a node can have only one IPv4 and one IPv6 address".to_owned();
         let help = Some(
-            "keep the address in the cluster's network; configure a second card under network.interfaces"
+            "keep the address in the cluster's network; configure a second interface under network.interfaces"
                 .to_owned(),
         );
         report.add_error(Problem {

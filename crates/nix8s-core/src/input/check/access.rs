@@ -49,7 +49,7 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
             let message = format!(
                 "has a different login or ca for {host} than {first}, but containerd supports only one login and ca per server"
             );
-            let help = Some("give both the same username, password and ca".to_owned());
+            let help = Some("use the same username, password and ca for both registries".to_owned());
             report.add_error(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
         }
         if mirror.is_some_and(|mirror| mirror.starts_with("http://")) && tree.get("password").is_some() {

@@ -46,7 +46,7 @@ pub fn check_addons(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut 
         );
     }
     if monitoring::is_on(cx.tree) && cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
-        unfit(&["monitoring"], "Cozystack has its own monitoring", "remove it");
+        unfit(&["monitoring"], "Cozystack has its own monitoring", "remove `monitoring`");
     }
     for member in members.iter().filter(|member| gpu::has_plugin(member)) {
         let tree = &member.settings.tree;

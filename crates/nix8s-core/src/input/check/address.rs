@@ -59,7 +59,8 @@ pub fn check_addresses(
         check_outside_networks(ip, span, &path.key("ip"), &networks, report);
         if ha.vip == Some(ip) {
             let message = format!("the vip {ip} is the address of {}", member.entry.key);
-            let help = Some("the vip moves between machines: it needs an address of its own".to_owned());
+            let help =
+                Some("set ha.vip to an unused address: the vip moves between control planes".to_owned());
             let (span, path) = (cx.span(&["ha", "vip"]), &high.key("vip"));
             report.add_error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
         }
@@ -117,7 +118,7 @@ fn check_ssh_destinations(cx: &CheckContext<'_>, members: &[Member<'_>], report:
             let (path, tree) = (above.key(&member.entry.key), member.entry.tree.get_path(&["ssh", "host"]));
             let span = tree.map_or(member.entry.key_span, |tree| tree.span);
             let message = format!("{host}, port {}, is also the SSH address of {first}", ssh.port);
-            let help = Some("leave `ssh.host` out where it is the machine's `ip`".to_owned());
+            let help = Some("set a different `ssh.host` on each member, or remove the key to connect to the machine's `ip`".to_owned());
             let path = path.key("ssh");
             let path = &path.key("host");
             report.add_error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
@@ -135,7 +136,7 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
             (distribution_setting::PODS, pods, services)
         };
         let message = format!("{one} is single-stack, but {two} are dual-stack");
-        let help = Some("give pods and services networks of the same IP versions".to_owned());
+        let help = Some("use the same IP versions in podCidr and serviceCidr".to_owned());
         return report_ip_version_mismatch(cx, kept, message, help, report);
     }
     warn_about_single_addresses(cx, members, report);
@@ -155,7 +156,7 @@ fn check_ip_versions(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     let Some((kept, net, ip)) = other else { return };
     let (pods, services) =
         if ip.is_ipv4() { ("10.42.0.0/16", "10.43.0.0/16") } else { ("fd42::/56", "fd43::/112") };
-    let message = format!("{net} and {ip}, a machine's address, have different IP versions");
+    let message = format!("{net} and the machine address {ip} have different IP versions");
     let help = Some(format!("set podCidr and serviceCidr to networks such as {pods} and {services}"));
     report_ip_version_mismatch(cx, kept, message, help, report);
 }
@@ -171,7 +172,7 @@ fn report_address_order(cx: &CheckContext<'_>, member: &Member<'_>, services: Ne
     let Some(written) = member.entry.tree.get("ip") else { return };
     let mut all: Vec<String> = read_addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
     let message = format!(
-        "its first address, {}, has a different IP version than the first Service network ({})",
+        "the machine's first address, {}, has a different IP version than the first Service network ({})",
         all.first().map_or("", String::as_str),
         services.first()
     );
@@ -209,7 +210,7 @@ fn warn_about_single_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], re
     let members = members.iter().filter(|member| member.machine.role != Role::None && !is_configured(member));
     for member in members.filter(|_| cx.network.pod_cidr.is_dual()) {
         let (Some(ip), 1) = (member.machine.ip, read_addresses(&member.entry.tree).count()) else { continue };
-        let message = format!("{ip} is its only address, but pods have IPv4 and IPv6 addresses");
+        let message = format!("the machine has only the address {ip}, but pods have IPv4 and IPv6 addresses");
         let other = if ip.is_ipv4() { "2001:db8::11" } else { "10.0.0.11" };
         let help = Some(format!(
             "write both addresses, as ip: \"{ip},{other}\"; otherwise the machine has to detect its second address itself"
@@ -285,7 +286,7 @@ fn check_dns_address(cx: &CheckContext<'_>, report: &mut Report) {
     {
         let message = format!("{dns} is not inside serviceCidr ({})", cx.network.service_cidr);
         let (span, path) = (cx.span(&["network", "clusterDns"]), &above.key("clusterDns"));
-        let help = Some("remove it to use the tenth address of serviceCidr".to_owned());
+        let help = Some("remove clusterDns to use the tenth address of serviceCidr".to_owned());
         report.add_error(Problem { code: code::DNS_OUTSIDE, span, path, message, help });
     } else if dns == services.first().network() {
         let message = format!("{} is too small for services", cx.network.service_cidr);
@@ -303,7 +304,7 @@ fn check_dns_address(cx: &CheckContext<'_>, report: &mut Report) {
 fn check_outside_networks(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[Net], report: &mut Report) {
     for net in networks.iter().filter(|net| net.net.contains(&ip)) {
         let message = format!("{ip} is inside {} ({})", net.name, net.net);
-        let help = Some("machines need addresses outside the cluster's own networks".to_owned());
+        let help = Some("use an address outside the cluster's internal networks".to_owned());
         report.add_error(Problem { code: code::INSIDE, span, path, message, help });
     }
 }

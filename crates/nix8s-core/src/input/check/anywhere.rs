@@ -32,7 +32,7 @@ fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     };
     if !has("install") {
         let help = "add install, or remove phases to run all four phases";
-        wrong(tree.span, "phases", "`install` is missing: without it, nothing is installed", help);
+        wrong(tree.span, "phases", "the phase `install` is missing, so nothing would be installed", help);
     } else if has("kexec") && !has("disko") {
         let message = "after kexec, no disk is mounted to install the system on";
         let help = "add disko, or leave kexec out and mount the disks at /mnt in an installer yourself";
@@ -41,7 +41,12 @@ fn check_phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(kexec) = anywhere.get("kexec").filter(|kexec| kexec.value != Value::Null) else { return };
     match (kexec.as_bool(), has("kexec")) {
         (Some(false), true) => {
-            wrong(kexec.span, "kexec", "is false, but phases contains kexec", "remove one of the two");
+            wrong(
+                kexec.span,
+                "kexec",
+                "is false, but phases contains kexec",
+                "remove this key, or remove kexec from phases",
+            );
         }
         (Some(true) | None, false) => {
             let message = "phases does not contain kexec, so nothing is booted";
@@ -72,7 +77,7 @@ fn check_extra_flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
                 (format!("{} is set by nix8s", quote_for_message(&text)), instead.to_owned())
             }
             Flag::Unknown => (
-                format!("{} is not a flag of nixos-anywhere that nix8s knows", quote_for_message(&text)),
+                format!("{} is not a known nixos-anywhere flag", quote_for_message(&text)),
                 "write the flag and each of its arguments as separate items".to_owned(),
             ),
         };

@@ -33,8 +33,8 @@ pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
     match (brought, cx.tree.get_path(&["k3s", "disable"])) {
         (Some(set), _) if !is_off => {
             let message =
-                format!("{} and the load balancer of k3s would both assign addresses to Services", set.name);
-            let help = "give MetalLB its addresses under `metallb`, or write `k3s: { disable: [servicelb] }`";
+                format!("{} and the k3s load balancer would both assign addresses to Services", set.name);
+            let help = "set MetalLB's addresses under `metallb`, or write `k3s: { disable: [servicelb] }`";
             let (above, span) = (cx.path, cx.tree.span);
             let key = if set.name.starts_with("helm.") { "helm" } else { "manifests" };
             let (span, path) = (cx.tree.entry(key).map_or(span, |entry| entry.key_span), &above.key(key));
@@ -43,7 +43,7 @@ pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
         (None, Some(disable)) if is_off && !has_other => {
             let message =
                 "without servicelb, nothing assigns addresses to Services of type LoadBalancer".to_owned();
-            let help = "configure `metallb`, or leave servicelb on, unless you run another load balancer";
+            let help = "configure `metallb`, or keep servicelb enabled, unless you run another load balancer";
             let above = cx.path.key("k3s");
             let (span, path) = (disable.span, &above.key("disable"));
             report.add_warning(Problem {

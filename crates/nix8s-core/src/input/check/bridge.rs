@@ -69,7 +69,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
         let mut add = |message: String, help: String| mistakes.push((*key_span, message, help));
         if main.is_none() {
             add(
-                "has a bridge, and no interface is configured for the machine's address".to_owned(),
+                "has a bridge, but no interface is configured for the machine's address".to_owned(),
                 format!("set network.interface, for example to {bridge}"),
             );
         }
@@ -77,9 +77,9 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
         if main == Some(bridge) && ports.is_empty() {
             add(
                 format!(
-                    "{bridge} has the machine's address and no port, so the machine would be unreachable"
+                    "{bridge} has the machine's address but no ports, so the machine would be unreachable"
                 ),
-                format!("name the network card in network.bridges.{bridge}.interfaces"),
+                format!("add the network card to network.bridges.{bridge}.interfaces"),
             );
         }
         for port in ports {
@@ -92,7 +92,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
             } else if let Some(bond) = find_bond(network, &port) {
                 add(
                     format!("{port} is part of the bond {}, and cannot be a port of {bridge}", bond.key),
-                    format!("make {} the port", bond.key),
+                    format!("use {} as the bridge port instead", bond.key),
                 );
             } else if used_ports.contains(&port) || network.get_path(&["bridges", &port]).is_some() {
                 add(
@@ -109,7 +109,7 @@ fn find_bridge_mistakes(settings: &Tree, network: &Tree) -> Vec<Mistake> {
             } else if network.get_path(&["vlans", &port]).is_some_and(|vlan| vlan.get("interface").is_none())
             {
                 add(
-                    format!("the VLAN {port} is a port of {bridge}, and names no interface"),
+                    format!("the VLAN {port} is a port of {bridge}, but has no parent interface"),
                     format!("set network.vlans.{port}.interface"),
                 );
             }

@@ -65,8 +65,7 @@ pub fn check_cloud_servers(
             "cannot move between cloud servers, because the cloud's network ignores ARP announcements"
                 .to_owned();
         let help = Some(
-            "create a load balancer in the cloud, name its address here, and set ha.mode: external"
-                .to_owned(),
+            "create a cloud load balancer, set ha.vip to its address, and set ha.mode: external".to_owned(),
         );
         let above = cx.path.key("ha");
         report.add_warning(Problem {

@@ -57,37 +57,37 @@ fn check_control_plane_count(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'
     let written = cx.tree.get("members").map(Tree::entries).unwrap_or_default().len();
     let (span, path) = (cx.entry.key_span, cx.path);
     if written == 0 && !report.has_unknown_key(path) {
-        let message = "has no members, so there is nothing to do for it".to_owned();
+        let message = "has no members, so there is nothing to do".to_owned();
         report.add_warning(Problem { code: code::NO_MEMBERS, span, path, message, help: None });
     } else if voters == 0 && workers > 0 && written == members.len() {
-        let message = "has workers and no control plane".to_owned();
+        let message = "has workers but no control plane".to_owned();
         let help = Some("give at least one member the role control-plane".to_owned());
         report.add_error(Problem { code: code::NO_CONTROL_PLANE, span, path, message, help });
     }
     let is_behind_ports = members.iter().any(is_behind_forwarded_ports);
     if voters > 1 && ha.vip.is_none() && !is_behind_ports {
         let message = format!(
-            "has {voters} control planes and no vip: when the first control plane is down, no machine can join"
+            "has {voters} control planes but no vip: when the first control plane is down, no machine can join"
         );
         let help = match members.iter().any(|member| member.machine.provisioner == Provisioner::Terraform) {
             true => {
                 "set ha.vip to a free address, or in a cloud to a load balancer's address with ha.mode: external"
             }
-            false => "set ha.vip to a free address of the machines' network",
+            false => "set ha.vip to a free address in the machines' network",
         };
         let help = Some(help.to_owned());
         report.add_warning(Problem { code: code::NO_VIP, span, path, message, help });
     }
     if voters > 0 && voters.is_multiple_of(2) {
         let message = match voters {
-            2 => "has 2 control planes: if either is lost, etcd stops".to_owned(),
+            2 => "has 2 control planes: if either fails, etcd loses quorum".to_owned(),
             _ => format!(
                 "has {voters} control planes: etcd tolerates the loss of only {}, the same as with {} control planes",
                 (voters - 1) / 2,
                 voters - 1
             ),
         };
-        let help = Some("use 1, 3 or 5".to_owned());
+        let help = Some("use 1, 3 or 5 control planes".to_owned());
         report.add_warning(Problem { code: code::EVEN_VOTERS, span, path, message, help });
     }
 }
@@ -127,11 +127,11 @@ fn check_schedulable_machines(cx: &CheckContext<'_>, members: &[Member<'_>], rep
     }
     let (message, help) = if cx.distribution.row().taints_control_planes {
         (
-            "has no worker, and kubeadm keeps pods away from control planes: nothing would run",
+            "has no workers, and kubeadm taints control planes, so no workloads would run",
             "set kubernetes.taints: [] on the control planes, or add a worker",
         )
     } else {
-        ("has a taint on every machine, so no pods would run", "leave one machine without taints")
+        ("has a taint on every machine, so no pods would run", "remove the taints from at least one machine")
     };
     let (span, path, help) = (cx.entry.key_span, cx.path, Some(help.to_owned()));
     report.add_warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
@@ -141,14 +141,14 @@ fn check_high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>
     let above = cx.path.key("ha");
     if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(is_behind_forwarded_ports) {
         let message = "does not work in this Lima network, where this computer reaches machines through forwarded ports";
-        let help = Some("remove it, or, on macOS, set provisioning.lima.network".to_owned());
+        let help = Some("remove ha.vip, or set provisioning.lima.network (macOS only)".to_owned());
         let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
         report.add_warning(Problem { code: code::NO_EFFECT, span, path, message: message.to_owned(), help });
     }
     if ha.mode != HaMode::None && cx.tree.get_path(&["ha", "vip"]).is_none() {
         let span = cx.span(&["ha", "mode"]);
         let message = format!("{} needs a vip", get::text(cx.tree, &["ha", "mode"]).unwrap_or_default());
-        let help = Some("set ha.vip to a free address of the machines' network".to_owned());
+        let help = Some("set ha.vip to a free address in the machines' network".to_owned());
         report.add_error(Problem {
             code: code::HA_WITHOUT_VIP,
             span,
@@ -158,14 +158,14 @@ fn check_high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>
         });
     }
     if ha.mode == HaMode::None && cx.tree.get_path(&["ha", "vip"]).is_some() {
-        let message = "has no effect, because high availability is switched off".to_owned();
+        let message = "has no effect, because high availability is disabled".to_owned();
         let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
         report.add_warning(Problem { code: code::NO_EFFECT, span, path, message, help: None });
     }
     if ha.mode == HaMode::Haproxy && ha.port == API_PORT {
-        let message = "HAProxy cannot listen on 6443: the API server of the same machine does".to_owned();
+        let message = "HAProxy cannot listen on port 6443, because the API server uses that port".to_owned();
         let (span, path) = (cx.span(&["ha", "port"]), &above.key("port"));
-        let help = Some("remove it to use 8443".to_owned());
+        let help = Some("remove ha.port to use 8443".to_owned());
         report.add_error(Problem { code: code::PORT_TAKEN, span, path, message, help });
     }
 }
@@ -215,7 +215,7 @@ fn check_inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
             report,
         );
     }
-    let made = "remove it: nix8s makes secrets and keeps them in an encrypted file";
+    let made = "remove the key: nix8s generates secrets and stores them in an encrypted file";
     let kept = "store the value with `nix8s secrets set NAME`, and write `${secret:NAME}` here, in quotes";
     let refers = |tree: &&Tree| tree.text().is_some_and(|text| has_reference(&text));
     let bucket = cx

@@ -20,24 +20,24 @@ pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut 
     let mut unfit =
         |message: String, help: &str| refuse_setting(cx, CNI_PATH, code::UNFIT, message, help, report);
     if cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
-        return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
+        return unfit("Cozystack installs its own pod network".to_owned(), "remove network.cni");
     }
     if let Some(other) = find_conflicting_setting(cx, &cni) {
-        return unfit(format!("the pod network is {cni}, but {other}"), "keep one of the two");
+        return unfit(format!("the pod network is {cni}, but {other}"), "remove one of the two settings");
     }
     let Some(row) = find_pod_network(cx.tree, cx.distribution) else { return };
     if !facts.has_kube_proxy && !row.replaces_kube_proxy {
-        let message = format!("{cni} needs kube-proxy, which is switched off");
-        return unfit(message, "leave kube-proxy on, or use cilium or calico, which do not need it");
+        let message = format!("{cni} needs kube-proxy, which is disabled");
+        return unfit(message, "enable kube-proxy, or use cilium or calico, which work without kube-proxy");
     }
     let api = if cni == "calico" { facts.endpoint } else { facts.api };
     if !facts.has_kube_proxy && api.is_none() {
-        let message = format!("without kube-proxy, {cni} needs the address of the API");
-        return unfit(message, "set ha.vip, or the address of the first control plane (ip)");
+        let message = format!("without kube-proxy, {cni} needs a fixed API endpoint");
+        return unfit(message, "set ha.vip, or the ip of the first control plane");
     }
     if cni == "kube-ovn" && facts.control_planes.is_none() {
         let message = "kube-ovn needs the addresses of all control planes".to_owned();
-        unfit(message, "set their ip, or choose another network");
+        unfit(message, "set ip on every control plane, or choose another network.cni");
     }
 }
 

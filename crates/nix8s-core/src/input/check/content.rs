@@ -45,7 +45,7 @@ pub fn check_command_not_empty(tree: &Tree, key: &str, path: &Path<'_>, report: 
         _ => command.text(),
     };
     if first.is_none_or(|first| first.trim().is_empty()) {
-        let (path, message) = (&path.key(key), "names no program".to_owned());
+        let (path, message) = (&path.key(key), "the command is empty".to_owned());
         report.add_error(Problem { code: code::MISSING, span: command.span, path, message, help: None });
     }
 }
@@ -58,9 +58,9 @@ pub fn check_exactly_one_key(tree: &Tree, keys: &[&str], path: &Path<'_>, report
     }
     let message = match given.as_slice() {
         [] => format!("has none of {}", keys.join(", ")),
-        several => format!("has {} at once", several.join(" and ")),
+        several => format!("has {}, which are mutually exclusive", several.join(" and ")),
     };
-    let help = Some(format!("give exactly one of {}", keys.join(", ")));
+    let help = Some(format!("set exactly one of {}", keys.join(", ")));
     report.add_error(Problem { code: code::ONE_OF, span: tree.span, path, message, help });
 }
 
@@ -132,7 +132,7 @@ fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
 fn check_order(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report) {
     for (index, item) in order.iter().enumerate() {
         let Some(name) = item.text().filter(|name| !names.contains(&&**name)) else { continue };
-        let message = format!("there is no {}", crate::syntax::report::quote_for_message(&name));
+        let message = format!("there is no entry named {}", crate::syntax::report::quote_for_message(&name));
         let help = suggest_name(&name, names.iter().copied());
         let path = &path.item(index);
         report.add_error(Problem { code: code::UNKNOWN_NAME, span: item.span, path, message, help });
@@ -161,7 +161,7 @@ fn check_backup_recipients(cx: &CheckContext<'_>, report: &mut Report) {
             span: recipients[0].span,
             path: &cx.path.key("secrets").key("recipients"),
             message: "has no age recipient, so no backup could be encrypted".to_owned(),
-            help: Some("add a public key that begins with age1, as `age-keygen` prints it".to_owned()),
+            help: Some("add a public key that begins with age1, as printed by `age-keygen`".to_owned()),
         });
     }
 }

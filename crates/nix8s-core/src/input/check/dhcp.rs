@@ -58,9 +58,10 @@ pub fn check_addresses_outside_range(
     let mut warn = |(first, last): (IpAddr, IpAddr), span: Span, path: &Path<'_>| {
         if first.is_ipv4() == from.is_ipv4() && from <= last && first <= to {
             let ip = first.max(from);
-            let message =
-                format!("{ip} is inside the DHCP range {from}-{to}: another machine may be given it");
-            let help = Some("take it out of provisioning.pxe.dhcp.range".to_owned());
+            let message = format!(
+                "{ip} is inside the DHCP range {from}-{to}: DHCP may assign this address to another machine"
+            );
+            let help = Some("exclude the address from provisioning.pxe.dhcp.range".to_owned());
             report.add_warning(Problem { code: code::IN_DHCP_RANGE, span, path, message, help });
         }
     };

@@ -82,7 +82,11 @@ fn check_api_port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     } else {
         return;
     };
-    let help = if is_own { "remove it, or set mode: haproxy or external" } else { "remove it to use 8443" };
+    let help = if is_own {
+        "remove ha.port, or set ha.mode to haproxy or external"
+    } else {
+        "remove ha.port to use 8443"
+    };
     refuse_setting(cx, &["ha", "port"], code::PORT_TAKEN, message, help, report);
 }
 
@@ -138,7 +142,7 @@ fn check_mesh(cx: &CheckContext<'_>, report: &mut Report) {
         )),
         Distribution::K0s => Some((
             "nix8s encrypts the pod network only with k3s and kubeadm",
-            "remove it; Calico, which comes with k0s, can do that: `network.provider` under k0s.config.spec",
+            "remove network.mesh; Calico, which comes with k0s, supports encryption: see k0s.config.spec.network.provider",
         )),
     };
     if let Some((message, help)) = unfit {
@@ -161,7 +165,7 @@ fn check_mesh(cx: &CheckContext<'_>, report: &mut Report) {
         ),
     };
     let (span, above) = (cx.span(&at), cx.path.key("network"));
-    let help = Some("remove one of the two".to_owned());
+    let help = Some("remove one of the two settings".to_owned());
     report.add_warning(Problem { code: code::NO_EFFECT, span, path: &above.key("mesh"), message, help });
 }
 
@@ -212,7 +216,7 @@ fn check_k3s_components(cx: &CheckContext<'_>, report: &mut Report) {
             "network-policy" => Some("write config: { disable-network-policy: true }".to_owned()),
             other => super::super::resolve::suggest_name(other, K3S_COMPONENTS.iter().copied()),
         };
-        let message = format!("{word} is not a component of k3s: nothing changes");
+        let message = format!("{word} is not a k3s component, so this entry has no effect");
         report.add_warning(Problem { code: code::NO_EFFECT, span: item.span, path, message, help });
     }
 }
@@ -227,7 +231,7 @@ fn check_snapshot_interval(cx: &CheckContext<'_>, report: &mut Report) {
         || (seconds.is_multiple_of(hour) && divides(seconds / hour, 24));
     if !is_even {
         let message =
-            "k3s makes snapshots at fixed times of the day, so this must divide a day evenly".to_owned();
+            "k3s takes snapshots at fixed times, so the interval must divide a day evenly".to_owned();
         refuse_setting(cx, &at, code::RANGE, message, "use, for example, 30m, 6h or 12h", report);
     }
 }
@@ -251,7 +255,7 @@ fn check_kubeadm_settings(cx: &CheckContext<'_>, report: &mut Report) {
         for above in [&["kubeadm", "config"][..], &["kubeadm", "config", "ClusterConfiguration"]] {
             let at: Vec<&str> = above.iter().copied().chain(key.split('.')).collect();
             if cx.tree.get_path(&at).is_some() {
-                let message = format!("nix8s finds {what} only at kubeadm's default path");
+                let message = format!("nix8s looks for {what} only at kubeadm's default path");
                 refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
             }
         }
@@ -264,7 +268,7 @@ fn check_kubeadm_settings(cx: &CheckContext<'_>, report: &mut Report) {
                 &["kubeadm", "disable"],
                 code::WORD,
                 message,
-                "coredns and kube-proxy can be left out",
+                "only coredns and kube-proxy can be disabled",
                 report,
             );
         }
@@ -291,7 +295,7 @@ fn refuse_k3s_only_settings(cx: &CheckContext<'_>, report: &mut Report) {
             &["etcd", "snapshot", "s3"],
             code::UNFIT,
             message,
-            "remove it, and copy them by other means",
+            "remove etcd.snapshot.s3, and copy the snapshots with another tool",
             report,
         );
     }

@@ -50,7 +50,7 @@ pub fn check_tunnel_exposure(
             "set network.mesh: wireguard"
         }
     } else if cloud_server.is_some() {
-        "create a firewall in the cloud that admits only members to this port, and name it in terraform.firewall_ids"
+        "create a cloud firewall that opens this port only to members, and add its ID to terraform.firewall_ids"
     } else {
         "set network.interface on every machine, so that nix8s can restrict the port to members"
     };

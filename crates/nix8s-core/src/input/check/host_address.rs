@@ -23,24 +23,24 @@ pub fn check_host_address(
     let net = length.and_then(|length| IpNet::new(ip, length).ok());
     if ip.is_loopback() {
         let message = format!("{ip} is a loopback address");
-        let help = Some("give it an address in the machines' network".to_owned());
+        let help = Some("use an address in the machines' network".to_owned());
         report.add_warning(Problem { code: code::LOOPBACK, span, path, message, help });
         return false;
     }
     let what = match ip {
         ip if ip.is_unspecified() => "a reserved address".to_owned(),
-        ip if ip.is_multicast() => "a group of machines".to_owned(),
-        IpAddr::V4(ip) if ip.is_broadcast() => "all machines at once".to_owned(),
+        ip if ip.is_multicast() => "a multicast address".to_owned(),
+        IpAddr::V4(ip) if ip.is_broadcast() => "the broadcast address".to_owned(),
         IpAddr::V4(ip) if ip.octets()[0] == 0 || ip.octets()[0] >= 240 => "a reserved address".to_owned(),
-        ip if is_link_local(ip) => "a machine on one link only, and Kubernetes refuses it".to_owned(),
+        ip if is_link_local(ip) => "a link-local address, which Kubernetes rejects".to_owned(),
         ip if net.is_some_and(|net| net.broadcast() == ip) => {
-            format!("all machines of {} at once", net.unwrap_or_default().trunc())
+            format!("the broadcast address of {}", net.unwrap_or_default().trunc())
         }
-        ip if net.is_some_and(|net| net.network() == ip) => "the network itself".to_owned(),
+        ip if net.is_some_and(|net| net.network() == ip) => "the network address of its subnet".to_owned(),
         _ => return true,
     };
-    let message = format!("{ip} means {what}");
-    let help = Some("give it an address of its own in the machines' network".to_owned());
+    let message = format!("{ip} is {what}");
+    let help = Some("use a free host address in the machines' network".to_owned());
     report.add_error(Problem { code: code::NO_MACHINE, span, path, message, help });
     false
 }

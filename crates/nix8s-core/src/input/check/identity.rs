@@ -68,9 +68,13 @@ pub fn check_names_and_macs(
         let path = above.key(&member.entry.key);
         let span = member.entry.key_span;
         if let Some(first) = names.insert(member.machine.name.clone(), span) {
-            let message =
-                format!("the machine name {} is taken {}", member.machine.name, report.format_span(first));
-            let help = Some("host names must be unique: set name".to_owned());
+            let message = format!(
+                "the machine name {} is already used {}",
+                member.machine.name,
+                report.format_span(first)
+            );
+            let help =
+                Some("host names must be unique: set a different `name` on one of the members".to_owned());
             report.add_error(Problem { code: code::DUPLICATE_NAME, span, path: &path, message, help });
         }
         let length = member.machine.name.as_str().len();
@@ -80,7 +84,7 @@ pub fn check_names_and_macs(
             distribution.row().control_plane_name_max.filter(|max| is_control_plane && length > *max)
         {
             let message = format!(
-                "has a machine name of {length} characters, and control planes of {distribution} may have {max}"
+                "has a machine name of {length} characters, but the limit for {distribution} control planes is {max}"
             );
             let help = Some("set a shorter name".to_owned());
             report.add_error(Problem { code: code::UNFIT, span, path: &path, message, help });

@@ -26,7 +26,7 @@ pub fn check_k0s(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
         unfit(&["ha", "mode"], message, "use keepalived, which is the default with k0s");
     }
     if cx.tree.get("cozystack").is_some_and(is_feature_enabled) {
-        unfit(&["cozystack"], "nix8s supports it with k3s and kubeadm, not with k0s", "use one of these");
+        unfit(&["cozystack"], "nix8s does not support Cozystack with k0s", "use k3s or kubeadm");
     }
     let (pods, services) = (cx.network.pod_cidr.first(), cx.network.service_cidr.first());
     if pods.addr().is_ipv6() || services.addr().is_ipv6() {
@@ -60,7 +60,7 @@ fn check_config(cx: &CheckContext<'_>, report: &mut Report) {
     let above = above.key("config");
     for entry in cx.tree.get_path(&["k0s", "config"]).map(Tree::entries).unwrap_or_default() {
         if &*entry.key != "spec" {
-            let message = format!("{} is not a part of k0s's configuration that you can set", entry.key);
+            let message = format!("{} cannot be set in the k0s configuration", entry.key);
             let (span, path) = (entry.key_span, &above.key(&entry.key));
             let help = Some("write settings under spec, as in k0s.yaml".to_owned());
             report.add_error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
@@ -69,7 +69,14 @@ fn check_config(cx: &CheckContext<'_>, report: &mut Report) {
     for (key, why) in refused::list_settings() {
         let at: Vec<&str> = ["k0s", "config", "spec"].into_iter().chain(key.split('.')).collect();
         if cx.tree.get_path(&at).is_some() {
-            refuse_setting(cx, &at, code::UNFIT, format!("it cannot be set: {why}"), "remove it", report);
+            refuse_setting(
+                cx,
+                &at,
+                code::UNFIT,
+                format!("this key cannot be set: {why}"),
+                "remove it",
+                report,
+            );
         }
     }
 }

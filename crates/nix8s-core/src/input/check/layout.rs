@@ -28,11 +28,11 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
         |key| install.get(key).and_then(Tree::text).is_some_and(|size| size != "rest" && size != "none");
     if tree.get("disko").is_some() {
         for key in ["swapSize", "rootSize"].into_iter().filter(|key| is_size(key)) {
-            say(&["install", key], "cannot be used: disko describes the disks", "set it under disko");
+            say(&["install", key], "cannot be used together with disko", "set the size under disko");
         }
         if member.settings.encryption.is_some() {
-            let help = "use its type luks under disko, with passwordFile: /run/nix8s-disk.key";
-            say(&["install", "encryption"], "cannot be used: disko describes the disks", help);
+            let help = "use disko's type luks, with passwordFile: /run/nix8s-disk.key";
+            say(&["install", "encryption"], "cannot be used together with disko", help);
         }
         return;
     }
@@ -52,12 +52,12 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
         say(
             &["install", "disks", "main"],
             "a rule cannot select one disk of a mirror",
-            "name both disks by their paths",
+            "set a path for each of the two disks",
         );
     }
     if profile == "raid" && get::text(tree, &["boot", "loader"]).as_deref() == Some("systemd-boot") {
-        let message = "systemd-boot is on one disk only: with the profile raid, the machine could not boot from the other";
-        say(&["boot", "loader"], message, "remove it, or set grub");
+        let message = "systemd-boot is installed on only one disk, so the machine could not boot from the second RAID disk";
+        say(&["boot", "loader"], message, "remove boot.loader, or set it to grub");
     }
     let file_system = get::text(install, &["filesystem", "type"]);
     if profile == "zfs" && file_system.is_some_and(|kind| kind != "ext4") {
@@ -66,10 +66,10 @@ pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Repo
     let share = ["extensions", "linstor", "partitionFromRoot"];
     let Some(size) = tree.get_path(&share).filter(|size| size.as_bool() != Some(false)) else { return };
     if profile == "raid" {
-        let help = "name disks in extensions.linstor.disks";
-        say(&share, "the disks of the profile raid are mirrors of each other", help);
+        let help = "list dedicated disks in extensions.linstor.disks";
+        say(&share, "cannot be used with the profile raid, which mirrors the disks", help);
     } else if profile == "thin" {
-        say(&share, "with the profile thin LINSTOR takes the thin pool vg0/thinpool", "remove it");
+        say(&share, "with the profile thin, LINSTOR uses the thin pool vg0/thinpool", "remove it");
     } else if size.as_bool() == Some(true) && !is_size("rootSize") {
         let help = "set install.rootSize, or the size of the partition here";
         say(&share, "install.rootSize leaves no space for this partition", help);

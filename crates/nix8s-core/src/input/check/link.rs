@@ -112,7 +112,7 @@ impl Links<'_> {
         let is_static = member.settings.has_static_address;
         match member.machine.ip {
             Some(ip) if is_static && self.find_main_link().is_none() && !self.has_mac => {
-                let message = format!("{ip} is a static address, and no interface is configured for it");
+                let message = format!("{ip} is a static address, but no interface is configured for it");
                 say(span, "", message, "set network.interface, or network.mac on the member");
             }
             None if !self.is_reported
@@ -134,7 +134,7 @@ impl Links<'_> {
         }
         if self.named.is_none() && self.bonds.len() > 1 {
             let message =
-                "there are several bonds, and none is configured for the machine's address".to_owned();
+                "there are several bonds, but none is configured for the machine's address".to_owned();
             say(self.bonds[0].key_span, "bonds", message, "set network.interface");
         }
     }
@@ -148,12 +148,12 @@ impl Links<'_> {
                     span,
                     "bonds",
                     format!("{} is a bond without interfaces", bond.key),
-                    "name them under interfaces",
+                    "list the bond's network cards under `interfaces`",
                 );
             }
             for option in bond.tree.get("options").map(Tree::entries).unwrap_or_default() {
                 if !BOND_OPTIONS.contains(&&*option.key) {
-                    let message = format!("{} is not an option of bonds", option.key);
+                    let message = format!("{} is not a bonding option", option.key);
                     let known = BOND_OPTIONS.iter().copied();
                     let help = super::super::resolve::suggest_name(&option.key, known).unwrap_or_default();
                     say(option.key_span, "bonds", message, &help);
@@ -161,12 +161,17 @@ impl Links<'_> {
                     && option.tree.text().is_some_and(|one| !parts.contains(&one.into_owned()))
                 {
                     let message = format!("primary is not an interface of {}", bond.key);
-                    say(option.tree.span, "bonds", message, "name one of them");
+                    say(option.tree.span, "bonds", message, "set primary to one of the bond's interfaces");
                 }
             }
             for part in parts {
                 if seen.contains(&part) {
-                    say(span, "bonds", format!("{part} is part of two bonds"), "name it in one");
+                    say(
+                        span,
+                        "bonds",
+                        format!("{part} is part of two bonds"),
+                        "remove the interface from one of the bonds",
+                    );
                 }
                 seen.push(part);
             }
@@ -186,12 +191,12 @@ impl Links<'_> {
                     vlan.key_span,
                     "vlans",
                     format!("{} has no VLAN id", vlan.key),
-                    "set its id, from 1 to 4094",
+                    "set id to a number from 1 to 4094",
                 );
             }
             if on(vlan).is_none() && !base && !self.has_mac {
                 let message = format!("no interface is configured for {}", vlan.key);
-                say(vlan.key_span, "vlans", message, "set its interface, or network.interface");
+                say(vlan.key_span, "vlans", message, "set the VLAN's interface, or network.interface");
             }
         }
     }
@@ -200,7 +205,7 @@ impl Links<'_> {
         let Some(first) = self.cards.first() else { return };
         if self.find_main_link().is_none() {
             let message =
-                "there are several network cards, and none is configured for the member's ip".to_owned();
+                "there are several network cards, but none is configured for the member's ip".to_owned();
             say(first.key_span, "interfaces", message, "set network.interface");
         }
         for card in self.cards {
@@ -255,7 +260,7 @@ impl Links<'_> {
         };
         let span = all.first().map_or(Span::default(), |(_, span)| *span);
         let message =
-            format!("{one} and {other} follow different naming schemes, and a machine uses only one");
+            format!("{one} and {other} follow different naming schemes, but a machine uses only one scheme");
         say(span, "", message, "use the names that `ip link` prints on the machine");
     }
 }

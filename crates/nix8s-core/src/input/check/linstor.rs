@@ -22,8 +22,10 @@ pub fn check_linstor(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
             member.settings.tree.get_path(&["extensions", "linstor"]).is_some_and(is_feature_enabled)
         };
         if let Some(member) = members.iter().find(has_disks).filter(|_| !has_cozystack) {
-            let message =
-                format!("{} has disks for LINSTOR, and the cluster has no LINSTOR", member.machine.name);
+            let message = format!(
+                "{} has disks for LINSTOR, but LINSTOR is not enabled in the cluster",
+                member.machine.name
+            );
             let help = Some("set linstor: { enable: true }".to_owned());
             let (span, path) = (cx.entry.key_span, cx.path);
             report.add_warning(Problem { code: code::NO_STORAGE, span, path, message, help });
@@ -38,12 +40,12 @@ pub fn check_linstor(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut
     let copies = linstor::read_copy_count(cx.tree);
     if with_disks < copies {
         let message = format!(
-            "replicated volumes have {copies} copies, and {with_disks} machines have disks for LINSTOR"
+            "replicated volumes have {copies} copies, but the number of machines with disks for LINSTOR is {with_disks}"
         );
         warn(
             entry.tree.span,
             message,
-            "name disks in extensions.linstor.disks of more machines, or set linstor.storage.copies",
+            "set extensions.linstor.disks on more machines, or lower linstor.storage.copies",
         );
     }
     let name = cx.tree.get_path(&["linstor", "storage", "poolName"]);

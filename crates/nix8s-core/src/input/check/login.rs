@@ -36,7 +36,7 @@ pub fn check_login(
         let login = get::text(settings, &["ssh", "rootLogin"]);
         let login = login.or_else(|| shared.and_then(|ssh| get::text(ssh, &["rootLogin"])));
         if login.as_deref() == Some("no") {
-            let message = "root may not log in, and nix8s logs in as root here".to_owned();
+            let message = "root login is disabled, but nix8s logs in to this machine as root".to_owned();
             say(
                 "rootLogin",
                 message,
@@ -61,7 +61,7 @@ pub fn check_login(
         || cluster.get("systemsFrom").is_some()
         || settings.get("nixosModules").is_some();
     if ssh.sudo == Sudo::Password && !is("passwordless") && !is_known {
-        let message = format!("{user} has no password that sudo could ask for");
+        let message = format!("{user} has no password, but sudo would ask for a password");
         say("sudo", message, format!("set users.{user}.hashedPasswordFile, or ssh.sudo: passwordless"));
     }
 }

@@ -84,14 +84,14 @@ fn check_hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         });
     };
     if get::text(tree, &["system"]).as_deref() == Some("aarch64-linux") {
-        say(&["hardware", "cpu", "vendor"], "Intel and AMD make no aarch64 processors");
+        say(&["hardware", "cpu", "vendor"], "an Intel or AMD CPU cannot run an aarch64 system");
     }
     let gpu = tree.get_path(&["extensions", "gpu"]).filter(|gpu| is_feature_enabled(gpu));
     let is = |key, word| gpu.and_then(|gpu| get::text(gpu, &[key])).is_some_and(|text| text == word);
     if is("vendor", "amd") && (is("package", "beta") || is("package", "production")) {
         say(
             &["extensions", "gpu", "package"],
-            "AMD's driver is part of the kernel, which has only one version",
+            "AMD's driver is part of the kernel, so its version cannot be selected",
         );
     }
 }
@@ -100,8 +100,8 @@ fn check_hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 pub fn warn_about_empty_feature(feature: &Entry, above: &Path<'_>, report: &mut Report) {
     if matches!(&feature.tree.value, Value::Map(entries) if entries.is_empty()) && !is_extension(&feature.key)
     {
-        let message = format!("has no effect: it is empty, so {} stays off", feature.key);
-        let help = Some("write enable: true, or remove it".to_owned());
+        let message = format!("has no effect: the map is empty, so {} stays disabled", feature.key);
+        let help = Some("write enable: true, or remove the key".to_owned());
         let path = &above.key(&feature.key);
         report.add_warning(Problem { code: code::NO_EFFECT, span: feature.key_span, path, message, help });
     }
@@ -124,7 +124,7 @@ fn check_install_settings(member: &Member<'_>, path: &Path<'_>, report: &mut Rep
     let installs = member.machine.provisioner.row().disk != SystemDisk::HasSystem && member.settings.install;
     let has_layout = tree.get("disko").is_some() || disks.main.is_some();
     if installs && !has_layout {
-        let message = "has no disk to be installed on".to_owned();
+        let message = "has no system disk".to_owned();
         let help = Some(
             "set install.disk to a path below /dev/disk/by-id, or to {} for the only built-in disk"
                 .to_owned(),
@@ -152,7 +152,7 @@ fn check_install_settings(member: &Member<'_>, path: &Path<'_>, report: &mut Rep
             missing("a disk for etcd", "set install.disks.etcd");
         }
         Some("raid") if is_laid_out && has_layout && !has_mirror => {
-            missing("a second disk", "name the mirror of install.disks.main in install.disks.data");
+            missing("a second disk", "list the second disk of the mirror in install.disks.data");
         }
         Some("custom") if installs && tree.get("disko").is_none() => {
             missing("disko", "describe the layout under disko");
@@ -187,7 +187,7 @@ fn check_disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     for tree in named {
         let Some(device) = tree.text() else { continue };
         if seen.contains(&device) {
-            let message = format!("{device} is named for two purposes");
+            let message = format!("{device} is used for two purposes");
             report.add_error(Problem { code: code::DISK_TWICE, span: tree.span, path, message, help: None });
         }
         if is_kernel_name(&device) {
@@ -210,10 +210,10 @@ fn is_kernel_name(device: &str) -> bool {
 fn warn_about_kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>, report: &mut Report) {
     let names: Vec<&str> = disks.iter().map(|(_, name)| &**name).collect();
     let message = format!(
-        "{} may be other disks after the next boot, because the kernel numbers disks in the order of detection",
+        "{} may refer to different disks after a reboot, because the kernel numbers disks in detection order",
         names.join(", ")
     );
-    let help = Some("name them by /dev/disk/by-id/…".to_owned());
+    let help = Some("use stable paths: /dev/disk/by-id/…".to_owned());
     report.add_warning(Problem { code: code::KERNEL_NAME, span, path, message, help });
 }
 
@@ -238,7 +238,7 @@ fn check_file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) 
     let options = tree.get_path(&["install", "filesystem", "options"]).map(Tree::items).unwrap_or_default();
     for option in options.iter().filter(|_| is_xfs) {
         if matches!(option.text().as_deref(), Some("nobarrier" | "barrier")) {
-            let message = "XFS has had no such option since Linux 4.19: mounting fails".to_owned();
+            let message = "this XFS option was removed in Linux 4.19, so the mount would fail".to_owned();
             let help = Some("remove it".to_owned());
             let path = &install.key("filesystem");
             report.add_error(Problem { code: code::MOUNT_OPTION, span: option.span, path, message, help });

@@ -19,7 +19,7 @@ pub fn check_server_side_apply(cx: &CheckContext<'_>, report: &mut Report) {
         let resources = manifests.key("resources");
         let set = resources.key(&set.key);
         let path = &set.key("serverSide");
-        let message = "it has no effect: nix8s always uses server-side apply".to_owned();
+        let message = "has no effect: nix8s always uses server-side apply".to_owned();
         let help = Some("remove it".to_owned());
         report.add_warning(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
     }

@@ -59,7 +59,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
             Some(other) => (
                 code::DUPLICATE_IP,
                 format!("{public} is also the address of {other}"),
-                "give each machine a public address of its own, or connect the machines with a VPN",
+                "give each machine its own public address, or connect the machines with a VPN",
             ),
             None => continue,
         };

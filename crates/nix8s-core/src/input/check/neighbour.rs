@@ -76,11 +76,12 @@ fn check_metallb_pools(
                 pool::report_address_in_pool(
                     &path,
                     &pool,
-                    format!("has {ip}, {}", other.describe_owner()),
+                    format!("the range includes {ip}, {}", other.describe_owner()),
                     report,
                 );
             } else if let Some((_, other)) = same {
-                let message = format!("has addresses that MetalLB of {} also assigns", other.cluster.name);
+                let message =
+                    format!("the range overlaps a MetalLB range of the cluster {}", other.cluster.name);
                 pool::report_address_in_pool(&path, &pool, message, report);
             }
             before.push((pool, this));
@@ -108,9 +109,9 @@ fn report_shared_address(
         (None, Some(_)) | (Some(_), None) => code::VIP_IS_MACHINE,
     };
     let perhaps =
-        if meets == NetworkOverlap::Here { "" } else { ": correct only if the two are in separate networks" };
+        if meets == NetworkOverlap::Here { "" } else { "; this works only if they are in separate networks" };
     let message = format!("{ip} is also {whose}{perhaps}");
-    let help = Some("give each an address of its own; a machine is in one cluster only".to_owned());
+    let help = Some("use a different address; a machine can belong to only one cluster".to_owned());
     let problem = Problem { code, span, path: &Path::Printed(&path), message, help };
     if meets == NetworkOverlap::Here { report.add_error(problem) } else { report.add_warning(problem) }
 }

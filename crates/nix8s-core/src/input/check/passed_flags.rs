@@ -147,7 +147,7 @@ fn check_flag(cx: &CheckContext<'_>, flag: &PassedFlag, path: &Path<'_>, report:
             code::UNFIT,
             [
                 "the API server does not accept authentication-config together with oidc".to_owned(),
-                "remove one of the two".to_owned(),
+                "remove either authentication-config or oidc".to_owned(),
             ],
         )
     } else if flag.program.list_flags().any(|known| known == name) {

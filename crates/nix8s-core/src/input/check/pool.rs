@@ -70,7 +70,7 @@ pub fn check_pools(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], repor
             report_address_in_pool(
                 cx.path,
                 &pool,
-                format!("has addresses of the {of} network, {net}"),
+                format!("the range overlaps the {of} network, {net}"),
                 report,
             );
             continue;
@@ -79,9 +79,9 @@ pub fn check_pools(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], repor
         let Some((ip, whose)) = found.next() else { continue };
         let more = match found.count() {
             0 => String::new(),
-            more => format!(", and {more} more that are taken"),
+            more => format!(", and {more} more in use"),
         };
-        report_address_in_pool(cx.path, &pool, format!("has {ip}, {whose}{more}"), report);
+        report_address_in_pool(cx.path, &pool, format!("the range includes {ip}, {whose}{more}"), report);
     }
 }
 
@@ -89,7 +89,7 @@ pub fn check_pools(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], repor
 pub fn report_address_in_pool(cluster: &Path<'_>, pool: &Pool<'_>, message: String, report: &mut Report) {
     let above = cluster.key("metallb");
     let above = above.key("addresses");
-    let help = Some("use a range of the machines' network that nothing else uses".to_owned());
+    let help = Some("choose an unused range in the machines' network".to_owned());
     let (span, path) = (pool.tree.span, &above.item(pool.index));
     report.add_warning(Problem { code: code::IN_POOL, span, path, message, help });
 }

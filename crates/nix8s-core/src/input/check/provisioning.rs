@@ -16,7 +16,7 @@ pub fn check_provisioning(document: &Tree, report: &mut Report) {
     let path = Path::Root;
     if document.get("clusters").is_none_or(|clusters| clusters.entries().is_empty()) && report.is_clean() {
         let message = "there are no clusters, so there is nothing to do".to_owned();
-        let help = Some("add one under clusters; `nix8s init` writes an example".to_owned());
+        let help = Some("add a cluster under `clusters`; `nix8s init` writes an example".to_owned());
         report.add_warning(Problem {
             code: code::NO_CLUSTERS,
             span: document.span,
@@ -78,7 +78,8 @@ fn check_terraform_source(document: &Tree, report: &mut Report) {
         && let Some(name) = provider.text().filter(|name| terraform::find_cloud(name).is_none())
     {
         let known: Vec<&str> = terraform::CLOUDS.iter().map(|cloud| cloud.name).collect();
-        let message = format!("nix8s writes no Terraform files for {name}, only for {}", known.join(", "));
+        let message =
+            format!("nix8s cannot generate Terraform files for {name}, only for {}", known.join(", "));
         let help = "write your own Terraform files (one resource is enough), and set dir to their directory";
         let (span, path) = (provider.span, &path.key("provider"));
         report.add_error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });

@@ -28,7 +28,7 @@ pub fn check_references(document: &Tree, report: &mut Report) {
             // Rendering knows the kinds of objects that a controller in the cluster decrypts.
             ["clusters", _, "manifests" | "helm", ..] if is_cipher_text => return,
             _ if is_cipher_text => (
-                "is cipher text, and nix8s does not decrypt the configuration",
+                "is encrypted, but nix8s does not decrypt the configuration",
                 "store the value with `nix8s secrets set NAME`, and write `${secret:NAME}` here, in quotes",
             ),
             _ if !has_reference(string.text) => (

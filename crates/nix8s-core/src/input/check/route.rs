@@ -32,7 +32,7 @@ pub fn check_machine_network(
     {
         let message = format!("is more than the {bits} bits of {ip}");
         let (span, path) = (length.span, &above.key("prefixLength"));
-        let help = Some("most IPv4 networks have 24".to_owned());
+        let help = Some("most IPv4 networks have the prefix length 24".to_owned());
         report.add_error(Problem { code: code::RANGE, span, path, message, help });
     }
     let gateway: Option<IpAddr> = get::parsed(network, &["gateway"]);
@@ -78,14 +78,17 @@ fn check_gateway(
         Some(gateway) if net.contains(&gateway) || is_link_local(gateway) => return,
         Some(gateway) => (
             format!(
-                "{ip} is in {}, and its gateway {gateway} is not: the machine could not be reached",
+                "{ip} is in {}, but the gateway {gateway} is not, so the machine would be unreachable",
                 net.trunc()
             ),
-            "correct ip, network.gateway or network.prefixLength; where a provider's gateway is outside, set prefixLength to 32",
+            "correct ip, network.gateway or network.prefixLength; if your provider's gateway is outside the subnet, set prefixLength to 32",
         ),
         None if is_configured_otherwise(settings) || list_links(settings).any(has_route) => return,
         None => (
-            format!("{ip} is static and has no gateway: the machine reaches nothing outside {}", net.trunc()),
+            format!(
+                "{ip} is static and has no gateway: the machine cannot reach addresses outside {}",
+                net.trunc()
+            ),
             "set network.gateway",
         ),
     };
@@ -147,9 +150,8 @@ fn check_ssh_address(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &
     let owner = member.find_owner(path, &["ssh"]);
     let above = owner.as_path();
     let above = above.key("ssh");
-    let message = format!(
-        "{host} is on no interface of the installed machine, which has only {ip}: SSH would no longer reach it"
-    );
+    let message =
+        format!("the installed machine would have only the address {ip}, so SSH to {host} would fail");
     let help = "configure the interface with this address under network.interfaces.NAME (dhcp: true, or addresses and gateway); if a router forwards the address to the machine, write network.interfaces: {}";
     let span = settings.get_path(&["ssh", "host"]).map_or(member.entry.key_span, |tree| tree.span);
     let problem = Problem {

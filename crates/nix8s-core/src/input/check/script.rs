@@ -270,7 +270,7 @@ fn check_dependencies(all: &[DependencyNode<'_>], others: &[(&str, Option<i64>)]
             match own.or_else(|| others.iter().find(|(other, _)| *other == name).map(|(_, order)| *order)) {
                 Some(order) => check_dependency_phase(one, &name, order, dep, &path, report),
                 None => {
-                    let message = format!("waits for {}, which does not exist", quote_for_message(&name));
+                    let message = format!("depends on {}, which does not exist", quote_for_message(&name));
                     let help = suggest_name(
                         &name,
                         by_name.keys().copied().chain(others.iter().map(|(name, _)| *name)),
@@ -301,7 +301,7 @@ fn check_dependency_phase(
     if let (Some(own), Some(its)) = (one.order, order)
         && its > own
     {
-        let message = format!("waits for {other}, whose phase comes later");
+        let message = format!("depends on {other}, which runs in a later phase");
         let help = Some("phases run in order: move one of the two scripts to another phase".to_owned());
         let path = &path.key(one.after);
         report.add_error(Problem { code: code::SCRIPT_LATER, span: dep.span, path, message, help });

@@ -67,7 +67,7 @@ fn check_service_network(cx: &CheckContext<'_>, version: &Version, net: IpNet, r
     };
     if net.prefix_len() < least {
         let message = format!(
-            "{net} is too large for services: {} {version} takes a /{least} at most",
+            "{net} is too large for services: {} {version} supports at most a /{least}",
             cx.distribution
         );
         report_network_size(
@@ -88,7 +88,7 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
     let is_divided_so = net.addr().is_ipv6() || cx.distribution == Distribution::Kubeadm;
     if bits.is_some_and(|bits| bits > NODE_SUBNET_BITS_MAX) && is_divided_so {
         let message = format!(
-            "{net} is too large for pods: each machine takes a /{length} of it, and Kubernetes divides it into {} at most",
+            "{net} is too large for pods: each machine gets a /{length}, and Kubernetes supports at most {} such subnets",
             1_u32 << NODE_SUBNET_BITS_MAX
         );
         let help = format!("use a /{} or smaller, for example {example}", length - NODE_SUBNET_BITS_MAX);
@@ -104,10 +104,10 @@ fn check_pod_network(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize
         return;
     }
     let message = match room {
-        0 => format!("{net} is too small for pods: each machine takes a /{length}"),
+        0 => format!("{net} is too small for pods: each machine needs a /{length}"),
         room => {
             let perhaps =
-                if is_certain { "" } else { ", unless the network that you install divides it otherwise" };
+                if is_certain { "" } else { ", unless your CNI plugin allocates subnets differently" };
             format!(
                 "{net} is too small for pods: each of the {nodes} machines needs a /{length}, but only {room} fit{perhaps}"
             )

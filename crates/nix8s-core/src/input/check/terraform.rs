@@ -84,7 +84,7 @@ pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Clu
         for entry in tree.entries().iter().filter(|entry| RESERVED_ARGUMENTS.contains(&&*entry.key)) {
             let message = "is set by nix8s, which could not install the machine otherwise".to_owned();
             let help = Some(
-                "remove it, or write Terraform files of your own and name their directory in dir".to_owned(),
+                "remove it, or write your own Terraform files and set dir to their directory".to_owned(),
             );
             let path = format!("{path}.{}", entry.key);
             report.add_error(Problem {

@@ -114,15 +114,15 @@ pub fn check_power(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
                 (format!("{address} is also the BMC of {other}"), "set power.address for each member")
             }
             (Some("redfish"), Some(address), _) if !is_plain_url(address) => {
-                ("the address of a Redfish BMC is a URL".to_owned(), "write it like https://10.0.9.11")
+                ("the address of a Redfish BMC must be a URL".to_owned(), "for example https://10.0.9.11")
             }
             (Some("ipmi"), Some(address), _) if split_ipmi_address(address).is_none() => (
-                "the address of an IPMI BMC is a host with an optional port".to_owned(),
-                "write it like 10.0.9.11 or 10.0.9.11:623",
+                "the address of an IPMI BMC must be a host with an optional port".to_owned(),
+                "for example 10.0.9.11 or 10.0.9.11:623",
             ),
             (Some("wake-on-lan"), Some(address), _) if address.parse::<Ipv4Addr>().is_err() => (
-                "the address for Wake-on-LAN is an IPv4 broadcast address".to_owned(),
-                "write it like 192.168.1.255, or remove it",
+                "the address for Wake-on-LAN must be an IPv4 broadcast address".to_owned(),
+                "use an address such as 192.168.1.255, or remove power.address",
             ),
             (Some("wake-on-lan"), _, _) if member.machine.mac.is_none() => {
                 ("Wake-on-LAN needs the machine's MAC address".to_owned(), "set network.mac")
@@ -152,7 +152,7 @@ pub fn check_maintenance(cx: &CheckContext<'_>, report: &mut Report) {
         if let Some(days) = window.get("days").filter(|days| days.items().is_empty()) {
             let (message, help) = (
                 "a window has no days".to_owned(),
-                Some("name the days, or remove `days` to open the window every day".to_owned()),
+                Some("list the days, or remove `days` to open the window every day".to_owned()),
             );
             report.add_error(Problem {
                 code: code::UNFIT,
@@ -167,7 +167,7 @@ pub fn check_maintenance(cx: &CheckContext<'_>, report: &mut Report) {
     let (longest, needed) = (maintenance.measure_longest_window(), maintenance.time_per_machine);
     if longest <= needed {
         let message = format!(
-            "the longest window lasts {longest:#}, and a machine needs {needed:#}, so no update would ever start"
+            "the longest window lasts {longest:#}, but a machine needs {needed:#}, so no update would ever start"
         );
         let help = "make a window longer, or lower maintenance.timePerMachine";
         refuse_setting(cx, &["maintenance", "windows"], code::UNFIT, message, help, report);

@@ -37,7 +37,7 @@ pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, 
         let help = if version.minor < 10 && meant.parse().is_ok_and(|meant| is_offered(&meant, distribution))
         {
             format!(
-                "was {meant} meant? Programs that write numbers drop the last zero: write version: \"{meant}\""
+                "did you mean {meant}? Programs that write numbers drop the last zero: write version: \"{meant}\""
             )
         } else {
             let (oldest, newest) = distribution.row().offered;
@@ -53,7 +53,7 @@ pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, 
         return Ok(version);
     }
     let plain = Version { build: None, ..version };
-    wrong(Some(format!("write {}, or a whole version such as {plain}{suffix}", plain.minor_only())))
+    wrong(Some(format!("write {}, or a full version such as {plain}{suffix}", plain.minor_only())))
 }
 
 #[cfg(test)]

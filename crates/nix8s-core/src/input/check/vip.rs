@@ -33,9 +33,7 @@ pub fn check_vip(
     let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
     if let Some(whose) = members.iter().find_map(|member| find_address_use(member, vip)) {
         let message = format!("the vip {vip} is {whose}");
-        let help = Some(
-            "the vip moves between control planes: it needs an address that nothing else has".to_owned(),
-        );
+        let help = Some("set ha.vip to an unused address: the vip moves between control planes".to_owned());
         return report.add_error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
     }
     let control_planes = members.iter().filter(|member| member.machine.role == Role::ControlPlane);
@@ -54,14 +52,14 @@ pub fn check_vip(
     let networks: Vec<String> = networks.into_iter().take(3).collect();
     let names: Vec<&str> = far.iter().take(3).map(|(.., name)| *name).collect();
     let message = format!(
-        "the vip {vip} is not in {}, the network of {}: machines there would not find it",
+        "the vip {vip} is not in {}, the network of {}: machines in that network could not reach the vip",
         networks.join(" or "),
         names.join(", ")
     );
     let help = if far.iter().all(|(_, is_configured, _)| *is_configured) {
-        "set ha.vip to a free address of the control planes' network"
+        "set ha.vip to a free address in the control planes' network"
     } else {
-        "set ha.vip to a free address of the control planes' network, or network.prefixLength where that is larger"
+        "set ha.vip to a free address in the control planes' network, or set network.prefixLength if that network is larger"
     };
     report.add_warning(Problem {
         code: code::VIP_ELSEWHERE,
@@ -84,7 +82,7 @@ pub fn check_interface(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], r
     let names: BTreeSet<Option<String>> = control_planes().map(find_cluster_interface).collect();
     let help = match Vec::from_iter(names).as_slice() {
         [Some(name)] => format!("set ha.interface: {name}"),
-        _ => "set ha.interface if the cluster's interface has one name on all control planes, or else use mode: keepalived"
+        _ => "set ha.interface if the cluster's interface has the same name on all control planes; otherwise use mode: keepalived"
             .to_owned(),
     };
     let message = format!(

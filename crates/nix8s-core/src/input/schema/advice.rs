@@ -160,7 +160,7 @@ pub fn suggest_map_form(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<Str
         (Kind::Table(_), Value::List(items))
             if items.iter().all(|item| matches!(item.value, Value::Map(_))) =>
         {
-            return Some("write its keys without dashes".to_owned());
+            return Some("write the nested keys without dashes".to_owned());
         }
         (Kind::Table(_), Value::List(items)) if key == "disks" => {
             let names: Vec<String> = items.iter().filter_map(format_scalar).collect();

@@ -25,8 +25,8 @@ const PHASE: Kind = Kind::Table(&[&[
 /// The keys of one of the user's reconcilers, at `bootstrap.reconcilers.*`.
 pub const RECONCILER: Kind = Kind::Table(&[&[
     key_with_default("enable", Kind::Flag, "true", "Run this program."),
-    key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Reconcilers, yours or built-in, that must have finished once."),
+    key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Custom or built-in reconcilers that must finish once before this program starts."),
     key("run", crate::setting::TEXTS, "The command and its arguments."),
-    key("interval", Kind::Text(&form::DURATION), "How often the program is started. Without `interval` and `watchPaths`, it runs as long as `nix8s run` does."),
+    key("interval", Kind::Text(&form::DURATION), "How often the program is started. Without `interval` and `watchPaths`, the program runs until `nix8s run` exits."),
     key("watchPaths", Kind::List(&Kind::Text(&form::FILE)), "Files and directories; the program starts when one of them changes. A path may begin with `$STATE_DIR`."),
 ]]);

@@ -24,7 +24,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key_with_default("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version, for example v1.34.1+k3s1. Change the version to upgrade the cluster."),
         key("domain", Kind::Text(&form::DOMAIN), "The domain of the machines and of the API, for example `cp1.k8s.example.com`."),
         key("clusterDomain", Kind::Text(&form::DOMAIN), "The DNS domain of Services. With Cozystack, the default is cozy.local."),
-        key("network", NETWORK, "Networks inside the cluster. They cannot be changed once the cluster exists."),
+        key("network", NETWORK, "The cluster's internal networks, which cannot be changed once the cluster exists."),
     ],
     distribution::KEYS,
     &[
@@ -42,7 +42,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("notify", super::upkeep::NOTIFY, "Notifications about rollouts."),
         key("gates", GATES, "Health checks that a machine must pass after a change, before nix8s changes the next machine."),
         key("etcd", ETCD, "The cluster's datastore."),
-        key("backup", BACKUP, "Automatic backups. nix8s makes a backup at the interval in `schedule`, before an upgrade, and before it removes a control plane."),
+        key("backup", BACKUP, "Automatic backups. nix8s creates a backup at the interval in `schedule`, before an upgrade, and before it removes a control plane."),
         key("registries", Kind::Named(&form::REGISTRY, &access::REGISTRY), "Mirrors, logins and certificate authorities of container registries, by registry name, such as docker.io. `\"*\"` matches all other registries."),
         key("proxy", access::PROXY, "The HTTP proxy through which Nix, containerd and Kubernetes on the machines reach the internet."),
         key("extraImages", Kind::List(&Kind::Text(&form::IMAGE)), "Images that `nix8s images` and `nix8s bundle` cannot find in the charts and manifests, such as the images that an operator starts."),
@@ -51,9 +51,9 @@ pub const CLUSTER: Kind = Kind::Table(&[
     ],
     &[
         key("cozystack", platform::COZYSTACK, "Cozystack on top of Kubernetes."),
-        key("linstor", platform::LINSTOR, "LINSTOR: volumes on the machines' own disks, replicated if you want."),
+        key("linstor", platform::LINSTOR, "LINSTOR: volumes on the machines' own disks, with optional replication."),
         key("metallb", platform::METALLB, "MetalLB: addresses for Services of type LoadBalancer."),
-        key("localStorage", platform::LOCAL_STORAGE, "Volumes in a directory of the machine on which their pod runs."),
+        key("localStorage", platform::LOCAL_STORAGE, "Local volumes, stored in a directory on the machine that runs the pod."),
         key("monitoring", platform::MONITORING, "Prometheus and Grafana, for the cluster, its machines and nix8s."),
         key("helm", platform::HELM, "Helm charts to install."),
         deprecated_key("helmPackages", platform::HELM, "helm"),
@@ -66,11 +66,11 @@ pub const CLUSTER: Kind = Kind::Table(&[
 pub const MEMBER: Kind = Kind::Table(&[
     &[
         key("node", Kind::Either(&[Kind::Text(&form::TEXT), node::INLINE]), "The machine's template: the name of an entry of `nodes`, or an inline template."),
-        key("role", ROLE, "What the machine does: control-plane, worker, or none for a NixOS machine outside Kubernetes."),
+        key("role", ROLE, "The machine's role: control-plane, worker, or none for a NixOS machine outside Kubernetes."),
         key("ip", Kind::Either(&[Kind::Text(&form::IP_OR_AUTO), Kind::List(&Kind::Text(&form::IP))]), "The address of the machine, or one IPv4 and one IPv6 address (`\"10.0.0.11,2001:db8::11\"`). With `auto`, the provisioner discovers the address."),
         key("provisioner", Kind::Words(provision::NAMES, &[]), "How this machine is installed. The default is the cluster's `provisioner`."),
         key("name", Kind::Text(&form::LABEL), "The machine's name: host name, Node and flake attribute. By default `<cluster>-<member>`."),
-        key_with_default("skip", Kind::Flag, "false", "Leave the machine alone: it is neither checked nor changed."),
+        key_with_default("skip", Kind::Flag, "false", "Skip the machine: nix8s neither checks nor changes it."),
         key("scripts", SCRIPTS, "Scripts for this machine."),
     ],
     node::SETTINGS,
@@ -81,8 +81,8 @@ const CIDRS: Kind = Kind::Either(&[Kind::Text(&form::CIDRS), Kind::List(&Kind::T
 
 /// The keys of a cluster's `network`.
 pub const NETWORK: Kind = Kind::Table(&[&[
-    key_with_default("podCidr", CIDRS, "10.42.0.0/16", "The network for the addresses of pods."),
-    key_with_default("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
+    key_with_default("podCidr", CIDRS, "10.42.0.0/16", "The IP range for pods."),
+    key_with_default("serviceCidr", CIDRS, "10.43.0.0/16", "The IP range for Services."),
     key("cni", Kind::Words(&["flannel", "cilium", "calico", "kube-ovn", "none"], &[]), "The pod network (CNI plugin), which nix8s installs after the first machine has joined. Choose `none` to install a plugin yourself. By default, the distribution's built-in pod network is used."),
     key("clusterDns", Kind::Text(&form::IP), "The address of the cluster's DNS server. By default the tenth address of `serviceCidr`."),
     key_with_default("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encrypts pod traffic between the machines. Works with the built-in pod network of k3s, and with flannel or Cilium on kubeadm."),
@@ -116,9 +116,9 @@ const HAPROXY: Kind = Kind::Table(&[&[
 const SECRETS: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "The encrypted file with the secrets. By default secrets/CLUSTER.yaml."),
     key_with_default("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads the secrets from environment variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is an alias of `sops`, and `agenix` is an alias of `age`."),
-    key("recipients", TEXTS, "The public keys that the secrets are encrypted for. The default is the keys in .sops.yaml, or else your own key."),
-    secret_key("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
-    secret_key("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
+    key("recipients", TEXTS, "The public keys that the secrets are encrypted with. The default is the keys in .sops.yaml, or else your own key."),
+    secret_key("token", Kind::Text(&form::TEXT), "The server token in plain text, visible to anyone who can read the configuration (N8S-0105)."),
+    secret_key("agentToken", Kind::Text(&form::TEXT), "The agent token in plain text, visible to anyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
     key_with_default("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd, with k3s or kubeadm."),
     key("files", Kind::Named(&form::LABEL, &SECRET_FILE), "Files with your own secrets, which nix8s delivers to machines outside of the Nix store."),
@@ -144,12 +144,12 @@ const PKI: Kind = Kind::Table(&[&[
 /// The keys of `upgrade`: how changes are rolled out.
 pub const UPGRADE: Kind = Kind::Table(&[&[
     key_with_default("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "`rolling` updates at most `maxUnavailable` workers at once. `parallel` updates all workers at once, and ignores `maxUnavailable`."),
-    key_with_default("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
+    key_with_default("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, which is rounded down to no less than one worker."),
     key_with_default("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). A Kubernetes upgrade always starts with the control planes."),
     key_with_default("drainTimeout", Kind::Text(&form::MINUTES), "5m", "The time limit for a drain. nix8s cancels a drain that times out, and retries the drain later."),
     key_with_default("pause", Kind::Text(&form::DURATION_OR_ZERO), "10s", "How long to wait between two machines of a rollout."),
     key_with_default("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
-    key_with_default("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
+    key_with_default("rollback", Kind::Flag, "true", "Roll back to the previous system if a machine fails its health checks."),
     key_with_default("failureBudget", Kind::Int(0, 100_000), "0", "How many machines may fail their health checks before the rollout stops (rule 7)."),
     deprecated_key("maxParallel", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "upgrade.maxUnavailable"),
     deprecated_key("serversFirst", Kind::Flag, "upgrade.controlPlanesFirst"),
@@ -162,7 +162,7 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
 pub const GATES: Kind = Kind::Table(&[&[
     key_with_default("ready", Kind::Flag, "true", "The Node must be Ready."),
     key("units", WORDS, "systemd units that must be active."),
-    key("http", Kind::List(&HTTP_CHECK), "URLs that must answer."),
+    key("http", Kind::List(&HTTP_CHECK), "URLs that must respond."),
     key("script", Kind::List(&SCRIPT_CHECK), "Commands that must succeed, for each machine. The commands get the same environment variables as scripts, such as NODE and KUBECONFIG."),
     key("promql", Kind::List(&PROMQL_CHECK), "Prometheus queries whose result must be within limits."),
     key_with_default("soak", Kind::Text(&form::DURATION_OR_ZERO), "30s", "How long all health checks must keep passing."),
@@ -172,7 +172,7 @@ pub const GATES: Kind = Kind::Table(&[&[
 
 const HTTP_CHECK: Kind = Kind::Table(&[&[
     key("url", Kind::Text(&form::URL), "The URL, which is requested from the machine itself."),
-    key_with_default("expect", Kind::Int(100, 599), "200", "The HTTP status that the answer must have."),
+    key_with_default("expect", Kind::Int(100, 599), "200", "The expected HTTP status code."),
 ]]);
 
 const SCRIPT_CHECK: Kind = Kind::Table(&[&[
@@ -189,11 +189,11 @@ const PROMQL_CHECK: Kind = Kind::Table(&[&[
 
 /// The keys of `backup`: when and where a cluster is backed up.
 pub const BACKUP: Kind = Kind::Table(&[&[
-    key("schedule", Kind::Text(&form::SCHEDULE), "The interval between backups: nix8s makes a backup when the newest backup is older than this."),
+    key("schedule", Kind::Text(&form::SCHEDULE), "The interval between backups: nix8s creates a backup when the newest backup is older than this."),
     key("check", Kind::Text(&form::HOURS), "The interval between automatic checks of the newest backup, as in `nix8s backup check`. The interval counts from the last successful check."),
     key_with_default("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each destination."),
     key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "One or more backup destinations: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
-    key("endpoint", Kind::Text(&form::URL), "The address of the S3 service, if it is not Amazon's."),
+    key("endpoint", Kind::Text(&form::URL), "The URL of the S3 service, if you do not use Amazon S3."),
     key_with_default("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
     key("accessKey", Kind::Text(&form::TEXT), "The access key of the S3 service, which may be `${secret:NAME}`. By default the keys come from the `AWS_` variables or ~/.aws/credentials."),
     key("secretKey", Kind::Text(&form::WITH_SECRET), "The secret key of the S3 service, as `${secret:NAME}`."),
@@ -204,7 +204,7 @@ const ETCD: Kind = Kind::Table(&[&[
 ]]);
 
 const SNAPSHOT: Kind = Kind::Table(&[&[
-    key("interval", Kind::Text(&form::HOURS), "How often a snapshot is made."),
+    key("interval", Kind::Text(&form::HOURS), "The interval between snapshots."),
     key_with_default("retention", Kind::Int(1, 1000), "5", "How many snapshots are kept."),
     key("dir", Kind::Text(&form::ABSOLUTE), "The directory for snapshots on the control planes."),
     key("s3", S3, "An S3 bucket that snapshots are copied to."),

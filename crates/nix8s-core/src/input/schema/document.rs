@@ -13,9 +13,9 @@ use crate::provision;
 pub const DOCUMENT: Kind = Kind::Table(&[&[
     key("nodes", Kind::Named(&form::LABEL, &node::NODE), "Templates: settings that several machines share. Members refer to them by name."),
     key("clusters", Kind::Named(&form::LABEL, &cluster::CLUSTER), "The clusters, by name. Each has members, a distribution and a version."),
-    key("provisioning", Kind::Table(&[provision::KEYS]), "How machines are installed; by default with nixos-anywhere. If there are several entries, clusters and members choose one with `provisioner`."),
+    key("provisioning", Kind::Table(&[provision::KEYS]), "How machines are installed; by default with nixos-anywhere. If there are several entries, clusters and members select an entry with `provisioner`."),
     key("reconciler", RECONCILER, "Intervals, time limits, and how many steps run at once."),
-    key("policy", POLICY, "What nix8s may do without asking (`apply --yes`, `run`)."),
+    key("policy", POLICY, "The actions that nix8s may take without confirmation (`apply --yes`, `run`)."),
     key("bootstrap", bootstrap::BOOTSTRAP, "Your own phases, scripts and programs."),
     key("users", Kind::Named(&form::USER, &USER), "Users of the machines, by name."),
     key("nixpkgs", Kind::Text(&form::RELEASE), "The release of nixpkgs that systems are built from. The default is nixos-26.05, and does not change when you update nix8s."),
@@ -27,7 +27,7 @@ const LANE: Kind = Kind::Int(1, 1000);
 
 /// The keys of `reconciler`: how the loop runs.
 pub const RECONCILER: Kind = Kind::Table(&[&[
-    key_with_default("interval", Kind::Text(&form::DURATION), "30s", "How often `nix8s run` checks the machines. While a machine boots, it checks more often."),
+    key_with_default("interval", Kind::Text(&form::DURATION), "30s", "How often `nix8s run` checks the machines. Checks are more frequent while a machine boots."),
     key_with_default("timeout", Kind::Text(&form::MINUTES), "1h", "How long `nix8s apply` tries before it gives up."),
     key("concurrency", CONCURRENCY, "How many steps of one kind run at once."),
 ]]);
@@ -45,7 +45,7 @@ pub const POLICY: Kind = Kind::Table(&[&[
     key_with_default("interrupt", Kind::Flag, "true", "Restart services, drain and reboot machines without asking."),
     key_with_default("remove", Kind::Flag, "false", "Remove machines, charts and workloads from the cluster without asking."),
     key_with_default("erase", Kind::Flag, "false", "Has no effect: disks are erased only with `--erase NODE` or `nix8s node reinstall NODE`."),
-    key_with_default("powerCycle", Kind::Flag, "false", "Power-cycle a machine with a BMC that has not answered for `power.bootTimeout`, and whose node is not Ready."),
+    key_with_default("powerCycle", Kind::Flag, "false", "Power-cycle a machine through its BMC if the machine has been unreachable for `power.bootTimeout` and its Node is not Ready."),
     key("maxAffected", Kind::Int(1, 1_000_000), "How many machines one run may interrupt or remove (rule 17). By default half of the workers, or 5 if that is more."),
 ]]);
 

@@ -125,11 +125,15 @@ fn build_key_schema(key: &Key, sentences: Descriptions) -> Value {
         KeyStatus::Now => {}
         KeyStatus::Older(now) => {
             schema["deprecated"] = true.into();
-            sentences.push(format!("An older spelling, replaced by {now}."));
+            sentences.push(match now {
+                Some(now) => format!("An older spelling, replaced by {now}."),
+                None => format!("The key has no effect: {}.", key.about),
+            });
         }
         KeyStatus::Secret => {
             schema["writeOnly"] = true.into();
-            sentences.push("A secret: better kept in the encrypted file than here.".to_owned());
+            sentences
+                .push("This value is a secret: store it in the encrypted secrets file instead.".to_owned());
         }
     }
     if !sentences.is_empty() {

@@ -37,7 +37,7 @@ pub const INLINE: Kind = Kind::Table(&[
 pub const SETTINGS: &[Key] = &[
     key_with_default("system", Kind::Words(&["x86_64-linux", "aarch64-linux"], &[]), "x86_64-linux", "The platform that the system is built for."),
     key("network", NETWORK, "Network settings."),
-    key("install", INSTALL, "The disks of the machine, and how they are partitioned when it is installed."),
+    key("install", INSTALL, "The machine's disks, and how the installation partitions them."),
     key("disko", Kind::AnyMap, "A disk layout in the format of disko, instead of `install`."),
     key("extensions", EXTENSIONS, "Drivers and services in addition to Kubernetes."),
     key("boot", BOOT, "How the machine boots."),
@@ -109,7 +109,7 @@ const NETWORK: Kind = Kind::Table(&[&[
     key("bridges", Kind::Named(&form::INTERFACE, &BRIDGE), "Bridges, by interface name."),
     key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to the machine's `ip`. Members in other networks, and this computer, reach the machine at this address."),
     key("mtu", MTU, "The MTU of the interface with the machine's address."),
-    key("routes", Kind::List(&LINK_ROUTE), "Additional routes over the interface with the machine's address."),
+    key("routes", Kind::List(&LINK_ROUTE), "Additional routes through the interface with the machine's address."),
 ]]);
 
 const LINK_ROUTE: Kind = Kind::Table(&[&[
@@ -122,7 +122,7 @@ const CARD: Kind = Kind::Table(&[&[
     key("addresses", ADDRESSES, "Static addresses of the interface."),
     key("gateway", Kind::Text(&form::IP), "The gateway for traffic from these addresses."),
     key("mtu", MTU, "The MTU of the interface."),
-    key("routes", ROUTES, "Routes over this interface."),
+    key("routes", ROUTES, "Routes through this interface."),
 ]]);
 
 const VLAN: Kind = Kind::Table(&[&[
@@ -131,7 +131,7 @@ const VLAN: Kind = Kind::Table(&[&[
     key("dhcp", Kind::Flag, "Use DHCP in this VLAN. For the VLAN with the machine's address, set `network.dhcp` instead."),
     key("addresses", ADDRESSES, "Static addresses in the VLAN."),
     key("mtu", MTU, "The MTU of the VLAN."),
-    key("routes", ROUTES, "Routes over the VLAN."),
+    key("routes", ROUTES, "Routes through the VLAN."),
 ]]);
 
 const BOND: Kind = Kind::Table(&[&[
@@ -140,7 +140,7 @@ const BOND: Kind = Kind::Table(&[&[
     key("options", Kind::Named(&form::PLAIN, &Kind::Text(&form::WORD)), "Options of the bonding driver."),
     key("addresses", ADDRESSES, "Static addresses of the bond."),
     key("mtu", MTU, "The MTU of the bond."),
-    key("routes", ROUTES, "Routes over the bond."),
+    key("routes", ROUTES, "Routes through the bond."),
 ]]);
 
 const BRIDGE: Kind = Kind::Table(&[&[
@@ -148,7 +148,7 @@ const BRIDGE: Kind = Kind::Table(&[&[
     key("dhcp", Kind::Flag, "Use DHCP on this bridge. For the bridge with the machine's address, set `network.dhcp` instead."),
     key("addresses", ADDRESSES, "Static addresses of the bridge."),
     key("mtu", MTU, "The MTU of the bridge."),
-    key("routes", ROUTES, "Routes over the bridge."),
+    key("routes", ROUTES, "Routes through the bridge."),
 ]]);
 
 const BOND_MODES: &[&str] = &["balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"];
@@ -157,9 +157,9 @@ const DEVICES: Kind = Kind::List(&Kind::Text(&form::DEVICE));
 
 const SYSTEM_DISK: Kind = Kind::Either(&[Kind::Text(&form::DEVICE), Kind::Table(&[&[
     key("type", Kind::Words(&["nvme", "ssd", "hdd", "usb"], &[]), "The type of the disk. `ssd` does not include NVMe drives. Without this key, USB disks do not match."),
-    key("model", Kind::Text(&form::TEXT), "A part of the disk's model name, in upper or lower case."),
-    key("minGb", Kind::Int(1, 1_000_000), "The smallest size of the disk, in gigabytes as printed on the disk."),
-    key("maxGb", Kind::Int(1, 1_000_000), "The largest size of the disk, in gigabytes as printed on the disk."),
+    key("model", Kind::Text(&form::TEXT), "A substring of the disk's model name (case-insensitive)."),
+    key("minGb", Kind::Int(1, 1_000_000), "The minimum size of the disk, in gigabytes as printed on the disk."),
+    key("maxGb", Kind::Int(1, 1_000_000), "The maximum size of the disk, in gigabytes as printed on the disk."),
 ]])]);
 
 /// The keys of `install`: how a machine's disks are laid out.
@@ -213,12 +213,12 @@ const EXTENSIONS: Kind = Kind::Table(&[&[
 ]]);
 
 const DRBD: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Load the kernel module of DRBD."),
+    key("enable", Kind::Flag, "Load the DRBD kernel module."),
     key("devices", DEVICES, "Disks for DRBD, which an installation does not erase. The disks become the machine's LINSTOR pool, if the cluster has `linstor` and the machine has no other pool."),
 ]]);
 
 const ZFS: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Load the kernel module of ZFS."),
+    key("enable", Kind::Flag, "Load the ZFS kernel module."),
     key("hostId", Kind::Text(&form::HOST_ID), "`networking.hostId`, which ZFS needs. It must be different for each machine."),
 ]]);
 

@@ -2,6 +2,7 @@
 
 use crate::setting::form;
 use crate::setting::Kind;
+use crate::setting::ignored_key;
 use crate::setting::key;
 use crate::setting::key_with_default;
 use crate::setting::deprecated_key;
@@ -26,7 +27,7 @@ const NETWORKS: Kind = Kind::Table(&[&[
     key("serviceCidr", Kind::Text(&form::CIDR), "The network of the Services."),
     key_with_default("joinCidr", Kind::Text(&form::CIDR), "100.64.0.0/16", "The network that connects tenants."),
     deprecated_key("podCIDR", Kind::Text(&form::CIDR), "cozystack.network.podCidr"),
-    deprecated_key("podGateway", Kind::Text(&form::IP), "nothing: it is the first address of podCidr"),
+    ignored_key("podGateway", Kind::Text(&form::IP), "the gateway is always the first address of podCidr"),
 ]]);
 
 /// The keys of a cluster's `linstor`.
@@ -45,7 +46,7 @@ pub const STORAGE_POOL: Kind = Kind::Table(&[&[
 
 /// The keys of a cluster's `metallb`.
 pub const METALLB: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the load balancer of k3s."),
+    key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the k3s load balancer."),
     key_with_default("install", Kind::Flag, "true", "Install MetalLB. Set `false` if MetalLB already runs in the cluster."),
     key("addresses", Kind::List(&Kind::Text(&form::IP_POOL)), "Networks or ranges of addresses for Services."),
     key_with_default("mode", Kind::Words(&["l2", "bgp"], &[]), "l2", "How addresses are announced: `l2` (ARP and NDP) or `bgp`."),
@@ -74,23 +75,23 @@ pub const MONITORING: Kind = Kind::Table(&[&[
 /// The keys of `helm`: the charts that a cluster gets.
 pub const HELM: Kind = Kind::Table(&[&[
     key("repos", Kind::Named(&form::LABEL, &Kind::Text(&form::REPO)), "Chart repositories, by name."),
-    key("charts", Kind::Named(&form::LABEL, &CHART), "Charts to install, by the name of the release."),
+    key("charts", Kind::Named(&form::LABEL, &CHART), "Charts to install, by release name."),
     key("order", Kind::List(&Kind::Text(&form::LABEL)), "Charts to install first, in this order. The rest follow in alphabetical order."),
-    deprecated_key("autoDeployOnBootstrap", Kind::Flag, "nothing: charts are installed as soon as the cluster runs"),
+    ignored_key("autoDeployOnBootstrap", Kind::Flag, "charts are installed as soon as the cluster runs"),
 ]]);
 
 /// The keys of one chart, at `helm.charts.*`.
 pub const CHART: Kind = Kind::Table(&[&[
     key("chart", Kind::Text(&form::CHART), "The chart: REPOSITORY/NAME, an `oci://` address, or a directory or archive such as ./charts/web."),
     key("version", Kind::Text(&form::RELEASE_VERSION), "The version of the chart. Required for charts that are downloaded."),
-    key("sha256", Kind::Text(&form::SHA256), "The SHA-256 that the chart's archive must have."),
+    key("sha256", Kind::Text(&form::SHA256), "The expected SHA-256 of the chart archive."),
     key("namespace", Kind::Text(&form::LABEL), "The namespace to install the chart in."),
     key("createNamespace", Kind::Flag, "Create the namespace."),
     key("values", Kind::AnyMap, "Values for the chart."),
     key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart. It may be encrypted with sops or age."),
     key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "Optional APIs that this chart uses. The chart waits until the cluster serves these APIs."),
     key_with_default("crds", Kind::Words(&["upgrade", "create", "skip"], &[]), "upgrade", "What happens to the chart's `crds/` directory: `upgrade` creates and upgrades the CRDs, `create` only creates missing CRDs as Helm does, and `skip` ignores the directory."),
-    key_with_default("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key_with_default("forceConflicts", Kind::Flag, "false", "Take ownership of fields that other field managers have set."),
     key_with_default("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
     key_with_default("wait", Kind::Flag, "true", "Wait until the objects are ready."),
     key_with_default("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
@@ -102,27 +103,27 @@ pub const CHART: Kind = Kind::Table(&[&[
 const IGNORED_FIELDS: Kind = Kind::Table(&[&[
     key("kind", Kind::Text(&form::KIND), "The kind of the objects."),
     key("name", Kind::Text(&form::WORD), "The name of the object, without its namespace. The default is every object of the kind."),
-    key("paths", Kind::List(&Kind::Text(&form::FIELD)), "The fields, written as plans print them."),
+    key("paths", Kind::List(&Kind::Text(&form::FIELD)), "The field paths, as shown in a plan."),
 ]]);
 
 /// The keys of `manifests`: the objects that a cluster gets.
 pub const MANIFESTS: Kind = Kind::Table(&[&[
     key("resources", Kind::Named(&form::LABEL, &MANIFEST), "Manifests, by a name of your choice."),
     key("order", Kind::List(&Kind::Text(&form::LABEL)), "Manifests to apply first, in this order. The rest follow in alphabetical order."),
-    deprecated_key("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests are applied as soon as the cluster runs"),
+    ignored_key("autoApplyOnBootstrap", Kind::Flag, "manifests are applied as soon as the cluster runs"),
 ]]);
 
 /// The keys of one manifest, at `manifests.resources.*`.
 pub const MANIFEST: Kind = Kind::Table(&[&[
-    key("file", Kind::Text(&form::FILE), "A file with objects. It may be encrypted with sops or age."),
-    key("dir", Kind::Text(&form::FILE), "A directory with files of objects."),
-    key("url", Kind::Text(&form::URL), "A URL to download objects from."),
-    key("sha256", Kind::Text(&form::SHA256), "The SHA-256 that the file at `url` must have."),
+    key("file", Kind::Text(&form::FILE), "A manifest file, which may be encrypted with sops or age."),
+    key("dir", Kind::Text(&form::FILE), "A directory of manifest files."),
+    key("url", Kind::Text(&form::URL), "The URL of a manifest."),
+    key("sha256", Kind::Text(&form::SHA256), "The expected SHA-256 of the file at `url`."),
     key("content", Kind::Either(&[Kind::AnyMap, Kind::List(&Kind::AnyMap), Kind::Text(&form::PROSE)]), "The objects, written in the configuration."),
     key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
     key("namespace", Kind::Text(&form::LABEL), "The default namespace for objects without a namespace."),
-    key("serverSide", Kind::Flag, "Use server-side apply."),
-    key_with_default("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key("serverSide", Kind::Flag, "Has no effect: nix8s always uses server-side apply."),
+    key_with_default("forceConflicts", Kind::Flag, "false", "Take ownership of fields that other field managers have set."),
     key_with_default("prune", Kind::Flag, "true", "Delete objects that are no longer in the manifest."),
     key_with_default("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
     key_with_default("wait", Kind::Flag, "false", "Wait until the objects are ready."),

@@ -4,9 +4,9 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
+use crate::setting::ignored_key;
 use crate::setting::key;
 use crate::setting::key_with_default;
-use crate::setting::deprecated_key;
 
 /// A command: a list of arguments, or a script for bash.
 pub const COMMAND: Kind = Kind::Either(&[TEXTS, Kind::Text(&form::PROSE)]);
@@ -41,7 +41,7 @@ pub const SCRIPT: &[Key] = &[
     key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
     key_with_default("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
     key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
-    deprecated_key("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
+    ignored_key("supportsDryRun", Kind::Flag, "a dry run runs no scripts"),
 ];
 
 /// The keys of one item of `scripts`.

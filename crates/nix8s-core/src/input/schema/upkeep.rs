@@ -49,11 +49,11 @@ pub const POWER: Kind = Kind::Table(&[&[
         "Redfish: the URL of the BMC, or of one system in it. IPMI: HOST or HOST:PORT. Wake-on-LAN: a broadcast address, by default 255.255.255.255.",
     ),
     key("username", Kind::Text(&form::TEXT), "The user name for the BMC."),
-    key("password", Kind::Text(&form::WITH_SECRET), "The password for the BMC, as a reference to a secret."),
+    key("password", Kind::Text(&form::WITH_SECRET), "The password for the BMC, as `${secret:NAME}`."),
     key(
         "ca",
         Kind::Text(&form::FILE),
-        "Redfish: a PEM file with the BMC's own certificate, or with the CA that has signed it.",
+        "Redfish: a PEM file with the BMC's own certificate, or with the certificate of the CA that signed it.",
     ),
     key_with_default("insecure", Kind::Flag, "false", "Redfish: accept any TLS certificate."),
     key_with_default(
@@ -73,7 +73,7 @@ pub const MAINTENANCE: Kind = Kind::Table(&[&[
     key(
         "windows",
         Kind::List(&WINDOW),
-        "When `nix8s run` and the operator may interrupt machines. Without windows, they may do so at any time.",
+        "When `nix8s run` and the operator may interrupt machines. Without windows, machines may be interrupted at any time.",
     ),
     key_with_default(
         "timePerMachine",
@@ -93,7 +93,7 @@ const WINDOW: Kind = Kind::Table(&[&[
     key(
         "end",
         Kind::Text(&form::TIME_OF_DAY),
-        "When the window closes. A time that is not later than `start` belongs to the next day.",
+        "When the window closes. If this time is at or before `start`, the window closes on the next day.",
     ),
 ]]);
 

@@ -100,7 +100,7 @@ fn check_table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, re
             None if is_extension(&entry.key) => {}
             None if is_free_form(entries, &entry.key) => {
                 let message =
-                    "is not a key of nix8s, so it has no effect unless a module of your flake reads it"
+                    "is not a nix8s key, so it has no effect unless a module of your flake reads it"
                         .to_owned();
                 let help = Some(format!("rename the key to x-{} to silence this warning", entry.key));
                 report.add_warning(Problem {
@@ -140,7 +140,7 @@ fn check_flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
     let help = match tree.text().as_deref() {
         Some("yes" | "Yes" | "on" | "On" | "y" | "1") => Some("write true".to_owned()),
         Some("no" | "No" | "off" | "Off" | "n" | "0") => Some("write false".to_owned()),
-        Some("true" | "false") => Some("write it without quotes".to_owned()),
+        Some("true" | "false") => Some("remove the quotes".to_owned()),
         _ => None,
     };
     report_mismatch(tree, "true or false", help, path, report);
@@ -175,13 +175,14 @@ fn check_text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
     let Some(text) = tree.text() else {
         // Label values are strings, but YAML reads `true` as a boolean.
         let quoted = tree.as_bool().map(|truth| truth.to_string()).filter(|word| (form.check)(word).is_ok());
-        let help = quoted.map(|word| format!("write it in quotes: \"{word}\""));
+        let help = quoted.map(|word| format!("put the value in quotes: \"{word}\""));
         return report_mismatch(tree, form.what, help, path, report);
     };
     if let Err(help) = (form.check)(&text) {
         let bare = text.trim();
         let is_bare = bare.len() < text.len() && (form.check)(bare).is_ok();
-        let help = help.or_else(|| is_bare.then(|| "remove the spaces and line breaks around it".to_owned()));
+        let help =
+            help.or_else(|| is_bare.then(|| "remove the spaces and line breaks around the value".to_owned()));
         let message = format!("{} is not {}", quote_for_message(&text), form.what);
         report.add_error(Problem { code: code::FORM, span: tree.span, path, message, help });
     }
@@ -220,7 +221,7 @@ pub fn describe_kind(kind: &Kind) -> String {
         Kind::Int(least, most) => format!("a whole number from {least} to {most}"),
         Kind::List(item) => format!("a list, each item {}", describe_kind(item)),
         Kind::Named(form, below) => {
-            format!("a map; each key is {}, and holds {}", form.what, describe_kind(below))
+            format!("a map; each key is {}, and each value is {}", form.what, describe_kind(below))
         }
         Kind::Either(kinds) => kinds.iter().map(describe_kind).collect::<Vec<_>>().join(", or "),
         Kind::Any | Kind::AnyMap => format!("{}, passed on unchanged", name_kind(kind)),
@@ -283,7 +284,7 @@ fn suggest_list_form(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
             let words: Vec<&str> = line.split_whitespace().collect();
             format!("write the program and its arguments as a list: {}", serde_json::json!(words))
         }
-        _ => "write it as a list with one item: [ … ]".to_owned(),
+        _ => "write the value as a list with one item: [ … ]".to_owned(),
     }
 }
 

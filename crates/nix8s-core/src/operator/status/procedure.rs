@@ -62,7 +62,7 @@ pub fn find_unfinished_wait(seen: &ClusterObservation) -> Option<&Wait> {
 pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterObservation) -> Finding {
     if let Some(ticket) = find_running_ticket(seen) {
         let message =
-            format!("The requested {} has begun: see status.procedure.", ticket.request.action.noun());
+            format!("The requested {} has started: see status.procedure.", ticket.request.action.noun());
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureRunning", message);
     }
     if let Some(wait) = find_unfinished_wait(seen) {

@@ -12,7 +12,7 @@ impl Check<'_> {
     pub(super) fn check_cluster_destruction(&mut self, steps: &[Step]) {
         for step in steps {
             let Effect::Clean { machine, orphan: false } = &step.effect else {
-                let text = "taking a cluster down does nothing but clean its machines".to_owned();
+                let text = "destroying a cluster may only clean its machines".to_owned();
                 self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
                 continue;
             };
@@ -25,7 +25,7 @@ impl Check<'_> {
                     })
             });
             if !is_its {
-                let text = format!("{machine} does not carry the mark of {}", self.cluster.name);
+                let text = format!("{machine} does not have the identity mark of {}", self.cluster.name);
                 self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
             }
             let follows = |other: &&Step| {

@@ -38,7 +38,7 @@ impl Check<'_> {
                 self.report_violation(
                     Rule::NeverErasedTwice,
                     &step.id,
-                    format!("{name} is destroyed and is not named"),
+                    format!("{name} would be destroyed without approval"),
                 );
             }
             if self.node(name).is_some() {
@@ -91,7 +91,7 @@ impl Check<'_> {
             self.report_violation(
                 Rule::NeverErasedTwice,
                 &step.id,
-                format!("{machine} was provisioned and is not named"),
+                format!("{machine} would be erased again without approval"),
             );
         }
         if let Some(uuid) = provisioned.and_then(|p| p.uuid.as_ref())
@@ -113,7 +113,7 @@ impl Check<'_> {
             self.report_violation(
                 Rule::NeverErasedTwice,
                 &step.id,
-                format!("more of {machine} is erased than is allowed"),
+                format!("more data on {machine} would be erased than was approved"),
             );
         }
     }

@@ -33,7 +33,7 @@ impl Check<'_> {
                 self.report_violation(
                     Rule::LeaveBeforeDelete,
                     &step.id,
-                    format!("whether {machine} is in etcd is not known"),
+                    format!("the etcd membership of {machine} is unknown"),
                 );
             }
             None => {}
@@ -60,14 +60,14 @@ impl Check<'_> {
             self.report_violation(
                 Rule::EtcdQuorum,
                 first.as_str(),
-                format!("{} control planes at once", voters.len()),
+                format!("{} control planes would change at once", voters.len()),
             );
         }
         let leaving = self.has_effect(first, EffectKind::LeaveEtcd);
         let healthy = members.iter().filter(|m| m.healthy && m.name != first.as_str()).count();
         let needed = members.len() / 2 + 1;
         if members.len() >= 3 && healthy < needed {
-            let text = format!("without {first} {healthy} of {} etcd members are healthy", members.len());
+            let text = format!("without {first}, {healthy} of {} etcd members are healthy", members.len());
             self.report_violation(Rule::EtcdQuorum, first.as_str(), text);
         }
         if members.len() < 3 && !leaving && !self.approval.allows_on(first, Risk::Interrupts) {

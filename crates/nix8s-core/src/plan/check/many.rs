@@ -35,7 +35,10 @@ impl Check<'_> {
         if let Some(first) = added.first()
             && before + added.len() > max
         {
-            let text = format!("{before} workers are down, {} more would be, and {max} may be", added.len());
+            let text = format!(
+                "{before} workers are down, {} more would go down, and the limit is {max}",
+                added.len()
+            );
             self.report_violation(Rule::MaxUnavailable, first.as_str(), text);
         }
     }
@@ -52,7 +55,7 @@ impl Check<'_> {
         if let Some(first) = new
             && affected.len() as u32 > max
         {
-            let text = format!("{} machines are affected, and {max} may be", affected.len());
+            let text = format!("{} machines are affected, and the limit is {max}", affected.len());
             self.report_violation(Rule::BlastRadius, first.as_str(), text);
         }
         let roles: Vec<&MachineName> =
@@ -62,7 +65,7 @@ impl Check<'_> {
                 self.report_violation(
                     Rule::BlastRadius,
                     name.as_str(),
-                    format!("{name} changes its role and is not named"),
+                    format!("{name} would change its role without approval"),
                 );
             }
         }

@@ -32,7 +32,7 @@ impl Check<'_> {
                 );
             }
             if !self.has_mark(machine) {
-                let text = format!("{machine} does not carry the mark of {}", self.cluster.name);
+                let text = format!("{machine} does not have the identity mark of {}", self.cluster.name);
                 self.report_violation(Rule::UnknownIsNotAbsent, &step.id, text);
             }
             let has_datastore = |name| self.probe(name).is_some_and(|probe| probe.datastore);

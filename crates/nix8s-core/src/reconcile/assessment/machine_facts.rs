@@ -187,7 +187,7 @@ impl<'a> MachineFacts<'a> {
             Some(Os::Foreign(name)) => name.clone(),
             Some(Os::Installer) => "an installer".to_owned(),
             Some(Os::NixOs { release }) => format!("NixOS {release}"),
-            None => "something unknown".to_owned(),
+            None => "an unknown system".to_owned(),
         }
     }
 }

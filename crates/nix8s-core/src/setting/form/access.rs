@@ -17,7 +17,7 @@ fn reject_with_hint(help: &str) -> Checked {
 pub(super) fn check_server(text: &str) -> Checked {
     if text.contains('@') {
         return reject_with_hint(
-            "remove the login from the URL, and write it in the keys username and password",
+            "remove the credentials from the URL, and set username and password instead",
         );
     }
     let Some((_, rest)) = text.split_once("://") else {
@@ -34,7 +34,7 @@ pub(super) fn check_server(text: &str) -> Checked {
 pub(super) fn check_issuer(text: &str) -> Checked {
     if text.contains("/.well-known/") {
         return reject_with_hint(
-            "remove /.well-known and what follows: the API server adds that path itself",
+            "remove /.well-known and the rest of the path: the API server adds that path itself",
         );
     }
     require(text.starts_with("https://")).and_then(|()| check_server(text))

@@ -27,7 +27,7 @@ pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)>
                 '#' => break,
                 '\u{a0}' | '\u{202f}' => ("a no-break space", "an ordinary space"),
                 '\u{1680}' | '\u{2000}'..='\u{200b}' | '\u{205f}' | '\u{3000}' => {
-                    ("a space of another width", "an ordinary space")
+                    ("a special Unicode space", "an ordinary space")
                 }
                 '\u{2018}'..='\u{201f}' => ("a typographic quote", "\" or '"),
                 _ => continue,
@@ -132,7 +132,7 @@ pub fn find_cause(text: &str, at: Span) -> Option<Cause> {
         };
         return Some(Cause {
             span: place(index, column),
-            message: format!("the {open} here has no {close}"),
+            message: format!("this {open} has no closing {close}"),
             help: format!("add the closing {close}"),
         });
     }

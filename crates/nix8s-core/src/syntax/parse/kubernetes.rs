@@ -122,7 +122,7 @@ impl Builder {
             },
             Event::Alias(anchor) => self.add_value(
                 0,
-                self.anchors.get(&anchor).ok_or("an alias is inside of its own anchor")?.clone(),
+                self.anchors.get(&anchor).ok_or("an alias is inside its own anchor")?.clone(),
             )?,
             Event::Scalar(text, style, anchor, tag) => {
                 let tag = tag

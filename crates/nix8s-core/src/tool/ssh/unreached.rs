@@ -75,7 +75,8 @@ const KEY_ERRORS: &[(&str, &str)] = &[
     (": bad permissions", "OpenSSH refuses a key that others can read: run `chmod 600` on the file"),
     (
         "Load key ",
-        "OpenSSH cannot read this file: it needs a private key as ssh-keygen writes it, in UTF-8 without a byte-order mark, with Unix line endings, also after the last line",
+        "OpenSSH cannot read this file: use a private key in ssh-keygen's format, in UTF-8 without a byte-order mark, with Unix \
+         line endings and a final newline",
     ),
 ];
 

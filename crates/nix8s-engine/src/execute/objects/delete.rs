@@ -104,7 +104,7 @@ async fn uninstall_release(
     }
     // If a hook fails, the shortened revision must not pass for a complete release.
     last.mark_failed("Uninstalling").replace_manifest(&existing).save(world).await.map_err(explain)?;
-    let advice = "read the log of the hook that has failed; `helm uninstall --no-hooks` removes the release without its hooks";
+    let advice = "check the log of the failed hook; `helm uninstall --no-hooks` removes the release without running its hooks";
     run_checked(world, "helm uninstall", &helm.uninstall())
         .await
         .map(drop)
@@ -156,7 +156,9 @@ async fn wait_until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), F
         }
         let Some((id, finalizers)) = ending.first() else { return Ok(()) };
         if world.ports.clock.now() >= until {
-            return Err(transient(format!("{id} was deleted, and waits for its finalizers: {finalizers}")));
+            return Err(transient(format!(
+                "{id} was deleted, but is blocked by its finalizers: {finalizers}"
+            )));
         }
         ids = ending.into_iter().map(|(id, _)| id).collect();
         world.sleep(Duration::from_secs(1)).await;
@@ -179,10 +181,12 @@ async fn delete_object(
         Err(error) => return Err(doing(error)),
     };
     if live["metadata"]["annotations"][RESOURCE_POLICY_ANNOTATION] == "keep" {
-        return Ok(Some(format!("{id} stays: it has the annotation {RESOURCE_POLICY_ANNOTATION}: keep")));
+        return Ok(Some(format!(
+            "{id} was not deleted: it has the annotation {RESOURCE_POLICY_ANNOTATION}: keep"
+        )));
     }
     if !belongs_to_set(&live, set) {
-        return Ok(Some(format!("{id} stays: another program has created it again")));
+        return Ok(Some(format!("{id} was not deleted: another program has recreated it")));
     }
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
     world.call_api(API_REQUEST_TIMEOUT, objects.delete(id, uid)).await.map_err(doing)?;

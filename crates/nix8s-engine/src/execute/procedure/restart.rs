@@ -32,7 +32,9 @@ pub async fn renew_certificates(world: &World, machine: &Machine, leader: &Machi
     }
     wait_until(world, "comparing the CAs", || async {
         let is_same = read_trust(world, machine).await? == read_trust(world, leader).await?;
-        is_same.then_some(()).ok_or_else(|| format!("the machine trusts other CAs than {}", leader.name))
+        is_same
+            .then_some(())
+            .ok_or_else(|| format!("the machine does not trust the same CAs as {}", leader.name))
     })
     .await?;
     Ok(note)
@@ -77,7 +79,9 @@ async fn wait_until_working(world: &World, machine: &Machine) -> Result<(), Fail
         let probe = probe_machine(world, machine).await?;
         let has_vote = probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, &machine.name));
         let works = probe.kubelet && (!probe.datastore || probe.sqlite || has_vote);
-        works.then_some(()).ok_or_else(|| format!("it is not ready; `nix8s logs {}` shows why", machine.name))
+        works
+            .then_some(())
+            .ok_or_else(|| format!("Kubernetes is not ready; `nix8s logs {}` shows why", machine.name))
     })
     .await
 }

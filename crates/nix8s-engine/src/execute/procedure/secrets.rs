@@ -41,7 +41,10 @@ fn require_token(world: &World) -> Result<&Value, Failure> {
 }
 
 fn explain_missing(secret: &Secret) -> Failure {
-    with_hint(permanent(format!("the secret {secret} does not exist")), "`nix8s secrets generate` creates it")
+    with_hint(
+        permanent(format!("the secret {secret} does not exist")),
+        "run `nix8s secrets generate` to create the secret",
+    )
 }
 
 pub async fn replace_server_token(world: &World, machine: &Machine) -> StepResult {

@@ -97,7 +97,7 @@ fn left_alone(why: &str) -> (StepResult, usize) {
 #[tokio::test(start_paused = true)]
 async fn a_member_of_etcd_that_works_again_is_not_restarted() {
     let all = Some([true; 3]);
-    assert_eq!(restarted(false, all, None).await, left_alone("its etcd works again"));
+    assert_eq!(restarted(false, all, None).await, left_alone("its etcd member is healthy again"));
     // Its etcd was healthy when the plan was made: it is restarted because of its kubelet.
     assert_eq!(restarted(true, all, None).await, (Ok(None), 1));
     assert_eq!(restarted(false, Some([true, true, false]), None).await, (Ok(None), 1));

@@ -227,10 +227,7 @@ async fn nothing_begins_after_the_deadline() {
     let limits = Limits { deadline: Timestamp::from_second(30).unwrap(), ..ANYTHING };
     let (carried, heard) = carry_out(&world, &plan, limits, &mut Stop::never()).await;
     assert_eq!((carried.done, carried.skipped), (1, 1));
-    assert!(
-        heard.contains(&"skipped copy:w2: the time limit of this run is reached".to_owned()),
-        "{heard:?}"
-    );
+    assert!(heard.contains(&"skipped copy:w2: this run has reached its time limit".to_owned()), "{heard:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -149,7 +149,7 @@ async fn a_script_that_exceeds_its_time_limit_is_stopped() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_SCRIPT=s", [Reply::Hangs]);
     let (_, heard) = run(&fakes, script("s"), None).await;
-    let expected = "failed script:s (Permanent): the script did not end within 300 s".to_owned();
+    let expected = "failed script:s (Permanent): the script did not finish within 300 s".to_owned();
     assert!(heard.contains(&expected), "{heard:?}");
 }
 

@@ -75,7 +75,7 @@ impl Directory {
         {
             return refuse(
                 "is empty, and nothing is mounted there",
-                ". To use the local disk, put any file into the directory",
+                ". To use the local disk, create any file in the directory",
             );
         }
         Ok(())
@@ -100,7 +100,7 @@ impl Directory {
         copied.map_err(|error| {
             // An incomplete backup is useless.
             let _ = fs::remove_file(&part);
-            self.explain_failure("write the backup into", error)
+            self.explain_failure("write the backup to", error)
         })
     }
 

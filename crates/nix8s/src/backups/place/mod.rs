@@ -139,7 +139,7 @@ impl BackupPlace<'_> {
         let _ = self.remove(name);
         Err(CliError::new(
             ErrorKind::ProgramFailed,
-            format!("the destination accepted {name}, but returned other content"),
+            format!("the destination accepted {name}, but the stored copy differs from the upload"),
         )
         .hint("Check the free space of the destination, and any proxy in front of it."))
     }

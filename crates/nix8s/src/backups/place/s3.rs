@@ -50,10 +50,7 @@ impl<'c> S3<'c> {
     ) -> Result<Self, CliError> {
         let amazon = format!("https://s3.{region}.amazonaws.com");
         let wrong = |why: String| {
-            CliError::new(
-                ErrorKind::Configuration,
-                format!("the bucket {bucket} has no usable address: {why}"),
-            )
+            CliError::new(ErrorKind::Configuration, format!("the bucket {bucket} has no valid URL: {why}"))
         };
         let endpoint = endpoint
             .unwrap_or(&amazon)
@@ -109,7 +106,7 @@ impl<'c> S3<'c> {
                 .filter(|_| body.contains("</ListBucketResult>"))
                 .ok_or_else(|| {
                     let message = format!(
-                        "could not list the backups in the bucket {}: the answer is not an S3 listing",
+                        "could not list the backups in the bucket {}: the response is not an S3 listing",
                         self.bucket.name()
                     );
                     CliError::new(ErrorKind::ProgramFailed, message)

@@ -118,8 +118,8 @@ fn a_backup_is_stored_only_if_the_bucket_returns_it() {
         (vec!["307 Moved\r\nLocation: /login\r\n\r\n"], "HTTP 307"),
         (vec![STALL], "curl: (28)"),
         (vec![OK, "404 Not Found\r\n\r\n<Error><Code>NoSuchKey</Code></Error>"], "NoSuchKey"),
-        (vec![OK, "200 OK\r\n\r\nhellO", OK], "returned other content"),
-        (vec![OK, OK, OK], "returned other content"),
+        (vec![OK, "200 OK\r\n\r\nhellO", OK], "differs from the upload"),
+        (vec![OK, OK, OK], "differs from the upload"),
         (vec![OK, HALF, HALF, HALF], "curl: (18)"),
         (vec![OK, DENIED, "200 OK\r\n\r\n<html></html>"], "not an S3 listing"),
     ] {

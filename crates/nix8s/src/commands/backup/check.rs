@@ -14,10 +14,10 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s backup check                    the newest
+  nix8s backup check                    check the newest backup
   nix8s backup check prod --from FILE
 
-The backup is read completely and restored into a temporary directory on a control plane, where etcd's own tool counts its keys. The cluster is not affected.";
+nix8s reads the whole backup, restores it into a temporary directory on a control plane, and counts the etcd keys. The cluster is not affected.";
 
 /// Check that a backup can be restored
 #[derive(Debug, clap::Args)]
@@ -25,7 +25,7 @@ The backup is read completely and restored into a temporary directory on a contr
 pub struct CheckArgs {
     #[command(flatten)]
     of: ClusterArgument,
-    /// A file, a name from `backup list`, or `newest`
+    /// The backup: a file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP", default_value = "newest")]
     from: String,
 }

@@ -23,7 +23,7 @@ Examples:
   nix8s backup list
   nix8s backup list prod -o json";
 
-/// List the backups of a cluster, the newest first
+/// List the backups of a cluster, newest first
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ListArgs {
@@ -53,7 +53,7 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
         Format::Text if all.is_empty() && !errors.is_empty() => {}
         Format::Text if all.is_empty() => {
             cx.out.print_message(&format!(
-                "There is no backup of {0}. `nix8s backup now {0}` makes one.",
+                "There is no backup of {0}. To make a backup, run `nix8s backup now {0}`.",
                 cluster.name
             ));
         }
@@ -68,9 +68,12 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
             let lines = table::render(&["BACKUP", "AGE", "SIZE", "WHERE"], &rows, "", cx.out.paint);
             let checked = match checked {
                 Some(BackupCheck { at, name, .. }) => {
-                    format!("last good check: {} ago, of {name}", format_age(now, at))
+                    format!("last successful check: {} ago ({name})", format_age(now, at))
                 }
-                None => format!("not checked from this computer yet: `nix8s backup check {}`", cluster.name),
+                None => format!(
+                    "no backup has been checked from this computer yet: run `nix8s backup check {}`",
+                    cluster.name
+                ),
             };
             cx.out.print_data(&format!("{}\n\n{checked}\n", lines.join("\n")));
         }

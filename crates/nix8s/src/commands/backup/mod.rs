@@ -14,15 +14,15 @@ use crate::error::Exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s backup now                   make one
-  nix8s backup list                  what exists, and where
-  nix8s backup check                 whether the newest can be restored
-  nix8s restore prod --from newest   bring the cluster back to it";
+  nix8s backup now                   back up now
+  nix8s backup list                  list the backups and their destinations
+  nix8s backup check                 check that the newest backup is restorable
+  nix8s restore prod --from newest   restore the newest backup";
 
 /// Back up a cluster: its data, its keys and its configuration
 ///
-/// Backups are encrypted for those who can read the cluster's secrets. With `backup` in the configuration, nix8s makes
-/// them automatically.
+/// Backups are encrypted with the same age recipients as the cluster's secrets. To make backups automatically, set
+/// `backup.schedule`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct BackupArgs {

@@ -16,9 +16,9 @@ use crate::report::words::format_sentence_list;
 const EXAMPLES: &str = "\
 Examples:
   nix8s backup now
-  nix8s backup now prod --from cp2    from this control plane
+  nix8s backup now prod --from cp2    back up from the control plane cp2
 
-Nothing is interrupted. nix8s verifies the stored backup, and then deletes the oldest backups beyond `backup.keep`.";
+A backup causes no downtime. nix8s verifies the stored backup, and then deletes the oldest backups beyond `backup.keep`.";
 
 /// Make a backup and store it in the configured destinations
 #[derive(Debug, clap::Args)]
@@ -26,7 +26,7 @@ Nothing is interrupted. nix8s verifies the stored backup, and then deletes the o
 pub struct NowArgs {
     #[command(flatten)]
     of: ClusterArgument,
-    /// The control plane to back up from; by default the first whose etcd is healthy
+    /// The control plane to back up from [default: the first control plane with a healthy etcd]
     #[arg(long, value_name = "NODE")]
     from: Option<String>,
 }
@@ -52,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Json => cx.out.print_json(&last),
         Format::Text => cx.out.print_data(&format!(
-            "{} ({}) is in {}\n",
+            "{} ({}) is stored in {}\n",
             last.name,
             backups::format_size(last.size),
             format_sentence_list(&last.places)

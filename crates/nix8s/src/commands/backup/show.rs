@@ -15,8 +15,8 @@ use crate::report::status::format_date;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s backup show                     the newest
-  nix8s backup show --from FILE -v      with the configuration of that time";
+  nix8s backup show                     show the newest backup
+  nix8s backup show --from FILE -v      also show the backed-up configuration";
 
 /// Show the cluster, time and versions of a backup
 #[derive(Debug, clap::Args)]
@@ -24,7 +24,7 @@ Examples:
 pub struct ShowArgs {
     #[command(flatten)]
     of: ClusterArgument,
-    /// A file, a name from `backup list`, or `newest`
+    /// The backup: a file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP", default_value = "newest")]
     from: String,
 }

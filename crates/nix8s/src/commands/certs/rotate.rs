@@ -30,7 +30,7 @@ pub struct RotateArgs {
     /// Stop trusting the old certificate authorities, after every machine has switched to the new authorities
     #[arg(long)]
     finish: bool,
-    /// Let `apply` run again although the rotation is unfinished; nothing is undone
+    /// Abandon an unfinished rotation, so that `apply` can run again; nothing is undone
     #[arg(long)]
     cancel: bool,
     /// Confirm with the cluster's name instead of answering the prompt

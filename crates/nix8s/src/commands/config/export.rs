@@ -19,7 +19,7 @@ use crate::report::note;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s config export --to yaml              all files as one, with current keys
+  nix8s config export --to yaml              one file, no deprecated keys
   nix8s config export --to json --write nix8s.json
   nix8s config export prod --to cluster-nix
   nix8s config export prod --to colmena > hive.nix";
@@ -31,7 +31,7 @@ pub struct ExportArgs {
     /// Only this cluster; the formats cluster-nix and colmena hold a single cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// The format
+    /// The target format
     #[arg(long, value_name = "FORM", value_enum)]
     to: ExportFormat,
     /// Write to this file, which must not exist yet, instead of stdout

@@ -26,7 +26,7 @@ use crate::report::note;
 const EXAMPLES: &str = "\
 Examples:
   nix8s config import --from cluster-config cluster.json > nix8s.yaml
-  nix8s config import --from cluster-config .      the flake in this directory
+  nix8s config import --from cluster-config .      import the flake in .
   nix8s config import --from cluster-nix nix/cluster.nix --write nix8s.yaml
   nix8s config import --from hive nixConfigs/
 
@@ -37,10 +37,10 @@ has errors to fix first.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ImportArgs {
-    /// Format of the configuration
+    /// The source format
     #[arg(long, value_name = "FORMAT", value_enum)]
     from: ImportFormat,
-    /// A JSON file, `-` for stdin, a Nix file or a directory. The last two need Nix
+    /// A JSON file, `-` for stdin, a Nix file or a directory. Nix files and directories require Nix
     path: PathBuf,
     /// Write the configuration to this file, which must not exist yet, instead of stdout
     #[arg(long, value_name = "FILE")]
@@ -50,11 +50,11 @@ pub struct ImportArgs {
 /// The formats that `--from` accepts.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum ImportFormat {
-    /// clusterConfig of cozystack-bootstrap, for kubeadm.
+    /// The clusterConfig of cozystack-bootstrap (kubeadm).
     ClusterConfig,
-    /// The cluster.nix of k3s with keepalived.
+    /// A cluster.nix of the NICO operator (k3s with keepalived).
     ClusterNix,
-    /// A hive of NixOS machines: colmena's, or a directory with one file for each machine.
+    /// A colmena hive, or a directory with one NixOS file per machine.
     Hive,
 }
 

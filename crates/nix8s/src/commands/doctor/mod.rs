@@ -23,7 +23,7 @@ Examples:
   nix8s doctor prod -q       warnings and problems only
   nix8s doctor prod -o json
 
-Changes nothing. Exits with 0 if there are no problems apart from warnings, with 5 if a program is missing or too old, \
+`doctor` changes nothing. It exits with 0 if there are no problems apart from warnings, with 5 if a program is missing or too old, \
 and with 1 if there is another problem.";
 
 /// Check this computer and the machines for problems, and suggest solutions
@@ -33,7 +33,7 @@ pub struct DoctorArgs {
     /// Only this cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Try the names and ports on stdin, for nix8s itself
+    /// Internal: probe the host names and ports listed on stdin
     #[arg(long, hide = true)]
     knock: bool,
 }
@@ -53,6 +53,9 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
             let clusters: Vec<_> = all.iter().map(findings::convert_to_json).collect();
             cx.out.print_json(&DoctorOutput { version: VERSION, clusters });
         }
+    }
+    if cx.global.simulate && cx.out.format == Format::Text {
+        cx.out.print_message("The programs, the disk space and the machines were simulated. For real checks, leave out --simulate.");
     }
     let every = || all.iter().flat_map(|one| &one.findings);
     Ok(if every().any(Finding::lacks_program) {

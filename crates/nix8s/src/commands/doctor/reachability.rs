@@ -15,7 +15,10 @@ use crate::error::Exit;
 pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     let mut stdin = std::io::stdin();
     if stdin.is_terminal() {
-        return Err(CliError::new(ErrorKind::Usage, "`doctor --knock` is for nix8s itself and reads stdin"));
+        return Err(CliError::new(
+            ErrorKind::Usage,
+            "`doctor --knock` is an internal command that reads stdin",
+        ));
     }
     let mut text = String::new();
     let read = stdin.read_to_string(&mut text);

@@ -28,14 +28,14 @@ Examples:
   nix8s node add 192.168.1.15 --role control-plane --name cp4
   nix8s node add 192.168.1.16 --disk /dev/sdb --accept-host-key SHA256:...
 
-The machine must let root log in with your SSH key, as the image of `nix8s iso build` does. This command only reads the machine's \
+The machine must accept your SSH key for root, as the installer from `nix8s iso build` does. This command only reads the machine's \
 hardware; `nix8s apply` then installs the machine.";
 
 /// Inspect a machine, and add it to the configuration as a file in nix8s.d
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct AddArgs {
-    /// The machine's IP address, which the machine keeps
+    /// The machine's IP address, which stays the same after the installation
     #[arg(value_parser = inspect::parse_address)]
     address: IpAddr,
     /// The machine's name in the cluster [default: the first free name, such as w3]
@@ -109,7 +109,7 @@ pub fn run(cx: &Cx<'_>, args: &AddArgs) -> Result<Exit, CliError> {
         .chain(inspect::describe_leases(&machines))
         .for_each(|advice| cx.out.print_message(&advice));
     cx.out.print_message(&format!(
-        "Next, `nix8s apply` installs {}. It asks before it erases the disk.",
+        "Next, run `nix8s apply` to install {}. nix8s asks before it erases the disk.",
         configured.name
     ));
     Ok(Exit::Done)

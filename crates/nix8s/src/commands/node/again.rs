@@ -27,12 +27,12 @@ use crate::report::words;
 
 const REBUILD_EXAMPLES: &str = "\
 Examples:
-  nix8s node rebuild w3                  apply deploys its system again
-  nix8s node rebuild --all               on every machine, in a rollout
+  nix8s node rebuild w3                  redeploy w3 with the next apply
+  nix8s node rebuild --all               redeploy all machines in a rollout
   nix8s node rebuild w3 --action boot    activate at the next reboot
   nix8s node rebuild w3 --action test    activate until the next reboot
 
-Without --action, machines of the provisioner nixos-rebuild use `provisioning.nixos-rebuild.action`, and other machines use `switch`. \
+Without --action, machines with the nixos-rebuild provisioner use `provisioning.nixos-rebuild.action`, and other machines use `switch`. \
 Deleting `nodes/NODE/config-hash` from the state directory also requests a rebuild.";
 
 /// Make the next `apply` deploy a machine's system again, even if the configuration has not changed
@@ -59,11 +59,11 @@ pub struct RebuildArgs {
 /// The ways to activate a system, for `--action`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Activation {
-    /// It runs now, and after every restart
+    /// Activate the system now, and keep it after reboots
     Switch,
-    /// It runs from the next restart on
+    /// Activate the system at the next reboot
     Boot,
-    /// It runs until the next restart
+    /// Activate the system now, but only until the next reboot
     Test,
 }
 
@@ -93,7 +93,7 @@ pub struct ReinstallArgs {
     /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
-    /// What may be erased
+    /// Which disks may be erased
     #[arg(long, value_name = "WHAT", value_enum, default_value = "system")]
     erase: Scope,
     /// Cancel the reinstallation, unless it has already started
@@ -104,7 +104,7 @@ pub struct ReinstallArgs {
 /// `--erase` of one machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Scope {
-    /// System and etcd disks, if they are empty or contain an installation of nix8s
+    /// System and etcd disks, if they are empty or contain a nix8s installation
     System,
     /// System and etcd disks, whatever they contain
     Foreign,
@@ -126,7 +126,7 @@ const RETRY_EXAMPLES: &str = "\
 Example:
   nix8s node retry w3";
 
-/// Retry failed steps and systems of a machine, after fixing the cause
+/// Retry a machine's failed steps and deployments, after you have fixed the cause
 #[derive(Debug, clap::Args)]
 #[command(after_help = RETRY_EXAMPLES)]
 pub struct RetryArgs {
@@ -165,14 +165,12 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     }
     for found in &found {
         let text = match action {
-            None | Some(Action::Switch) => {
-                "will have its system deployed again in the rollout of the next apply"
-            }
+            None | Some(Action::Switch) => "will be redeployed during the next apply",
             Some(Action::Boot) => {
                 "will get its system with the next apply, and activate the system at the following reboot"
             }
             Some(Action::Test) => {
-                "will activate its system in the rollout of the next apply, but only until the next reboot"
+                "will activate its system during the next apply, but only until the next reboot"
             }
         };
         print_request(cx, found, "rebuild", text);
@@ -190,8 +188,8 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
     match scope {
         Some(scope) => {
             let text = format!(
-                "will be removed from its cluster by the next apply, which erases {} and installs it again; \
-                 `nix8s node reinstall {} --undo` cancels that",
+                "will be removed from its cluster by the next apply, which erases {} and reinstalls the machine; \
+                 to cancel, run `nix8s node reinstall {} --undo`",
                 words::describe_erase_scope(scope).trim_end_matches(','),
                 found.machine
             );

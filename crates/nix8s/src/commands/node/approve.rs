@@ -33,7 +33,7 @@ pub struct ApproveArgs {
     /// The cluster; optional if there is only one cluster
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
-    /// The template [default: from the first matching rule]
+    /// The template [default: from the first matching discovery rule]
     #[arg(long, value_name = "NAME")]
     template: Option<String>,
     /// The machine's IP address [default: the address that the machine reported from]
@@ -84,5 +84,5 @@ fn confirm_writing(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> 
         return Ok(());
     }
     Err(CliError::new(ErrorKind::NotApproved, "nothing was written")
-        .hint("`--yes` writes it without asking."))
+        .hint("`--yes` writes the file without asking."))
 }

@@ -21,8 +21,8 @@ use crate::operations::requests::was_removed;
 
 const DELETE_EXAMPLES: &str = "\
 Examples:
-  nix8s node delete w3          the next apply drains and cleans it
-  nix8s node delete w3 --lost   w3 is lost, so do not contact it";
+  nix8s node delete w3          the next apply drains and removes w3
+  nix8s node delete w3 --lost   remove w3 without contacting it";
 
 /// Mark a machine for removal: the next `apply` drains the machine, removes it from etcd and Kubernetes, and deletes the Node
 #[derive(Debug, clap::Args)]
@@ -51,8 +51,8 @@ pub struct UndeleteArgs {
 
 const REPLACE_EXAMPLES: &str = "\
 Examples:
-  nix8s node replace w3    first switch the old machine off
-  nix8s apply              removes the old member, and installs the new one
+  nix8s node replace w3    run this after you switch the old machine off
+  nix8s apply              removes the old machine, and installs the new machine
 
 Boot the new machine into an installer at the configured address. If the configuration sets `network.mac`, change it to the new machine's \
 MAC address.";
@@ -105,7 +105,7 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
         (
             RemovalMode::InOrder,
             format!(
-                "will be removed by the next apply; `nix8s node undelete {}` cancels that",
+                "will be removed by the next apply; to cancel, run `nix8s node undelete {}`",
                 found.machine
             ),
         )
@@ -135,7 +135,7 @@ fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
         cx,
         &found,
         "kept",
-        "is kept, or added again by the next apply if it is still in the configuration",
+        "is no longer marked for removal. If the machine was already removed and is still configured, the next apply adds it again",
     );
     Ok(Exit::Done)
 }

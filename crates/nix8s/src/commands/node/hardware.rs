@@ -26,9 +26,9 @@ Example:
 The module lists the machine's drivers. If nix8s did not install the machine, the module also describes the file systems and the boot \
 loader, which nix8s needs to build the machine's system.";
 
-/// Write a NixOS module with the hardware of machines
+/// Generate a NixOS hardware module for each of these machines
 ///
-/// It asks each machine, which must run NixOS. Nothing changes on it.
+/// nix8s reads the hardware of each machine, and changes nothing there. The machines must run NixOS.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct HardwareArgs {
@@ -52,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
         let (place, Description { undetermined, .. }) =
             write_hardware_module(cx, cluster, machine, &directory)?;
         if cx.out.format == Format::Text {
-            cx.out.print_message(&format!("Wrote {place}. It is now part of {name}'s system."));
+            cx.out.print_message(&format!("Wrote {place}. The module is now part of {name}'s system."));
             for (what, option) in &undetermined {
                 cx.out.print_message(&format!(
                     "{name} does not report {what}: set {option} under its `nixos` key."

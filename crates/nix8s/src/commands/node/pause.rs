@@ -22,10 +22,10 @@ use crate::report::json::VERSION;
 
 const DRAIN_EXAMPLES: &str = "\
 Examples:
-  nix8s node drain w3      evicts its pods; then switch it off
-  nix8s node undrain w3    it accepts pods again
+  nix8s node drain w3      evict the pods, so that you can switch w3 off
+  nix8s node undrain w3    let w3 accept pods again
 
-Pods are evicted at once, within their disruption budgets. Until you run `undrain`, nix8s does not change the machine from any computer. \
+Eviction starts immediately, and respects PodDisruptionBudgets. Until you run `undrain`, nix8s does not change the machine from any computer. \
 To remove a machine from its cluster: `nix8s node delete`.";
 
 /// Pause a machine: evict its pods, and do not change it until `undrain`
@@ -44,7 +44,7 @@ const UNDRAIN_EXAMPLES: &str = "\
 Example:
   nix8s node undrain w3";
 
-/// End a pause: the machine accepts pods again
+/// Resume a paused machine, so that it accepts pods again
 #[derive(Debug, clap::Args)]
 #[command(after_help = UNDRAIN_EXAMPLES)]
 pub struct UndrainArgs {
@@ -65,7 +65,9 @@ fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<E
     let timeout = timeout.unwrap_or(found.cluster.upgrade.drain_timeout);
     let (note, api) = drain_machine(cx, &found, timeout)?;
     let note = note.map_or_else(String::new, |note| format!(" ({note})"));
-    let text = format!("is paused{note}: nix8s does not change it until `nix8s node undrain {name}`");
+    let text = format!(
+        "is paused{note}: nix8s does not change the machine until you run `nix8s node undrain {name}`"
+    );
     print_result(cx, &found, "paused", &text);
     record_paused(cx, &found, true)?;
     if let Some(text) = api.and_then(|api| predict_api_outage(&api, &name)) {

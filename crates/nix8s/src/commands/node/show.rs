@@ -63,7 +63,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         state_dir::read_history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
     let mut asked = Vec::new();
     asked.extend(history.rebuild.then(|| {
-        let by = history.rebuild_by.map_or_else(String::new, |action| format!(", by {}", action.as_str()));
+        let by = history
+            .rebuild_by
+            .map_or_else(String::new, |action| format!(", with action {}", action.as_str()));
         format!("the next apply deploys the machine's system again{by}")
     }));
     asked.extend(history.reinstall.map(|_| "the next apply erases and reinstalls the machine".to_owned()));
@@ -147,7 +149,11 @@ fn render_machine(
         line("requested", text.clone());
     }
     if marked {
-        line("removal", "requested: `nix8s apply` removes it, `nix8s node undelete` keeps it".to_owned());
+        line(
+            "removal",
+            "requested: `nix8s apply` removes the machine, `nix8s node undelete` cancels the removal"
+                .to_owned(),
+        );
     }
     for error in &is.errors {
         line("failed", format!("{} ({}x): {}", error.step.as_str(), error.count, error.message));

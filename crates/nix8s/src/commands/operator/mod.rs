@@ -12,8 +12,8 @@ use crate::error::Exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s operator manifests | kubectl apply -f -   install it in a cluster
-  nix8s operator run --watch default              run it here, with $KUBECONFIG";
+  nix8s operator manifests | kubectl apply -f -   install the operator
+  nix8s operator run --watch default              run locally, with $KUBECONFIG";
 
 /// Manage clusters through the custom resources KubernetesCluster, Machine and NixosConfiguration
 #[derive(Debug, clap::Args)]

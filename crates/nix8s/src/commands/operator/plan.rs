@@ -21,7 +21,7 @@ use crate::report::json::VERSION;
 const EXAMPLES: &str = "\
 Examples:
   nix8s operator plan prod
-  kubectl nix8s plan prod -n edge    with a link kubectl-nix8s to nix8s on PATH";
+  kubectl nix8s plan prod -n edge    needs a kubectl-nix8s symlink on PATH";
 
 /// Show what the operator would do next, and what needs your approval
 #[derive(Debug, clap::Args)]

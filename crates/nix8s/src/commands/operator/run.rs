@@ -42,10 +42,10 @@ pub struct RunArgs {
     /// The Git repository for clusters that do not set a repository
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
-    /// Behave like NICO: trust the first host key of a Machine, and install, update, remove and delete without approval
+    /// Behave like the NICO operator: trust the first host key of a Machine, and install, update, remove and delete without approval
     #[arg(long)]
     unattended: bool,
-    /// Collect garbage in this computer's Nix store this often, when no cluster has work [default: never]
+    /// Garbage-collect the local Nix store at this interval, when all clusters are idle [default: never]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     collect_garbage: Option<Duration>,
 }

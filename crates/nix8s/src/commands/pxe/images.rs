@@ -12,13 +12,13 @@ use crate::netboot::images::build_images;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s pxe images           an installer for all machines, and boot loaders
-  nix8s pxe images --node w1 the installer of w1, with its network and system";
+  nix8s pxe images             build the shared installer and the boot loaders
+  nix8s pxe images --node w1   build w1's installer, with its network and system";
 
 /// Build the installer and the boot loaders for network boot
 ///
-/// One image works for all machines that get their address by DHCP. The image of a single machine contains its network
-/// settings and system, so it needs no other network.
+/// One image works for all machines that get their address by DHCP. An image for a single machine also contains the machine's
+/// network settings and system, so the installation needs no other network.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ImagesArgs {

@@ -11,12 +11,12 @@ use crate::error::Exit;
 const EXAMPLES: &str = "\
 Examples:
   nix8s pxe images            build the installer and boot loaders
-  nix8s pxe serve             answer machines that boot over the network
-  nix8s pxe settings dnsmasq  settings for another DHCP server";
+  nix8s pxe serve             run the PXE boot server
+  nix8s pxe settings dnsmasq  print settings for another DHCP server";
 
 /// Boot machines over the network
 ///
-/// Machines whose provisioner is `pxe` start an installer, and `nix8s apply` installs them. Installed machines start from their disks.
+/// Machines whose provisioner is `pxe` boot an installer, and `nix8s apply` installs them. Installed machines boot from their disks.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PxeArgs {

@@ -35,12 +35,12 @@ use crate::serve::unit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s pxe serve              while `nix8s apply` installs the machines
-  nix8s pxe serve -o json      each request and its answer as JSON
+  nix8s pxe serve              run while `nix8s apply` installs the machines
+  nix8s pxe serve -o json      log each request and response as JSON
 
 The server needs the UDP ports 67, 69 and 4011, and the TCP ports 8080 and 8443. See docs/guides/network-boot.md#ports-and-rights.";
 
-/// Serve machines that boot over the network, until Ctrl-C
+/// Run the PXE boot server until Ctrl-C
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ServeArgs {
@@ -50,10 +50,10 @@ pub struct ServeArgs {
     /// Give installers only to the configured machines of this cluster [default: all clusters]
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
-    /// The address of the web page: ADDRESS:PORT [default: 127.0.0.1:8090]
+    /// Serve the web page on ADDRESS:PORT [default: 127.0.0.1:8090]
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
-    /// Print a confined systemd unit for this command line, directory and user, and exit
+    /// Print a sandboxed systemd unit for this command line, directory and user, and exit
     #[arg(long)]
     unit: bool,
 }
@@ -72,7 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         let state = state_dir::find_state_base(cx.global)?;
         // systemd does not start a unit if a directory that it may write to does not exist.
         file::make_directory(&state).map_err(|error| {
-            CliError::new(ErrorKind::File, format!("could not make {}", state.display())).because(error)
+            CliError::new(ErrorKind::File, format!("could not create {}", state.display())).because(error)
         })?;
         cx.out.print_data(&unit::render_unit("", vec![state, project], systemd::render_boot_unit)?);
         return Ok(Exit::Done);

@@ -20,7 +20,7 @@ Examples:
 
 /// Print settings for another DHCP server, so that machines boot from nix8s
 ///
-/// For firmware that accepts only one DHCP server, and for `provisioning.pxe.dhcp.mode: off`.
+/// Use these settings if the firmware accepts only one DHCP server, or with `provisioning.pxe.dhcp.mode: off`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SettingsArgs {
@@ -56,7 +56,7 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
             ErrorKind::File,
             format!("there are no boot loaders in {}", files.display()),
         )
-        .hint("Install your system's package `ipxe`, or run `nix8s pxe images`."));
+        .hint("Install the `ipxe` package on this computer, or run `nix8s pxe images`."));
     }
     let interface = server::choose_interface(&fleet.pxe)?;
     let other = match server {

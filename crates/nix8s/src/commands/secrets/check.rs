@@ -24,9 +24,9 @@ use crate::report::table::Cell;
 const EXAMPLES: &str = "\
 Examples:
   nix8s secrets check                        existing and missing secrets
-  nix8s secrets check --detailed-exitcode    exit code 2 when one is missing";
+  nix8s secrets check --detailed-exitcode    exit with 2 if a secret is missing";
 
-/// List which secrets exist and which are missing, without showing any
+/// List which secrets exist and which are missing, without showing their values
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct CheckArgs {

@@ -49,7 +49,7 @@ pub struct DeliverArgs {
     /// Do not ask for confirmation
     #[arg(long, conflicts_with = "plan")]
     yes: bool,
-    /// Let `apply` run again although a token delivery is unfinished; nothing is undone
+    /// Abandon an unfinished token delivery, so that `apply` can run again; nothing is undone
     #[arg(long, conflicts_with = "plan")]
     cancel: bool,
 }

@@ -38,7 +38,8 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
     let held = vault.read()?;
     if held.form.is_none() {
         let message = format!("there is no {} yet", vault.shown);
-        return Err(CliError::new(ErrorKind::Secrets, message).hint("`nix8s secrets generate` creates it."));
+        return Err(CliError::new(ErrorKind::Secrets, message)
+            .hint("To create the file, run `nix8s secrets generate`."));
     }
     let before = document::render_secrets(&cluster.name, &held.kept);
     let needed =

@@ -14,7 +14,7 @@ const EXAMPLES: &str = "\
 Example:
   nix8s -o json secrets files prod prod-cp1     read by `nix8s apply`";
 
-/// Print the files of a machine that hold secrets, as JSON, for another program
+/// Print a machine's secret files as JSON, for another program
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct FilesArgs {
@@ -22,10 +22,10 @@ pub struct FilesArgs {
     cluster: String,
     /// The machine
     machine: String,
-    /// The host key that the machine shows until it is installed
+    /// The host key that the machine presents until it is installed
     #[arg(long, value_name = "KEY", value_parser = |text: &str| PublicKey::try_from(text.to_owned()))]
     installer_key: Option<PublicKey>,
-    /// Print the keys that unlock its disks instead
+    /// Print the keys that unlock the machine's disks instead
     #[arg(long, conflicts_with = "installer_key")]
     unlock: bool,
 }

@@ -19,7 +19,7 @@ const EXAMPLES: &str = "\
 Example:
   nix8s -o json secrets first-boot prod < machines.json";
 
-/// Print cloud-init's user data of virtual machines, as JSON, for another program
+/// Print the cloud-init user data of virtual machines as JSON, for another program
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct FirstBootArgs {
@@ -37,7 +37,7 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
     let read = std::io::stdin().lock().read_to_string(&mut names);
     let names: Option<BTreeSet<MachineName>> = read.ok().and_then(|_| serde_json::from_str(&names).ok());
     let names = names.ok_or_else(|| {
-        CliError::new(ErrorKind::Usage, "`secrets first-boot` reads names of machines, as a JSON list")
+        CliError::new(ErrorKind::Usage, "`secrets first-boot` expects a JSON list of machine names on stdin")
     })?;
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, Some(&args.cluster))?;

@@ -72,9 +72,13 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
         Format::Text if cx.out.detail == Detail::Quiet => {}
         Format::Text => {
             let mut text = if missing.is_empty() {
-                format!("Nothing is missing in {}.\n", vault.shown)
+                format!("No secret is missing in {}.\n", vault.shown)
             } else {
-                format!("Made {}, in {}.\n", format_sentence_list(&list_secret_names(&missing)), vault.shown)
+                format!(
+                    "Generated {} in {}.\n",
+                    format_sentence_list(&list_secret_names(&missing)),
+                    vault.shown
+                )
             };
             if again {
                 text.push_str(

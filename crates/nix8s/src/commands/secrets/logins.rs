@@ -13,7 +13,7 @@ const EXAMPLES: &str = "\
 Example:
   nix8s -o json secrets logins prod     read by `nix8s apply`";
 
-/// Print the keys to log in with, as JSON, for another program
+/// Print the SSH login keys as JSON, for another program
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LoginsArgs {

@@ -35,8 +35,8 @@ use crate::report::words::format_sentence_list;
 const EXAMPLES: &str = "\
 Examples:
   nix8s secrets generate             create missing secrets
-  nix8s secrets check                existing and missing secrets
-  nix8s secrets show --public        public keys, for others";
+  nix8s secrets check                list existing and missing secrets
+  nix8s secrets show --public        print the public keys";
 
 /// Manage a cluster's secrets: tokens, the deploy key, host keys and your own secrets
 #[derive(Debug, clap::Args)]
@@ -149,6 +149,6 @@ fn ensure_json_pipe(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
         cx.out.reveal_secrets();
         return Ok(());
     }
-    let message = format!("`secrets {verb}` is read by programs: it needs `-o json` and a pipe");
+    let message = format!("`secrets {verb}` is an internal command that needs `-o json` and a pipe");
     Err(CliError::new(ErrorKind::Usage, message).hint("To see the values: `nix8s secrets show --reveal`."))
 }

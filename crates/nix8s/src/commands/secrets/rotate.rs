@@ -20,12 +20,12 @@ use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s secrets rotate --only agent-token    a new value, and the next step
-  nix8s secrets deliver                      delivers it to the machines
+  nix8s secrets rotate --only agent-token    generate a new value
+  nix8s secrets deliver                      deliver the value to the machines
   nix8s secrets rotate --only agent-token --delivered
-                                             you delivered it yourself
+                                             after a manual delivery
 
-The previous value is kept until the new one is delivered, because machines may still use it.";
+The previous value is kept until the new value is delivered, because machines may still use the previous value.";
 
 /// Generate new values for secrets, and show how to deliver them
 #[derive(Debug, clap::Args)]
@@ -66,8 +66,8 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         }
         (Format::Text, false) => {
             let has = match chosen.len() {
-                1 => "has a new value; the previous one is kept until it is delivered",
-                _ => "have new values; the previous ones are kept until they are delivered",
+                1 => "has a new value; the previous value is kept until the new value is delivered",
+                _ => "have new values; the previous values are kept until the new values are delivered",
             };
             cx.out.print_data(&format!(
                 "{} {has}. `nix8s secrets deliver` will do the following:\n{}",

@@ -10,7 +10,7 @@ const EXAMPLES: &str = "\
 Example:
   nix8s secrets settled prod prod-cp1     called by `nix8s apply`";
 
-/// Forget the accepted host key of a machine's installer, once the machine has its own
+/// Forget the accepted host key of a machine's installer, once the machine has its own host key
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SettledArgs {

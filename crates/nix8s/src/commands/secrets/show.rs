@@ -31,11 +31,11 @@ use crate::report::table::Cell;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s secrets show                               names, ages, and readers
+  nix8s secrets show                               names, dates and recipients
   nix8s secrets show --public --only deploy-key    a line for authorized_keys
   nix8s secrets show --reveal --only token         the value itself";
 
-/// Show secrets: names and ages, public keys, or with --reveal the values
+/// Show the names and creation dates of secrets, their public keys, or their values
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ShowArgs {

@@ -49,7 +49,7 @@ pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit,
         let next = if list_used_secrets(cx, &cluster)?.contains(name) {
             "Run `nix8s apply` to use the value.".to_owned()
         } else {
-            format!("Refer to it as \"${{secret:{name}}}\".")
+            format!("Refer to the secret as \"${{secret:{name}}}\".")
         };
         cx.out.print_message(&format!("Stored {name} in {}. {next}", vault.shown));
     }

@@ -38,7 +38,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
                 };
                 let mac = accepted.mac;
                 cx.out.print_message(&format!(
-                    "`nix8s node approve {mac}{template} --simulate` adds it to the \
+                    "`nix8s node approve {mac}{template} --simulate` adds the machine to the \
                                      cluster."
                 ));
             }

@@ -35,11 +35,11 @@ Examples:
 const MIGRATE_EXAMPLES: &str = "\
 Examples:
   nix8s state migrate prod          show what would be imported
-  nix8s state migrate prod --yes    import it
+  nix8s state migrate prod --yes    import the state
   nix8s state migrate prod --from ./old-state/prod --yes
 
 The other tool's directory is not changed. After the import, nix8s knows which machines were installed and that the cluster exists; the next `plan` \
-asks the machines for everything else.";
+reads everything else from the machines.";
 
 /// Import the state of another tool, or hand a cluster over to the operator
 #[derive(Debug, clap::Args)]
@@ -55,7 +55,7 @@ enum Verb {
     Push(push::PushArgs),
 }
 
-/// Show the state directory of another tool, and import it with --yes
+/// Preview the state of another tool, or import the state with --yes
 #[derive(Debug, clap::Args)]
 #[command(after_help = MIGRATE_EXAMPLES)]
 struct MigrateArgs {

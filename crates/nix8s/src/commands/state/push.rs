@@ -68,7 +68,7 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
     let machines = pluralise(cluster.machines.len(), "machine");
     cx.out.print_data(&format!("The operator now manages {} and {machines}.\n", cluster.name));
     cx.out.print_message(&format!(
-        "The former state is in {}. Remove the cluster from this configuration.",
+        "The local state was moved to {}. Remove the cluster from this configuration.",
         aside.display()
     ));
     Ok(Exit::Done)

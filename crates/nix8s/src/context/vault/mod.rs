@@ -186,7 +186,7 @@ impl Vault {
         } else if text.contains("<<<<<<< ") {
             (
                 "has Git merge conflicts",
-                "Choose one side: `git checkout --ours` or `--theirs`, with the file's name.",
+                "Choose one side: run `git checkout --ours` or `--theirs` on the file.",
             )
         } else if text.contains(['\0', '\u{fffd}']) || !text.contains(": ") {
             ("is damaged: it is not a valid age or sops file", restore)
@@ -210,7 +210,7 @@ impl Vault {
             Ok(found) if !found.is_file() || found.len() > FILE_MAX_BYTES => {
                 return Err(CliError::new(
                     ErrorKind::Secrets,
-                    format!("{} is not a file of secrets", self.shown),
+                    format!("{} is not a secrets file", self.shown),
                 ));
             }
             Ok(_) => {}
@@ -314,7 +314,8 @@ impl Vault {
     /// The error for changing secrets that are only in the environment.
     pub fn explain_read_only(&self) -> CliError {
         let message = "secrets come from the environment, which nix8s cannot change";
-        CliError::new(ErrorKind::Secrets, message).hint("`secrets.provider: age` keeps them in a file.")
+        CliError::new(ErrorKind::Secrets, message)
+            .hint("To store secrets in a file, set `secrets.provider: age`.")
     }
 
     /// Whether all secrets come from the environment.

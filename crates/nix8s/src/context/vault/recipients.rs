@@ -17,8 +17,7 @@ use crate::error::ErrorKind;
 pub fn choose_recipients(vault: &Vault, own: &[String], before: &[String]) -> Result<Vec<String>, CliError> {
     let Some(all) = find_configured_recipients(vault)? else {
         if own.is_empty() {
-            let hint = "`nix8s secrets generate` creates an identity for you; or list recipients in \
-                        `secrets.recipients`.";
+            let hint = "Run `nix8s secrets generate` to create an age identity, or list recipients in `secrets.recipients`.";
             return Err(CliError::new(ErrorKind::Configuration, NO_RECIPIENT).hint(hint));
         }
         let is_among = own.iter().any(|key| before.contains(key));

@@ -32,10 +32,9 @@ use crate::operations::images;
 /// Writes a bundle. An interrupted bundle is continued, and an earlier bundle in the directory is extended.
 pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError> {
     if let Some(set) = cluster.objects.iter().find(|set| matches!(set.source, ObjectSource::Url { .. })) {
-        let message =
-            format!("{} is downloaded for every plan, which cannot work without the internet", set.name);
+        let message = format!("{} is downloaded for every plan, which requires internet access", set.name);
         return Err(CliError::new(ErrorKind::Configuration, message)
-            .hint("Save the manifest in the project, and name it with `file`."));
+            .hint("Save the manifest in the project, and refer to it with `file`."));
     }
     let flake = images::open_flake(cx, cluster)?;
     prepare_directory(bundle)?;
@@ -95,7 +94,7 @@ fn prepare_directory(bundle: &Path) -> Result<(), CliError> {
     if let Some(entry) = fs::read_dir(bundle).map_err(explain)?.flatten().find(is_foreign) {
         let message =
             format!("{} is not a bundle: it contains {}", bundle.display(), entry.file_name().display());
-        return Err(CliError::new(ErrorKind::Exists, message).hint("Name a new or empty directory."));
+        return Err(CliError::new(ErrorKind::Exists, message).hint("Specify a new or empty directory."));
     }
     fs::create_dir_all(bundle.join("images")).map_err(explain)?;
     Ok(())

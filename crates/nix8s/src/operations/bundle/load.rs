@@ -43,7 +43,7 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
             &locate_image(bundle, &image),
             &Destination { url, login, ca: registry.ca.as_deref() },
         );
-        let hint = "Check the mirror's address, login and ca under `registries`. The user must be allowed to push images.";
+        let hint = "Check the mirror's URL, login and `ca` under `registries`. The user must be allowed to push images.";
         run_program(&upload, &format!("could not upload {image} to {url}"), hint)?;
     }
 
@@ -91,8 +91,8 @@ fn read_manifest(cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError>
         .map_err(|error| refuse(format!("has a damaged {MANIFEST}"), again).because(error))?;
     if manifest.version != VERSION {
         return Err(refuse(
-            format!("has the format {}, and this nix8s reads the format {VERSION}", manifest.version),
-            "Use the same nix8s on both computers.",
+            format!("has format {}, but this nix8s reads only format {VERSION}", manifest.version),
+            "Use the same nix8s version on both computers.",
         ));
     }
     if manifest
@@ -106,7 +106,7 @@ fn read_manifest(cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError>
     }
     if manifest.cluster != cluster.name || manifest.kubernetes != cluster.version.to_string() {
         let why = format!(
-            "is for {} with Kubernetes {}, and the configuration has {} with {}",
+            "is for {} with Kubernetes {}, but the configuration has {} with {}",
             manifest.cluster, manifest.kubernetes, cluster.name, cluster.version
         );
         return Err(refuse(

@@ -67,7 +67,7 @@ fn assign_mirrors<'c>(
                 cluster.name,
                 image.registry()
             );
-            let hint = "Name a registry in the cluster's network: `registries: { \"*\": { mirror: https://REGISTRY } }`.";
+            let hint = "Configure a registry in the cluster's network: `registries: { \"*\": { mirror: https://REGISTRY } }`.";
             return Err(CliError::new(ErrorKind::Configuration, message).hint(hint));
         };
         let Some(mirror) = registry.mirror.as_deref() else { continue };
@@ -76,7 +76,7 @@ fn assign_mirrors<'c>(
             .filter(|other| other.registry() != image.registry())
         {
             let hint = format!(
-                "Give {} a project of its own in the mirror, such as {mirror}/PROJECT.",
+                "Use a separate project in the mirror for {}, such as {mirror}/PROJECT.",
                 image.registry()
             );
             return Err(CliError::new(

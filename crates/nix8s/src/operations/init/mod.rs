@@ -114,7 +114,7 @@ pub fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
     let are = if there.len() == 1 { "is" } else { "are" };
     let names = crate::report::words::format_sentence_list(&there);
     let message = format!("{names} {are} already there and will not be overwritten");
-    Err(CliError::new(ErrorKind::Exists, message).hint("Name another directory: `nix8s init DIR`."))
+    Err(CliError::new(ErrorKind::Exists, message).hint("Specify another directory: `nix8s init DIR`."))
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub fn build_generic_image(
     replace_directory(&directory, &files).map_err(explain)?;
 
     cx.out.print_message(&format!(
-        "Building the installer for {system}, which takes minutes. These SSH keys can log in as root:"
+        "Building the installer for {system}. This takes several minutes. These SSH keys can log in as root:"
     ));
     keys.iter().for_each(|key| cx.out.print_message(&format!("  {}", escape_controls(&describe_key(key)))));
     run_build(&nix::format_directory_url(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
@@ -96,16 +96,16 @@ fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
             let error =
                 CliError::new(ErrorKind::Usage, format!("{} contains no public SSH key", path.display()));
             return Err(
-                error.hint("Name a file with a whole key on one line, such as ~/.ssh/id_ed25519.pub.")
+                error.hint("Specify a file with a complete key on one line, such as ~/.ssh/id_ed25519.pub.")
             );
         }
         if let Some((number, _)) = invalid.first() {
             let error = CliError::new(
                 ErrorKind::Usage,
-                format!("line {number} of {} is not a whole public SSH key", path.display()),
+                format!("line {number} of {} is not a complete public SSH key", path.display()),
             );
             return Err(
-                error.hint("Write each key on one line, without options, as `ssh-add -L` prints keys.")
+                error.hint("Write each key on one line, without options, in the format of `ssh-add -L`.")
             );
         }
         keys.extend(found.into_iter().map(|(_, key)| key.to_owned()));
@@ -132,7 +132,7 @@ fn find_user_keys() -> Result<Vec<String>, CliError> {
     if unique.is_empty() {
         let error = CliError::new(ErrorKind::File, "found no public SSH key in ~/.ssh or in your SSH agent");
         return Err(
-            error.hint("Create a key with `ssh-keygen -t ed25519`, or name a public key with `--key FILE`.")
+            error.hint("Create a key with `ssh-keygen -t ed25519`, or pass a public key with `--key FILE`.")
         );
     }
     Ok(unique.into_values().collect())

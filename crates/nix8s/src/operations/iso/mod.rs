@@ -60,7 +60,7 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
         &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
     )?;
     systems::add_node_programs(cx, cluster)?;
-    cx.out.print_message(&format!("Building the image of {}, which takes minutes.", found.name()));
+    cx.out.print_message(&format!("Building the image of {}. This takes several minutes.", found.name()));
     let flake = systems::find_flake_reference(cx, cluster)?;
     run_build(
         &flake,
@@ -181,8 +181,7 @@ pub fn confirm_and_write(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) ->
         CliError::new(ErrorKind::File, format!("could not write the image to {}", device.display()))
             .because(error)
             .hint(
-                "The disk is not bootable now: plug it in again, and run the same command, with `--image` \
-                   for the image that was built.",
+                "The disk is not bootable. Reconnect the disk and run the command again; use `--image` to reuse the built image.",
             )
     })
 }

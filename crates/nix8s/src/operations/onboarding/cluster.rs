@@ -74,7 +74,7 @@ pub fn draft_cluster(
     {
         return Err(CliError::new(
             ErrorKind::Usage,
-            format!("--disk names {ip}, which is not among the machines"),
+            format!("--disk refers to {ip}, which is not one of the machines"),
         ));
     }
     let control_planes = choose_control_planes(cx, machines.len(), choices.control_planes, asked)?;
@@ -136,7 +136,8 @@ fn choose_vip(
     if let Some(outside) = holders.find(|ip| !network.contains(ip)) {
         let message =
             format!("{outside} is not in the network {} of the first control plane", network.trunc());
-        let hint = "All control planes and their virtual IP address must be in one network. Name the control planes first, or use `--control-planes 1`.";
+        let hint = "All control planes and their virtual IP address must be in the same network. List the control planes \
+            first, or use `--control-planes 1`.";
         return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }
     let candidates = given.map_or_else(|| list_vip_candidates(network), |vip| vec![vip]);
@@ -147,7 +148,7 @@ fn choose_vip(
         Err(error) => {
             let message = format!("{} could not search for a free address: {}", first.ip(), error.message);
             return Err(CliError { message, ..error }
-                .hint("Name a free address for the Kubernetes API with `--vip`."));
+                .hint("Specify a free address for the Kubernetes API with `--vip`."));
         }
     };
     used.extend(machines.iter().flat_map(|machine| machine.candidate.list_known_addresses()));
@@ -157,7 +158,7 @@ fn choose_vip(
             |vip| format!("the address {vip} is in use"),
         );
         CliError::new(ErrorKind::Usage, message)
-            .hint("Name a free address for the Kubernetes API with `--vip`.")
+            .hint("Specify a free address for the Kubernetes API with `--vip`.")
     })?;
     Ok(Some(free))
 }
@@ -172,7 +173,12 @@ fn summarise_cluster(cx: &Cx<'_>, cluster: &NewCluster<'_>) -> String {
     };
     let rows: Vec<Vec<Cell>> = cluster.members.iter().map(describe).collect();
     let lines = table::render(&["NAME", "ADDRESS", "ROLE", "SYSTEM DISK"], &rows, "  ", cx.out.paint_err);
-    let endpoint = cluster.vip.map(|vip| format!("\n\nThe Kubernetes API will have the address {vip}, which is free at the moment. Keep that address out of your DHCP pool."));
+    let endpoint = cluster.vip.map(|vip| {
+        format!(
+            "\n\nThe Kubernetes API will use the address {vip}, which is currently \
+        free. Exclude that address from your DHCP pool."
+        )
+    });
     format!(
         "\nThe cluster {} will run k3s {} on these machines:\n{}{}",
         cluster.name,

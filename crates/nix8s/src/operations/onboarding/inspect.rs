@@ -71,7 +71,9 @@ pub fn parse_address(text: &str) -> Result<IpAddr, String> {
 pub fn parse_fingerprint(text: &str) -> Result<String, String> {
     match text.parse::<ssh_key::Fingerprint>() {
         Ok(fingerprint) => Ok(fingerprint.to_string()),
-        Err(_) => Err("a fingerprint looks like SHA256:..., as on the machine's screen".to_owned()),
+        Err(_) => {
+            Err("expected a fingerprint such as SHA256:..., as shown on the machine's screen".to_owned())
+        }
     }
 }
 
@@ -91,7 +93,7 @@ pub fn inspect_machines(
             servers.iter().map(|server| format!("{} shows {}", server.ip, server.fingerprint)).collect();
         let error = CliError::new(ErrorKind::HostKey, format!("no machine shows the host key {unseen}"));
         return Err(error.with_output(shown).hint(
-            "An installer has a new host key after each boot. Compare the key with its screen again.",
+            "The installer generates a new host key at each boot. Compare the key with the machine's screen again.",
         ));
     }
     if origin == Origin::Announced && !accepted.is_empty() {
@@ -123,7 +125,7 @@ pub fn inspect_machines(
         let message = format!("{} and {ip} are the same machine", twin.server.ip);
         if origin == Origin::Named {
             return Err(CliError::new(ErrorKind::Usage, message)
-                .hint("Name only the address that the machine will keep."));
+                .hint("Specify only the address that the machine will keep."));
         }
         cx.out.print_message(&format!("{message}, so {ip} is ignored."));
     }
@@ -205,7 +207,7 @@ fn confirm_host_keys<'a>(cx: &Cx<'_>, servers: impl Iterator<Item = &'a Server>)
     let error =
         CliError::new(ErrorKind::NotApproved, "you did not confirm the host keys, so nothing was written");
     Err(error.hint(
-        "To leave out a machine that is not yours, name the addresses of your machines on the command line.",
+        "To exclude a machine that is not yours, list the addresses of your machines on the command line.",
     ))
 }
 
@@ -229,7 +231,8 @@ fn run_on_servers(commands: &[Command]) -> Result<Vec<Result<String, CliError>>,
         Ok(output) if output.status == 0 => Ok(output.stdout),
         Ok(output) => Err(CliError::new(ErrorKind::MachineFailed, format!("exit code {}: {}", output.status, last_lines(&output.stderr)))),
         Err(error @ ExecError::Denied { .. }) => Err(CliError::new(ErrorKind::MachineFailed, error.to_string())
-            .hint("root must accept your SSH key, as it does in the image of `nix8s iso build`. Load a key with a passphrase into your agent with `ssh-add`.")),
+            .hint("root must accept your SSH key; the image from `nix8s iso build` does. If the key has a passphrase, \
+                load the key into your agent with `ssh-add`.")),
         Err(error) => Err(CliError::new(ErrorKind::MachineFailed, error.to_string())),
     }
     };
@@ -279,7 +282,7 @@ pub fn describe_leases(machines: &[InspectedMachine]) -> Option<String> {
     let list = crate::report::names::format_sentence_list(&leased);
     (!leased.is_empty()).then(|| {
         format!(
-            "Reserve {list} in your DHCP server. A machine keeps its present address after the installation."
+            "Reserve {list} in your DHCP server. Each machine keeps its current address after the installation."
         )
     })
 }

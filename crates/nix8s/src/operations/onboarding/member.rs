@@ -120,7 +120,7 @@ fn refuse_second_address(fleet: &Fleet, machine: &InspectedMachine) -> Result<()
     machine.candidate.list_own_addresses().try_for_each(|ip| refuse_configured_address(fleet, ip)).map_err(
         |error| {
             let message =
-                format!("the machine at {} has another address, and {}", machine.ip(), error.message);
+                format!("the machine at {} has a second address, and {}", machine.ip(), error.message);
             CliError { message, ..error }
         },
     )

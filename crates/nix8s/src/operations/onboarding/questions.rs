@@ -51,7 +51,7 @@ pub fn choose_disk<'m>(
                 .zip(&disks)
                 .for_each(|(number, disk)| cx.out.print_message(&format!("  {number}) {}", describe(disk))));
             let numbers: Vec<usize> = (1..=disks.len()).collect();
-            Ok(disks[ask_for_number(cx, "Which disk is for the system?", &numbers, 1)? - 1])
+            Ok(disks[ask_for_number(cx, "Which disk should be the system disk?", &numbers, 1)? - 1])
         }
     }
 }

@@ -46,7 +46,7 @@ pub fn generate_secrets(
     let mut asked = list_wanted(cluster);
     if let Scope::Planned(named) = scope {
         if let Some(other) = named.difference(&asked).next() {
-            let message = format!("{} needs no secret {other}", cluster.name);
+            let message = format!("{} does not use the secret {other}", cluster.name);
             return Err(CliError::new(ErrorKind::Usage, message));
         }
         asked.clone_from(named);
@@ -77,8 +77,7 @@ pub fn generate_secrets(
     // With `Scope::Planned`, `apply` has already made this check.
     if held.form.is_none() && *scope == Scope::Missing && has_members(cx, &cluster.name)? {
         let message = format!("{} is missing, but machines of {} use its secrets", vault.shown, cluster.name);
-        let hint = "Restore the file from Git or from a copy. Only if it is lost for good, make new secrets with \
-             `--lost`.";
+        let hint = "Restore the file from Git or from a copy. Only if the file is permanently lost, generate new secrets with `--lost`.";
         return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
     }
     let missing: BTreeSet<Secret> =

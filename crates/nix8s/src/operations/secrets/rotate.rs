@@ -42,7 +42,7 @@ fn select_rotatable(only: &[Secret], held: &ClusterSecrets) -> Result<BTreeSet<S
         let message =
             format!("{secret} cannot be rotated, because the machine's disks would keep the previous key");
         return Err(CliError::new(ErrorKind::Usage, message)
-            .hint("The manual's page on disk encryption shows how to replace the key."));
+            .hint("To replace the key, see the manual's page on disk encryption."));
     }
     Ok(select_secrets(only, held)?.into_iter().filter(|secret| !secret.unlocks_disks()).collect())
 }
@@ -63,7 +63,7 @@ fn rotate_in_file(
     if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
         let message = format!("{fixed} is set in the configuration, which nix8s does not change");
         return Err(CliError::new(ErrorKind::Secrets, message)
-            .hint("Remove the secret from the configuration, and nix8s generates a new value."));
+            .hint("Remove the secret from the configuration, so that nix8s generates a new value."));
     }
     let mut kept = held.kept.clone();
     for secret in &chosen {

@@ -75,7 +75,10 @@ fn print_contents(cx: &Cx<'_>, pieces: &[BundleFile], recipients: &[String], pat
         cx.out.print_message(&format!("  {:>9}  {}", piece.text.len(), piece.path));
     }
     cx.out.print_message(&format!("Encrypted for {}.", recipients.join(", ")));
-    cx.out.print_message(&format!("To list its content: age -d -i KEYS {} | tar -tz", path.display()));
+    cx.out.print_message(&format!(
+        "To list the bundle's contents: age -d -i KEYS {} | tar -tz",
+        path.display()
+    ));
 }
 
 /// Returns the named recipients. The default is the recipients of the cluster's secrets or, in a simulation, the user's own

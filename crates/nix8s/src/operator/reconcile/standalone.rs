@@ -106,7 +106,12 @@ impl Operator {
     pub(super) async fn release_object(&self, about: ResourceRef<'_>) -> Result<(), KubeError> {
         state::release_state(&self.resources, about).await?;
         self.resources
-            .record_event(about, EventType::Normal, "Released", "Its machines are available.")
+            .record_event(
+                about,
+                EventType::Normal,
+                "Released",
+                "The machines were released and are available again.",
+            )
             .await;
         self.resources.set_finalizers(about, &about.metadata.finalizers_without(FINALIZER)).await
     }

@@ -160,7 +160,7 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &ApprovalRequest, notice: Option
     };
     let choices = fill_choices(cx, &fleet, found, &asked.chosen);
     let change = if choices.template.is_empty() {
-        Change::Wrong(vec!["No rule assigns a template to this machine: choose one above.".to_owned()])
+        Change::Wrong(vec!["No rule assigns a template to this machine: choose a template above.".to_owned()])
     } else {
         let asked = ApprovalRequest { mac: asked.mac, chosen: to_form_values(&choices), form: String::new() };
         // `draft_from_form` prints problems of the configuration, which are shown on the page instead.

@@ -93,7 +93,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     {
         // The errors themselves are not shown: they quote the files, and the page needs no login.
         wrong.push(
-            "The configuration has errors, and the previous one stays in use. `nix8s validate` shows them."
+            "The configuration has errors, so the previous configuration stays in use. Run `nix8s validate` for details."
                 .to_owned(),
         );
     }
@@ -122,8 +122,8 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
     let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.keys());
     let approved = approved.filter(|name| machines.any(|machine| machine.as_str() == *name));
     let next = match &site.board {
-        Some(_) => "nix8s installs the machine when it answers, if `policy` allows that.",
-        None => "`nix8s apply` installs it.",
+        Some(_) => "nix8s installs the machine as soon as it is reachable, if `policy` allows.",
+        None => "Run `nix8s apply` to install the machine.",
     };
     live::render_home(&Home {
         reader,

@@ -107,7 +107,7 @@ impl S3<'_> {
                 error.hint(format!("Set `backup.region: {}`.", last_lines(region)))
             }
             _ if status < 400 => {
-                error.hint("The bucket is at another address: correct `backup.region` or `backup.endpoint`.")
+                error.hint("The bucket is at another endpoint: correct `backup.region` or `backup.endpoint`.")
             }
             Some("RequestTimeTooSkewed") => error.hint("Correct the clock of this computer."),
             Some("NoSuchBucket") => error.hint("Create the bucket, or correct `backup.to`."),

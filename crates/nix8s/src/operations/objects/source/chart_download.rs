@@ -19,7 +19,7 @@ use super::run_download;
 /// Returns the path of a chart's archive, and downloads the archive unless it is cached. The content of a version never changes.
 pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &RenderContext) -> Result<PathBuf, SetError> {
     let Some(version) = &chart.version else {
-        return Err("the chart has no version, and the newest version can change at any time: set `version`"
+        return Err("the chart has no pinned version, so it could change at any time: set `version`"
             .to_owned()
             .into());
     };

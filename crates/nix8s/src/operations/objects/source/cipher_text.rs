@@ -24,8 +24,8 @@ pub fn refuse_cipher_text(object: &Value) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{kind} {} contains a value that is still encrypted. nix8s decrypts sops and age files only as `file`, in a `dir`, and as \
-         `valuesFile`: move the encrypted file there",
+        "{kind} {} contains a value that is still encrypted. nix8s decrypts sops and age files only in `file`, `dir` and \
+         `valuesFile`: use one of these keys for the encrypted file",
         object["metadata"]["name"].as_str().unwrap_or_default()
     ))
 }

@@ -256,7 +256,7 @@ fn read_bounded(path: &Path) -> Result<Vec<u8>, String> {
 /// objects or reset a chart to its defaults.
 fn explain_emptied_file(path: &Path) -> String {
     format!(
-        "{} is empty: restore the file, or write a comment into it if it is meant to be empty",
+        "{} is empty: restore the file, or add a comment if the file is intentionally empty",
         path.display()
     )
 }
@@ -266,13 +266,13 @@ pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
     let bytes = read_bounded(path)?;
     if bytes.starts_with(b"age-encryption.org/") {
         return Err(format!(
-            "{} is encrypted in the binary format of age: encrypt it with `age --armor`",
+            "{} is encrypted in age's binary format: encrypt the file with `age --armor`",
             path.display()
         )
         .into());
     }
     let stored = decode(&bytes)
-        .map_err(|why| format!("{} is not {} in line {}", path.display(), why.encoding, why.line))?;
+        .map_err(|why| format!("{} is not valid {} on line {}", path.display(), why.encoding, why.line))?;
     match vault::decrypt_if_encrypted(path, &stored) {
         Some(Ok(plain)) => match unwrap_sops_data(plain) {
             // sops turns an empty file into an empty map.
@@ -309,7 +309,7 @@ fn unwrap_sops_data(plain: Redacted) -> Redacted {
 /// for an encrypted file.
 pub fn explain_parse_error(path: &Path, why: &ParseError, was_encrypted: bool) -> String {
     match was_encrypted && matches!(why, ParseError::Syntax(_)) {
-        true => format!("{} is not YAML once it is decrypted", path.display()),
+        true => format!("{} is not valid YAML after decryption", path.display()),
         false => format!("{} {why}", path.display()),
     }
 }
@@ -392,7 +392,8 @@ pub fn run_for_stdout(command: &Command) -> Result<String, SetError> {
         Err(ExecError::Missing { .. }) => Err(SetError {
             cause: SetErrorCause::NoProgram,
             message: format!(
-                "{program} is needed for these objects and not installed: `nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#{}`",
+                "{program} is required for these objects but is not installed: run `nix --extra-experimental-features \
+                 'nix-command flakes' profile install nixpkgs#{}`",
                 find_package_name(program)
             ),
         }),
