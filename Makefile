@@ -66,7 +66,7 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/reference/performance.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
+	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=2 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
 NEED_CHECKOUTS = : "$${NIX8S_NIXPKGS:?}" "$${NIX8S_DISKO:?}" "$${NIX8S_FLAKE_PARTS:?}" "$${NIX8S_NIXOS_ANYWHERE:?}"
@@ -76,20 +76,9 @@ test-machine: needs-lab ## docs/getting-started/install.md with the real nixos-a
 	PREFIX=target/installed scripts/install.sh
 	NIX8S_BINARY=$(CURDIR)/target/installed/bin/nix8s $(CARGO) test --workspace --locked --test guide -- --test-threads=1 --ignored
 
-# Everything runs, even after a failure. `in_the_lab` is no test but a subprocess of tests.
-test-rest: needs-lab ## everything that .ci/run leaves out: all ignored tests, tests with NixOS's modules, and mutate (hours, as root)
+test-rest: needs-lab ## everything that .ci/run leaves out (many hours, as root); PARTS=NAME selects a part of scripts/test-rest.sh
 	@$(NEED_CHECKOUTS)
-	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	PREFIX=target/installed scripts/install.sh
-	export NIX8S_BINARY=$(CURDIR)/target/installed/bin/nix8s; \
-	status=0; run() { $(CARGO) test --workspace --locked --no-fail-fast "$$@" || status=1; }; \
-	run --test nix; \
-	NIX8S_SEEDS=200 $(CARGO) test --workspace --locked --test converge || status=1; \
-	run -- --test-threads=2 --ignored $(addprefix --skip=,in_the_lab $(ALONE)); \
-	run --test clusters -- --test-threads=1 --ignored $(ALONE); \
-	run --test clusters -- --test-threads=2 image:: nixos::; \
-	$(CARGO) xtask mutate || status=1; \
-	exit $$status
+	CARGO='$(CARGO)' SCENARIOS='$(SCENARIOS)' ALONE='$(ALONE)' scripts/test-rest.sh $(PARTS)
 
 lint: needs ## formatting, clippy, tidy; shellcheck, actionlint, nixfmt, deadnix and cargo-deny where they are installed
 	$(CARGO) fmt --all --check

@@ -10,6 +10,11 @@ jobs:
   rest:
     runs-on: ubuntu-24.04
     timeout-minutes: 355
+    # All parts together take longer than a job may run.
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [planner, nixos, scenarios, features, alone, machines]
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/lab
@@ -25,4 +30,4 @@ jobs:
           fetch NIX8S_NIXOS_ANYWHERE github:nix-community/nixos-anywhere/1.13.0
       - run: |
           # shellcheck disable=SC2016
-          as-root bash -euo pipefail -c '. .ci/setup; part test-rest; cargo xtask skips "$NIX8S_SKIP_LOG"'
+          as-root bash -euo pipefail -c 'export PARTS=${{ matrix.part }}; . .ci/setup; part test-rest; cargo xtask skips "$NIX8S_SKIP_LOG"'
