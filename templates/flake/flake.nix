@@ -63,8 +63,8 @@
 
     # ── clusters: the settings and machines of each cluster ───────────────────────────────────────────────────────
     nix8s.clusters.home = {
-      # The distribution (k3s, kubeadm or k0s) and the Kubernetes version. To upgrade, raise the version by one minor
-      # release. nix8s then upgrades one machine at a time.
+      # The distribution (k3s, kubeadm or k0s) and the Kubernetes version. To upgrade, raise the version. nix8s then
+      # upgrades one machine at a time, through each minor release in turn.
       distribution = "k3s";
       version = "1.36";
 

@@ -62,6 +62,14 @@ pub struct Step {
     pub after: Vec<StepId>,
 }
 
+impl Step {
+    /// Whether the step only keeps records for nix8s itself. Such a step is shown with `-v`, or if it fails.
+    pub fn is_internal(&self) -> bool {
+        matches!(self.effect, Effect::WriteMembership { .. } | Effect::ElectFirstServer { .. })
+            || self.purpose == Purpose::NodeMetadataIsNoted
+    }
+}
+
 #[derive(Serialize, JsonSchema)]
 struct Justification<'p> {
     /// Why the step is planned, as a sentence.

@@ -111,7 +111,7 @@ sentences! {
     // Procedures.
     ProgressIsShared "so that other computers can see the progress";
     OnlyOneClusterRuns "the old members must not continue as a second cluster";
-    ClusterRestartsHere "the cluster restarts on this control plane";
+    ClusterRestartsHere "this control plane will start the cluster again";
     JoinsRestartedCluster "the machine will join the restarted cluster";
     BackupHasFormerAddress "the restored Node object may still have an old IP address";
     NodesRegisterAgain "these machines register again when they join";
@@ -178,6 +178,7 @@ impl Purpose {
                 | Self::NodeMetadataIsNoted
                 | Self::KubeconfigMissing
                 | Self::NotInstalled
+                | Self::ClusterRestartsHere
                 | Self::ObjectsAreMissing
                 | Self::ObjectsDiffer
         )

@@ -242,8 +242,11 @@ add_upkeep_reasons! {
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "the cluster existed (members: {members}), but no control plane has its etcd data any more: restore a backup (`nix8s restore {cluster} \
+        "no control plane has its etcd data any more (remaining members: {members}): restore a backup (`nix8s restore {cluster} \
          --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+    [LostData] DataIsGoneFromBlankMachines { machines: List, cluster: String }
+        "no control plane has its etcd data any more: first install {machines}. Then restore a backup (`nix8s restore {cluster} --from \
+         newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] NoDataIsLeft { cluster: String }
         "{cluster} existed before, but no control plane has its data any more: restore a backup (`nix8s restore {cluster} --from newest`), or \
          create an empty cluster (`nix8s destroy {cluster}`, then apply)";

@@ -72,6 +72,7 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
     let mut holders = Vec::new();
     let mut unknown = Vec::new();
     let mut members = Vec::new();
+    let mut uninstalled = Vec::new();
     for view in cx.views.values() {
         let is_control_plane = view.is_configured_as_control_plane() || view.joined_as_control_plane();
         // Workers keep their pods until the cluster is restored.
@@ -83,6 +84,7 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
         }
         match view.probe {
             Some(probe) if probe.datastore => holders.push(view.name),
+            Some(probe) if probe.mark.is_none() => uninstalled.push(view.name),
             Some(_) => {}
             None => unknown.push(view.name),
         }
@@ -105,6 +107,10 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
             true => Reason::HoldersAreSilent { silent },
             false => Reason::NotAllWereSeen { silent },
         });
+    }
+    if !uninstalled.is_empty() && Rule::InitialisedOnce.forbids(was_begun || history.has_had_data) {
+        let (machines, cluster) = (List::new(uninstalled), cx.cluster.name.to_string());
+        return ClusterExistence::Waiting(Reason::DataIsGoneFromBlankMachines { machines, cluster });
     }
     if Rule::InitialisedOnce.forbids(was_begun) {
         let (members, cluster) = (List::new(members), cx.cluster.name.to_string());

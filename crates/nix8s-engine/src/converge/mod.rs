@@ -81,6 +81,9 @@ pub struct Report {
     pub cycles: u32,
     /// Steps that succeeded.
     pub done: usize,
+    /// How many of the steps that succeeded were internal steps, which only the text output leaves out.
+    #[serde(skip)]
+    pub internal: usize,
     /// Steps that failed.
     pub failed: usize,
     /// Machines whose new system failed: exit code 6.
@@ -97,6 +100,7 @@ impl Report {
             ending: Ending::Interrupted,
             cycles: 0,
             done: 0,
+            internal: 0,
             failed: 0,
             rolled_back: Vec::new(),
             reconcilers: Vec::new(),
@@ -356,6 +360,7 @@ impl<'a> Run<'a> {
         let carried = execute(world, journal, &plan, limits, stop, hear).await?;
         self.share_events(journal, stop).await?;
         self.report.done += carried.done;
+        self.report.internal += carried.internal;
         self.report.failed += carried.failed;
         self.report.rolled_back.extend(carried.bad);
         self.moved = world.ports.clock.now();

@@ -71,6 +71,8 @@ pub type StepResult = Result<Option<String>, Failure>;
 pub struct ExecutionResult {
     /// Steps that succeeded.
     pub done: usize,
+    /// How many of the steps that succeeded were internal steps.
+    pub internal: usize,
     /// Steps that failed.
     pub failed: usize,
     /// Steps that were not started because an earlier step failed, approval was missing, or the run stopped.
@@ -244,6 +246,7 @@ fn record_step_ends(
         match end.result {
             Ok(note) => {
                 carried.done += 1;
+                carried.internal += usize::from(step.is_internal());
                 schedule.mark_succeeded(index);
                 hear.on_progress(&Progress::StepDone { at, step, took_ms, note });
             }

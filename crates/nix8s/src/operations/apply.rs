@@ -171,7 +171,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
         )),
         Ending::WaitsOutside { .. } => Err(CliError::new(
             ErrorKind::NotConverged,
-            format!("{name} did not converge: the steps listed above are blocked"),
+            format!("{name} did not converge because of the problems above"),
         )),
         Ending::TimedOut { .. } => {
             Err(CliError::new(ErrorKind::NotConverged, format!("{name} did not converge in time"))

@@ -188,7 +188,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
             ));
         }
         None => lines.push(
-            "All changes made after the backup will be lost. nix8s cannot list the new objects, because \
+            "All changes made after the backup will be lost. nix8s cannot list the objects that were created since then, because \
              the API server does not answer."
                 .to_owned(),
         ),

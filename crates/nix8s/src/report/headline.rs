@@ -22,7 +22,6 @@ use crate::report::waits;
 use crate::report::words::describe_effect_kind;
 use crate::report::words::format_sentence_list;
 use crate::report::words::format_transitive_verb;
-use crate::report::words::is_internal;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
@@ -96,9 +95,10 @@ fn describe_outcome(steps: &[&Step]) -> Vec<String> {
     }
     words.extend(objects::summarise_steps(steps));
     if words.is_empty() {
-        if !steps.iter().all(|step| is_internal(step)) {
-            machines
-                .retain(|kind, _| steps.iter().any(|step| step.effect.kind() == *kind && !is_internal(step)));
+        if !steps.iter().all(|step| step.is_internal()) {
+            machines.retain(|kind, _| {
+                steps.iter().any(|step| step.effect.kind() == *kind && !step.is_internal())
+            });
         }
         words = describe_minor_effects(&machines);
     }

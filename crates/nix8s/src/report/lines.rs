@@ -73,7 +73,7 @@ impl Lines {
         self.phases.record_progress(progress);
         match progress {
             Progress::StepStarted { step, .. } | Progress::StepDone { step, .. }
-                if self.detail != Detail::Verbose && words::is_internal(step) =>
+                if self.detail != Detail::Verbose && step.is_internal() =>
             {
                 self.rested = None;
                 None

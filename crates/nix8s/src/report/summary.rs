@@ -80,7 +80,9 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         Ending::Outdated { .. } => paint.yellow("does not match the saved plan"),
         Ending::Bug { .. } => paint.red("was left as it is"),
     };
-    let mut did = match report.done {
+    // The plan and the progress lines leave out internal steps, and the numbers should add up.
+    let hides_internal_steps = detail != Detail::Verbose && report.internal < report.done;
+    let mut did = match report.done - if hides_internal_steps { report.internal } else { 0 } {
         0 if report.failed == 0 => vec!["nothing was done".to_owned()],
         done => vec![format!("{} done", pluralise(done, "step"))],
     };

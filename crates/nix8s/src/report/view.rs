@@ -6,7 +6,6 @@ use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 
 use crate::output::Detail;
-use crate::report::words::is_internal;
 
 /// A cluster's plan, with the data to describe it.
 #[derive(Clone, Copy)]
@@ -37,5 +36,5 @@ impl<'a> View<'a> {
 }
 
 fn hide_internal_steps(steps: &[Step], detail: Detail) -> Vec<&Step> {
-    steps.iter().filter(|step| detail == Detail::Verbose || !is_internal(step)).collect()
+    steps.iter().filter(|step| detail == Detail::Verbose || !step.is_internal()).collect()
 }

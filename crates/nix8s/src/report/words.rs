@@ -47,12 +47,6 @@ pub fn render_risk_symbol(risk: Risk, paint: Paint) -> String {
     }
 }
 
-/// Whether a step only keeps records for nix8s itself. Such a step is shown with `-v`, or if it fails.
-pub fn is_internal(step: &Step) -> bool {
-    matches!(step.effect, Effect::WriteMembership { .. } | Effect::ElectFirstServer { .. })
-        || step.purpose == Purpose::NodeMetadataIsNoted
-}
-
 /// The reason for a step, in parentheses after a space. An obvious reason is shown only with `-v`.
 pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
     if step.purpose.is_obvious() && detail != Detail::Verbose {

@@ -165,8 +165,8 @@ pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup 
 fn render_step_groups(steps: &[Step]) -> Markup {
     let mut groups: Vec<(Vec<&MachineName>, &Step, String)> = Vec::new();
     let mut known = BTreeMap::new();
-    let has_visible = !steps.iter().all(words::is_internal);
-    for step in steps.iter().filter(|step| !has_visible || !words::is_internal(step)) {
+    let has_visible = !steps.iter().all(Step::is_internal);
+    for step in steps.iter().filter(|step| !has_visible || !step.is_internal()) {
         let words = words::describe_effect(&step.effect);
         let at = *known.entry((words.clone(), step.risk, step.purpose.to_string())).or_insert(groups.len());
         if at == groups.len() {
