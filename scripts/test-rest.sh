@@ -14,32 +14,25 @@ run_tests() {
   "${CARGO:?}" test --workspace --locked --no-fail-fast "$@" || status=1
 }
 
-run_planner() {
-  NIX8S_SEEDS=200 run_tests --test converge
-  "$CARGO" xtask mutate || status=1
-}
-
-run_nixos() {
-  run_tests --test nix
-  run_tests --test clusters -- --test-threads=2 image:: nixos::
-}
-
-run_scenarios() {
-  run_tests --test clusters -- --test-threads=2 --ignored "${scenarios[@]}"
-}
-
-# Every ignored test that belongs to no other part. `in_the_lab` is a subprocess of other tests.
-run_features() {
-  local skipped=(in_the_lab "${scenarios[@]}" "${alone[@]}" "${guide[@]}")
-  run_tests -- --test-threads=2 --ignored "${skipped[@]/#/--skip=}"
-}
-
-run_alone() {
-  run_tests -- --test-threads=1 --ignored "${alone[@]}"
-}
-
-run_machines() {
-  run_tests -- --test-threads=1 --ignored "${guide[@]}"
+run_part() {
+  case $1 in
+  planner)
+    NIX8S_SEEDS=200 run_tests --test converge
+    "$CARGO" xtask mutate || status=1
+    ;;
+  nixos)
+    run_tests --test nix
+    run_tests --test clusters -- --test-threads=2 image:: nixos::
+    ;;
+  scenarios) run_tests -- --test-threads=2 --ignored "${scenarios[@]}" ;;
+  features)
+    # Every ignored test that belongs to no other part. `in_the_lab` is a subprocess of other tests.
+    local skipped=(in_the_lab "${scenarios[@]}" "${alone[@]}" "${guide[@]}")
+    run_tests -- --test-threads=2 --ignored "${skipped[@]/#/--skip=}"
+    ;;
+  alone) run_tests -- --test-threads=1 --ignored "${alone[@]}" ;;
+  machines) run_tests -- --test-threads=1 --ignored "${guide[@]}" ;;
+  esac
 }
 
 all=(planner nixos scenarios features alone machines)
@@ -56,7 +49,7 @@ PREFIX=target/installed scripts/install.sh
 export NIX8S_BINARY=$PWD/target/installed/bin/nix8s
 for part; do
   begun=$SECONDS
-  "run_$part"
+  run_part "$part"
   echo "== $part: $((SECONDS - begun)) s"
 done
 exit "$status"
