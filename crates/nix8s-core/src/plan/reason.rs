@@ -242,7 +242,7 @@ add_upkeep_reasons! {
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "no control plane has its etcd data any more (remaining members: {members}): restore a backup (`nix8s restore {cluster} \
+        "no control plane has its etcd data any more (machines that still belong to the cluster: {members}): restore a backup (`nix8s restore {cluster} \
          --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] DataIsGoneFromBlankMachines { machines: List, cluster: String }
         "no control plane has its etcd data any more: first install {machines}. Then restore a backup (`nix8s restore {cluster} --from \

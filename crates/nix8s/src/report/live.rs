@@ -122,7 +122,8 @@ impl LiveState {
                 self.running.insert(step.id.clone(), (*at, Arc::clone(step), phase.clone()));
             }
             Progress::StepDone { step, .. } | Progress::StepFailed { step, .. } => {
-                self.done += usize::from(matches!(progress, Progress::StepDone { .. }));
+                self.done +=
+                    usize::from(matches!(progress, Progress::StepDone { .. }) && !step.is_internal());
                 self.running.remove(&step.id);
             }
             Progress::Waiting { waits, .. } => {

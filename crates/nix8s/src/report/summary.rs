@@ -73,7 +73,7 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         Ending::Converged => paint.green("is as configured"),
         Ending::InPart { .. } => paint.green("is up to date in the selected parts"),
         Ending::NeedsApproval { .. } => paint.yellow("needs your approval"),
-        Ending::WaitsOutside { .. } => paint.yellow("waits"),
+        Ending::WaitsOutside { .. } => paint.yellow("is blocked"),
         Ending::TimedOut { .. } => paint.red("did not converge in time"),
         Ending::Interrupted => paint.yellow("was interrupted"),
         Ending::Refused { .. } => paint.yellow("was left as it is"),

@@ -60,6 +60,7 @@ pub fn format_transitive_verb(kind: EffectKind) -> String {
     match kind {
         EffectKind::CheckGates => "check the health of".to_owned(),
         EffectKind::PowerOff => describe_effect_kind(kind),
+        EffectKind::Forget => "record the removal of".to_owned(),
         EffectKind::StartMachine => "start".to_owned(),
         EffectKind::Build => "build the systems of".to_owned(),
         EffectKind::Copy => "copy the systems to".to_owned(),
