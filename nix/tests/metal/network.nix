@@ -290,7 +290,7 @@ in
     bonds.bond0 = bond // {
       options.mimon = "100";
     };
-  }) "network.bonds.bond0.options: mimon is not an option";
+  }) "network.bonds.bond0.options: mimon is not a bonding option";
   "network/a VLAN on an interface of its own" =
     let
       given = network {
