@@ -13,7 +13,6 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::List;
 use nix8s_core::model::Provisioner;
 use nix8s_core::observed::MANAGED_ANNOTATION;
-use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Step;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureStage;

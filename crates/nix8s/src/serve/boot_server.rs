@@ -481,7 +481,7 @@ pub fn run_with_boot_server<T>(
             );
             // The error is printed now, because `work` may wait for machines for a long time.
             kept.inspect_err(|error| {
-                cx.out.print_message(&format!("Machines can no longer boot over the network: {error}"))
+                cx.out.print_message(&format!("Machines can no longer boot over the network: {error}"));
             })
         });
         let done = work();
