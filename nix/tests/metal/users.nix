@@ -72,9 +72,12 @@ in
   "users/a user who is not root and cannot become it" = t.refuses {
     member.ssh.user = "ops";
   } "clusters.c.members.m.ssh.sudo: ops is not root and cannot become root";
-  "users/root that may not log in" = t.refuses {
-    member.ssh.rootLogin = "no";
-  } "clusters.c.members.m.ssh.rootLogin: root login is disabled, but nix8s logs in to this machine as root";
+  "users/root that may not log in" =
+    t.refuses
+      {
+        member.ssh.rootLogin = "no";
+      }
+      "clusters.c.members.m.ssh.rootLogin: root login is disabled, but nix8s logs in to this machine as root";
   "users/a password that is not set" = t.refuses {
     member.ssh = {
       user = "ops";

@@ -245,8 +245,8 @@ add_upkeep_reasons! {
         "no control plane has its etcd data any more (machines that still belong to the cluster: {members}): restore a backup (`nix8s restore {cluster} \
          --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] DataIsGoneFromBlankMachines { machines: List, cluster: String }
-        "no control plane has its etcd data any more: first install {machines}. Then restore a backup (`nix8s restore {cluster} --from \
-         newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "no control plane has its etcd data any more: first let `apply` install {machines}. Then restore a backup (`nix8s restore {cluster} \
+         --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [LostData] NoDataIsLeft { cluster: String }
         "{cluster} existed before, but no control plane has its data any more: restore a backup (`nix8s restore {cluster} --from newest`), or \
          create an empty cluster (`nix8s destroy {cluster}`, then apply)";

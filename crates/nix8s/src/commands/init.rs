@@ -206,7 +206,7 @@ fn find_machines(
             }
         };
         let message = format!(
-            "{flag} only writes the example, and accepts no addresses or machine flags. Edit the addresses in the example instead"
+            "nothing was written: {flag} is for the example project, which takes no addresses or machine flags"
         );
         return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }

@@ -124,7 +124,7 @@ pub fn describe_effect(effect: &Effect) -> String {
         Effect::LeaveEtcd { via, .. } => format!("leave etcd via {via}"),
         Effect::Clean { .. } => "remove Kubernetes and its state".to_owned(),
         Effect::DeleteNode { .. } => "delete the Node object".to_owned(),
-        Effect::Forget { tombstone: true, .. } => "record the removal of the machine".to_owned(),
+        Effect::Forget { tombstone: true, .. } => "record the removal of the old machine".to_owned(),
         Effect::Forget { tombstone: false, .. } => "delete the records of the machine".to_owned(),
         Effect::SetMetadata { patch, .. } => describe_metadata_patch(patch),
         Effect::FetchKubeconfig { via } => format!("fetch an admin kubeconfig from {via}"),

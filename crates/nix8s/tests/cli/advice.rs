@@ -22,7 +22,7 @@ const TROUBLES: &[Trouble] = &[
     Trouble {
         story: &["simulate replace cp1"],
         reported_by: "plan",
-        sentence: "no control plane has its etcd data any more: first install prod-cp1",
+        sentence: "no control plane has its etcd data any more: first let `apply` install prod-cp1",
     },
     Trouble {
         story: &["simulate power-off w1"],
