@@ -60,7 +60,7 @@ fn a_cluster_is_taken_down_and_can_be_made_again() {
     assert!(project.run(&["status", "--simulate"]).stderr.contains("There is no state yet"));
     let plan = project.run(&["plan", "--simulate"]).stdout;
     assert!(plan.contains("initialises the cluster on prod-cp1"), "{plan}");
-    assert!(!plan.contains("for you"), "`apply` needs no person: {plan}");
+    assert!(!plan.contains("your attention"), "`apply` needs no person: {plan}");
     let again = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(again.code, 0, "{}", again.all());
     assert!(!again.stdout.contains("install:"), "NixOS stayed: {}", again.all());

@@ -101,7 +101,7 @@ fn a_later_prune_false_keeps_what_a_manifest_had() {
     well(&project, &["apply", "--simulate", "--yes"]);
     project.write("nix8s.yaml", SMALL.as_bytes());
     let ran = well(&project, &["plan", "--simulate"]);
-    assert!(!ran.stdout.contains("delete what"), "{}", ran.all());
+    assert!(!ran.stdout.contains("1 deleted"), "{}", ran.all());
 }
 
 #[test]

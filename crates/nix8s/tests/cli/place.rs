@@ -43,7 +43,7 @@ fn commands_in_a_subdirectory_of_a_flake_use_its_systems_and_secrets() {
     let bin = desk.home.path().join("bin").display().to_string();
     for args in [&["secrets", "check", "--detailed-exitcode"][..], &["secrets", "generate"]] {
         let ran = below(args, &format!("{bin}:/usr/bin:/bin"));
-        assert_eq!((ran.code, ran.all().contains("Made ")), (0, false), "{}", ran.all());
+        assert_eq!((ran.code, ran.all().contains("Generated ")), (0, false), "{}", ran.all());
     }
     // Without ssh on the PATH, no machine is contacted.
     let plan = below(&["plan"], &bin);

@@ -8,7 +8,7 @@ use crate::place::done;
 use crate::place::nix8s;
 
 const KEYS: &str = "screen? [y/N] ";
-const DISK: &str = "system? [1] ";
+const DISK: &str = "system disk? [1] ";
 const CTRL_C: &str = "\x03";
 
 const STICK: &str =

@@ -67,7 +67,7 @@ observes() { run nix8s "$1" "$XDG_RUNTIME_DIR/nix8s" nix8s plan; }
 # One run in advance, for work that is done only once.
 observes once > "$folder/once"
 if ! grep -q '"status":[02]' "$folder/once"; then cat "$folder/nix8s.log" "$folder/once" >&2; exit 1; fi
-if nix8s plan 2>&1 | grep -q 'does not answer\|let us in'; then nix8s plan >&2; exit 1; fi
+if nix8s plan 2>&1 | grep -q 'does not answer\|refuses the login'; then nix8s plan >&2; exit 1; fi
 if [ "$hosts" -gt 100 ]; then
   observes cold
   observes warm
