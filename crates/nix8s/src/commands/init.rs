@@ -201,13 +201,12 @@ fn find_machines(
         let (flag, hint) = match args.format {
             ProjectFormat::Flake => ("--format flake", "To use your machines, remove --format flake."),
             ProjectFormat::Yaml if args.example => ("--example", "Remove --example to use your machines."),
-            ProjectFormat::Yaml => {
-                ("--simulate", "Remove --simulate to use your machines. `init` only reads their hardware.")
-            }
+            ProjectFormat::Yaml => (
+                "--simulate",
+                "For a simulation, run `nix8s init --example`. To use your machines, remove --simulate: `init` only reads their hardware.",
+            ),
         };
-        let message = format!(
-            "nothing was written: {flag} is for the example project, which takes no addresses or machine flags"
-        );
+        let message = format!("`init` cannot combine {flag} with addresses or machine flags");
         return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }
     if args.machines.discover && !addresses.is_empty() {

@@ -294,7 +294,7 @@ fn credentials_stay_out_of_the_repository() {
 fn flags_that_init_cannot_honour_are_named() {
     let (project, home) = (empty(), TempDir::new().unwrap());
     let refused = run(&project, &home, &["init", "--simulate", "--name", "prod"]);
-    assert!(refused.code == 64 && refused.stderr.contains("Remove --simulate"), "{}", refused.all());
+    assert!(refused.code == 64 && refused.stderr.contains("remove --simulate"), "{}", refused.all());
     let created = run(&project, &home, &["init", "--config", "other/my.yaml"]);
     assert!(created.stderr.contains("ignores --config"), "{}", created.all());
 }
