@@ -78,9 +78,9 @@ sentences! {
     NotAMemberYet "it is not in the cluster yet";
     ShouldRun { system: String } "{system} is configured";
     AskedForAgain "requested again";
-    Differs { parts: List } "new {parts}";
-    DiffersWithEtcd36 { parts: List } "new {parts}, with etcd 3.6 in place of 3.5";
-    DiffersInStaticPods { parts: List } "new {parts}, which kubeadm applies to the control plane";
+    Differs { parts: List } "to update {parts}";
+    DiffersWithEtcd36 { parts: List } "to update {parts}, with etcd 3.6 in place of 3.5";
+    DiffersInStaticPods { parts: List } "to update {parts}, which kubeadm applies to the control plane";
     CopiedFirst "before anything is drained";
     GoesBack { version: Version } "the cluster is restored to Kubernetes {version}";
     WasNotConfirmed "the new system is running, but nix8s exited before confirming it";

@@ -22,9 +22,9 @@ fn a_server_with_sqlite_is_updated_if_outages_are_approved() {
     world.history("w1").good = Some(wanted.path.clone());
     world.probe("w1").running = Some(wanted);
     assert_snapshot!(world.planned(), @r"
-    cordon:cp1 [Interrupts]: new kernel
+    cordon:cp1 [Interrupts]: to update kernel
     drain:cp1 [Interrupts]: pods are evicted first, within their disruption budgets  after cordon:cp1
-    switch:cp1 [Interrupts]: new kernel  after drain:cp1
+    switch:cp1 [Interrupts]: to update kernel  after drain:cp1
     check-gates:cp1: after every change  after switch:cp1
     uncordon:cp1: the node can accept pods again  after check-gates:cp1
     ");

@@ -359,7 +359,7 @@ fn a_failed_script_blocks_later_phases_but_not_updates_that_have_started() {
     fails(&mut world, "script:first");
     assert_snapshot!(world.planned(), @r"
     drain:w2 [Interrupts]: pods are evicted first, within their disruption budgets
-    switch:w2 [Interrupts]: new kernel  after drain:w2
+    switch:w2 [Interrupts]: to update kernel  after drain:w2
     check-gates:w2: after every change  after switch:w2
     uncordon:w2: the node can accept pods again  after check-gates:w2
     - Skipped: cp1 is skipped: `skip` is set

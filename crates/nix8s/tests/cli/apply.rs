@@ -193,7 +193,10 @@ fn other_settings_of_kubernetes_are_not_called_a_new_version() {
     let other = SMALL.replace("    version:", "    k3s: { disable: [traefik] }\n    version:");
     project.write("nix8s.yaml", other.as_bytes());
     let plan = project.run(&["plan", "--simulate", "-v"]).stdout;
-    assert!(plan.contains("(new Kubernetes settings)") && !plan.contains("(new Kubernetes)"), "{plan}");
+    assert!(
+        plan.contains("(to update Kubernetes settings)") && !plan.contains("(to update Kubernetes)"),
+        "{plan}"
+    );
 }
 
 #[test]
