@@ -25,7 +25,7 @@ use crate::report::words::format_transitive_verb;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
-pub fn render(view: View<'_>, detail: Detail, paint: Paint) -> String {
+pub fn render_headline(view: View<'_>, detail: Detail, paint: Paint) -> String {
     let name = paint.bold(&view.cluster.name);
     let all: Vec<&Step> = view.plan.steps.iter().chain(view.forecast).collect();
     let waiting = describe_waits(view);

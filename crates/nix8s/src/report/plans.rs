@@ -59,7 +59,7 @@ impl PlanRenderer {
                 write_body(&mut text, view, detail, paint);
             }
             let has_steps = !view.plan.steps.is_empty();
-            NonEmptyPlan { headline: headline::render(view, detail, paint), body: text, has_steps }
+            NonEmptyPlan { headline: headline::render_headline(view, detail, paint), body: text, has_steps }
         });
         PlanText { cluster: view.cluster.name.to_string(), busy }
     }
