@@ -16,16 +16,21 @@ use crate::real::command;
 use crate::real::edit;
 use crate::real::install;
 use crate::real::is_well;
+use crate::real::is_well_with_waits;
 use crate::real::kubectl;
 use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
 use crate::small::without;
 
 const HOSTS: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
+const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
 
 pub const ROTATE: [&str; 5] = ["certs", "rotate", "prod", "--confirm", "prod"];
 
 const FINISH: [&str; 6] = ["certs", "rotate", "prod", "--finish", "--confirm", "prod"];
+
+/// Between `ROTATE` and `FINISH`, every plan reminds the user of the former CAs.
+const UNTIL_FINISHED: [&str; 1] = ["former-authority-is-trusted"];
 
 /// The certificates that a host trusts, by their subjects.
 fn trusted(lab: &Lab, host: &str) -> Vec<String> {
@@ -59,7 +64,6 @@ fn no_machine_is_left_behind_when_authorities_of_kubeadm_are_replaced() {
 #[test]
 #[ignore = "takes minutes: make test-features"]
 fn a_cluster_of_kubeadm_grows_and_is_upgraded_while_both_authorities_are_trusted() {
-    const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
     let releases = &VERSIONS[..2];
     let Some(lab) = Lab::with_kubernetes_or_skip(releases, &HOSTS) else { return };
     let [first, second] = [0, 1].map(|release| Distribution::Kubeadm.version(releases[release]));
@@ -73,10 +77,10 @@ fn a_cluster_of_kubeadm_grows_and_is_upgraded_while_both_authorities_are_trusted
     nix8s(&lab, &ROTATE, 0);
     edit(&lab, |_| all);
     nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &NODES, &first);
+    is_well_with_waits(&lab, &NODES, &first, &UNTIL_FINISHED);
     edit(&lab, |configuration| configuration.replace(&first, &second));
     nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &NODES, &second);
+    is_well_with_waits(&lab, &NODES, &second, &UNTIL_FINISHED);
     // The controller manager only works if it has a single certificate to sign with.
     kubectl(&lab, &["create", "deployment", "web", "--image=lab/web:1"]);
     kubectl(&lab, &["rollout", "status", "deployment/web", "--timeout=120s"]);
@@ -116,11 +120,11 @@ fn authorities_are_replaced(distribution: Distribution) {
     lab.host("w1").reconnect();
     assert!(nix8s(&lab, &["plan"], 0).contains("a CA rotation of prod is unfinished"));
     println!("{}", nix8s(&lab, &ROTATE, 0));
-    is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
+    is_well_with_waits(&lab, &NODES, &distribution.version(FIRST), &UNTIL_FINISHED);
     assert!(works(&lab, "earlier"), "who knows the former authorities only is served as before");
 
     nix8s(&lab, &FINISH, 0);
-    is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
+    is_well(&lab, &NODES, &distribution.version(FIRST));
     for host in HOSTS {
         let now = trusted(&lab, host);
         assert!(now.len() == 1 && now != former, "{host}: {now:?}");
@@ -131,7 +135,7 @@ fn authorities_are_replaced(distribution: Distribution) {
 
     // A backup from before the rotation brings the former ones back, on workers too.
     println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
-    is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
+    is_well(&lab, &NODES, &distribution.version(FIRST));
     assert!(HOSTS.iter().all(|host| trusted(&lab, host) == former) && works(&lab, ".kube/config"));
     pods_reach_each_other(&lab, HOSTS.len());
 }

@@ -172,6 +172,12 @@ pub fn install_rest(lab: &Lab, distribution: Distribution) {
 /// kubectl works.
 #[track_caller]
 pub fn is_well(lab: &Lab, nodes: &[&str], version: &str) {
+    is_well_with_waits(lab, nodes, version, &[]);
+}
+
+/// Like [`is_well`], but the plan must have waits of exactly these kinds.
+#[track_caller]
+pub fn is_well_with_waits(lab: &Lab, nodes: &[&str], version: &str, kinds: &[&str]) {
     let kubernetes: Cluster<'_> = lab.kubernetes();
     kubernetes.wait_until("/api/v1/nodes", &format!("{WELL} == {nodes:?}"));
     let each = format!(
@@ -183,7 +189,8 @@ pub fn is_well(lab: &Lab, nodes: &[&str], version: &str) {
     let plan = &json(lab, &["plan", "-o", "json"])["plans"][0];
     // What was removed stays away, and the plan says so.
     let waits = plan["waits"].as_array().unwrap().iter().filter(|wait| wait["cause"] != "tombstone");
-    assert!(plan["steps"] == Value::Array(Vec::new()) && waits.count() == 0, "{plan:#}");
+    let waits: Vec<&str> = waits.map(|wait| wait["reason"]["kind"].as_str().unwrap()).collect();
+    assert!(plan["steps"] == Value::Array(Vec::new()) && waits == kinds, "{plan:#}");
     let servers: Vec<&str> = nodes.iter().copied().filter(|name| name.contains("cp")).collect();
     assert_eq!(voters(lab), servers);
     // No member of kubeadm would begin a cluster of its own after losing its data.
