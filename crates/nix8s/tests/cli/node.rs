@@ -235,9 +235,9 @@ fn a_paused_machine_is_left_alone_until_that_ends() {
     // The machine is off, and a new system is waiting for it: nothing is done to it.
     assert_eq!(project.run(&["simulate", "power-off", "w1"]).code, 0);
     project.write("nix8s.yaml", SMALL.replace("'1.34'", "'1.35'").as_bytes());
-    let plan = project.run(&["plan", "--simulate"]);
+    let plan = project.run(&["plan", "--simulate", "-v"]);
     assert!(!plan.stdout.contains("until prod-w1"), "nothing waits for it: {}", plan.all());
-    assert!(!plan.stdout.contains(":prod-w1") && !plan.stdout.contains("prod-w1 is ours"), "{}", plan.all());
+    assert!(plan.stdout.contains(":prod-cp1") && !plan.stdout.contains(":prod-w1"), "{}", plan.all());
     project.write("nix8s.yaml", SMALL.as_bytes());
     assert_eq!(project.run(&["simulate", "power-on", "w1"]).code, 0);
     assert!(

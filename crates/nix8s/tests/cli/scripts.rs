@@ -119,11 +119,9 @@ fn only_the_phase_that_is_named_is_carried_out() {
     let simulated = Project::new(SMALL);
     let ran = simulated.run(&["apply", "--simulate", "--yes", "--phase", "provisioning"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(
-        ran.all().contains("install NixOS") && !ran.all().contains("initialise the cluster done"),
-        "{}",
-        ran.all()
-    );
+    assert!(ran.all().contains("install NixOS"), "{}", ran.all());
+    let left = simulated.run(&["plan", "--simulate"]);
+    assert!(left.stdout.contains("initialise the cluster"), "{}", left.all());
     assert!(ran.all().contains("--phase names provisioning"), "{}", ran.all());
 }
 
