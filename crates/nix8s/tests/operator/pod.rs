@@ -26,7 +26,7 @@ const IMAGE: &str = r#"
     cp -a /etc/alternatives layer/etc
     echo 'nix8s:x:65532:65532::/data:/bin/sh' >layer/etc/passwd
     printf 'sandbox = false\nexperimental-features = nix-command flakes\nsubstituters =\nflake-registry =\n' >layer/etc/nix/nix.conf
-    cp "$(command -v nix8s)" /usr/local/bin/nixos-anywhere layer/own
+    cp "$(command -v nix8s)" "$(command -v nix8s-node)" /usr/local/bin/nixos-anywhere layer/own
     tar --create --owner=0 --group=0 --directory=layer --file=image/layer.tar .
     jq --null-input --arg layer "$(sha256sum image/layer.tar | cut -d' ' -f1)" '{ architecture: "amd64", os: "linux",
       config: { Entrypoint: ["/own/nix8s"], User: "65532:65532", WorkingDir: "/data", Env: ["PATH=/own:/usr/bin", "NIX_REMOTE=local"] },
