@@ -57,7 +57,8 @@ fn a_control_plane_dies_in_a_rollout(lab: &Lab, distribution: Distribution, vers
     );
     apply.gets_killed();
     let mut apply = Apply::begin(lab);
-    apply.wait_for(&format!("{name} does not answer"));
+    // The first words of this wait depend on how long the machine has been silent.
+    apply.wait_for(&format!("nix8s node delete --lost {name}"));
     kubectl(lab, &["create", "configmap", "written-with-two-of-three"]);
     for other in HOSTS[..3].iter().filter(|host| **host != dead.name()) {
         assert_eq!(kernel(&lab.host(other)), before, "{other} is not touched while {name} is away");
