@@ -57,7 +57,7 @@ test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds 
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
 	$(CARGO) test --workspace --locked --test kubernetes --test evictions --test objects
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=3
-	$(CARGO) test --workspace --locked --test operator -- --test-threads=4
+	$(CARGO) test --workspace --locked --test operator -- --test-threads=6
 	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
 
 test-operator: needs-lab ## the operator in pods of a real cluster keeps another one (as root)
