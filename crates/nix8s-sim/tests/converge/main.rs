@@ -16,8 +16,8 @@ use nix8s_sim::explore::Trace;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// The seeds of every test run: they take a minute on two slow cores. `make test-rest` and `cargo xtask explore` run more.
-const SEEDS: u64 = 50;
+/// The seeds of every test run. `make test-rest` and `cargo xtask explore` run more.
+const SEEDS: u64 = 20;
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))

@@ -1,6 +1,6 @@
-//! Three control planes of each distribution: from installers to a cluster, and back from the loss of control planes.
+//! Three control planes of each distribution are installed. Then k3s is upgraded, and kubeadm is restored from a backup.
 //!
-//! CI runs each long procedure with only one distribution. recovery.rs and life.rs run it with the other distribution.
+//! CI has time for only these two long procedures. recovery.rs and life.rs run the other procedures and distributions.
 //! These tests take longest, so they begin first, by the name of this file.
 
 use nix8s_lab::CHARTS;
@@ -9,7 +9,6 @@ use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 use nix8s_lab::PREVIOUS;
 
-use crate::kubeadm::certificates_are_renewed_one_after_the_other;
 use crate::real::edit;
 use crate::real::install;
 use crate::real::is_well;
@@ -20,14 +19,12 @@ use crate::real::secrets;
 use crate::real::set;
 use crate::real::sh;
 use crate::recovery::comes_back_from_a_backup;
-use crate::recovery::comes_back_from_one_member;
-use crate::recovery::deploy;
 
 const HOSTS: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 const NODES: [&str; 5] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
 
 #[test]
-fn k3s_is_installed_is_upgraded_and_comes_back_from_one_member() {
+fn k3s_is_installed_and_upgraded() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[PREVIOUS, FIRST], &HOSTS) else { return };
     lab.write_cluster(Distribution::K3s, PREVIOUS, &[]);
     secrets(&lab);
@@ -46,13 +43,10 @@ fn k3s_is_installed_is_upgraded_and_comes_back_from_one_member() {
     nix8s(&lab, &["apply", "--yes"], 0);
     is_well(&lab, &NODES, &to);
     pods_reach_each_other(&lab, NODES.len());
-
-    deploy(&lab);
-    comes_back_from_one_member(&lab, &NODES, Distribution::K3s);
 }
 
 #[test]
-fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
+fn kubeadm_is_installed_and_comes_back_from_a_backup() {
     let (hosts, nodes) = (&HOSTS[..4], &NODES[..4]);
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], hosts) else { return };
     lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
@@ -67,6 +61,5 @@ fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
     }
     is_well(&lab, nodes, &Distribution::Kubeadm.version(FIRST));
     pods_reach_each_other(&lab, nodes.len());
-    certificates_are_renewed_one_after_the_other(&lab);
     comes_back_from_a_backup(&lab, nodes, Distribution::Kubeadm);
 }

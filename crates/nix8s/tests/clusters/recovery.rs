@@ -201,14 +201,24 @@ fn k3s_comes_back_from_a_backup() {
     comes_back_from_a_backup(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], Distribution::K3s);
 }
 
+fn recover_new_cluster(distribution: Distribution) {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
+    lab.write_cluster(distribution, FIRST, &[]);
+    install(&lab, distribution);
+    deploy(&lab);
+    comes_back_from_one_member(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], distribution);
+}
+
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn k3s_comes_back_from_one_member() {
+    recover_new_cluster(Distribution::K3s);
+}
+
 #[test]
 #[ignore = "takes minutes: make test-features"]
 fn kubeadm_comes_back_from_one_member() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
-    lab.write_cluster(Distribution::Kubeadm, FIRST, &[]);
-    install(&lab, Distribution::Kubeadm);
-    deploy(&lab);
-    comes_back_from_one_member(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], Distribution::Kubeadm);
+    recover_new_cluster(Distribution::Kubeadm);
 }
 
 /// Starts two members of etcd on the host, and prints what `recover` learns of the second one: as a learner, and once it has a vote.
