@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Check;
 use super::Finding;
 use crate::model::Cluster;
+use crate::tool::on_node::NO_NODE_PROGRAM;
 
 /// The `nix8s-node` programs that are installed with this nix8s.
 #[derive(Debug, Clone)]
@@ -33,7 +34,7 @@ pub fn check_node_programs(cluster: &Cluster, programs: &NodePrograms) -> Vec<Fi
 
 /// The message that `nix8s-node` is missing for an architecture.
 pub fn describe_missing(architecture: &str) -> String {
-    format!("this nix8s has no nix8s-node binary for {architecture} machines")
+    format!("{NO_NODE_PROGRAM} for {architecture} machines")
 }
 
 /// Says how to add the program for an architecture to the nix8s that is installed below `prefix`.

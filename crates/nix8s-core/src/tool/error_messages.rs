@@ -35,6 +35,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::doctor::node_program::describe_missing;
     use crate::effect::FailureClass;
 
     fn of(argv: &[&str], stderr: &str) -> Option<FailureClass> {
@@ -76,5 +77,11 @@ mod tests {
         for (argv, stderr, expected) in cases {
             assert_eq!(of(argv, stderr), expected, "{argv:?} {stderr}");
         }
+    }
+
+    #[test]
+    fn a_step_is_not_retried_without_a_node_program_for_the_architecture() {
+        let message = describe_missing("aarch64");
+        assert_eq!(of(&["nix8s", "on-node", "probe"], &message), Some(FailureClass::Permanent));
     }
 }

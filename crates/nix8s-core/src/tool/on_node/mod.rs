@@ -20,6 +20,7 @@ use super::error_message::permanent;
 use super::error_message::transient;
 use super::parse_json;
 use super::secrets;
+use super::ssh::remote::NEEDS_STATIC_PROGRAM;
 use crate::model::Action;
 use crate::model::Distribution;
 use crate::model::Gates;
@@ -249,14 +250,14 @@ pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution) ->
     Command::on_machine(machine, argv, Duration::from_secs(300))
 }
 
+/// A part of the message that nix8s lacks `nix8s-node` for a machine's architecture.
+pub const NO_NODE_PROGRAM: &str = "this nix8s has no nix8s-node binary";
+
 /// Known error messages of nix8s on machines.
 pub const MESSAGES: &[ErrorMessage] = &[
     transient("No space left on device", "free some space on the machine: nix-collect-garbage -d"),
-    permanent("has no nix8s-node program for", "install that program, then run `nix8s node retry`"),
-    permanent(
-        "machines need the static program nix8s-node",
-        "install nix8s again, then run `nix8s node retry`",
-    ),
+    permanent(NO_NODE_PROGRAM, "install that binary, then run `nix8s node retry`"),
+    permanent(NEEDS_STATIC_PROGRAM, "install nix8s again, then run `nix8s node retry`"),
     permanent(
         "nix8s: command not found",
         "nix8s is not installed on the machine, because nix8s did not build the machine's system",

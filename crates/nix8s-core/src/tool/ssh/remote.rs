@@ -68,19 +68,23 @@ pub fn parse_missing_architecture(output: &Output) -> Option<&str> {
     line.filter(|_| output.status == NOT_FOUND).map(str::trim)
 }
 
+/// A part of the message that the uploaded program does not run on the machine.
+pub const NEEDS_STATIC_PROGRAM: &str = "machines need the static program nix8s-node";
+
 /// Copies nix8s to a machine. The file is moved into place only if it has the SHA-256 `digest` and runs on the machine. Copies
 /// that were not used for a month are deleted, unless a switch is pending: the rollback timer runs the copy that began the switch,
 /// whose access time may be old (`noatime`).
 pub fn upload_nix8s(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
+    let does_not_run = format!(
+        "the uploaded program does not run on the machine: {NEEDS_STATIC_PROGRAM}, which make install puts next to nix8s"
+    );
     let text = format!(
         r#"set -e; umask 022; mkdir -p {PROGRAMS}; cd {PROGRAMS}; n={nix8s}; t=".$n.$$"; cat >"$t"; {}; {}; {}"#,
         format_args!(
             r#"echo "{digest}  $t" | sha256sum -c --status || {{ rm -f "$t"; echo "the uploaded file has the wrong checksum" >&2; exit 1; }}"#
         ),
-        concat!(
-            r#"chmod 755 "$t"; v=$("./$t" version) && [ -n "$v" ] || { rm -f "$t"; echo "the uploaded program does not run on the machine: "#,
-            r#"machines need the static program nix8s-node, which make install puts next to nix8s" >&2; exit 1; }; "#,
-            r#"sync "$t" || true; mv -f "$t" "$n""#,
+        format_args!(
+            r#"chmod 755 "$t"; v=$("./$t" version) && [ -n "$v" ] || {{ rm -f "$t"; echo "{does_not_run}" >&2; exit 1; }}; sync "$t" || true; mv -f "$t" "$n""#
         ),
         format_args!(r#"[ -e {PENDING_SWITCH_FILE} ] || find . -name "nix8s-*" -atime +30 -delete"#),
     );
