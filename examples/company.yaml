@@ -12,6 +12,8 @@ x-company-ca: &company-ca |
   nbnVlYGmMg1BqwIgKS1M1NPZlFmMvfQPqrvknjfJC2utIgruxxUZyf7J8d8=
   -----END CERTIFICATE-----
 
+nixpkgs: nixos-26.11
+
 nodes:
   server:
     install: { disk: { type: nvme } }

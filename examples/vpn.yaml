@@ -1,4 +1,6 @@
 # Two clusters whose machines are at different sites and communicate over a VPN. See docs/guides/networks.md.
+nixpkgs: nixos-26.11
+
 nodes:
   on-tailscale:
     install: { disk: { type: nvme } }
