@@ -1,4 +1,4 @@
-//! Three containers become control planes, whose virtual address keepalived holds. Two workers are added afterwards.
+//! Five containers become three control planes and two workers. keepalived holds their virtual address.
 
 use nix8s_lab::Lab;
 
@@ -46,14 +46,11 @@ fn five_machines_become_a_cluster_with_a_virtual_address() {
         .zip(MEMBERS)
         .map(|(host, name)| connect_host(&lab, name, &format!("192.168.1.{host}")))
         .collect();
-    MEMBERS[..3].iter().for_each(|name| announce_host(&lab, name));
+    MEMBERS.iter().for_each(|name| announce_host(&lab, name));
     lab.host("cp2").sh(r#"sed -i 's/"fstype": null/"fstype": "ntfs"/' /etc/lab/disks.json"#);
 
-    let output = user.follow_guide(&fingerprints[..3]);
-    assert_eq!(ready_nodes(&output), ["home-cp1", "home-cp2", "home-cp3"]);
-    user.run("nix8s node add 192.168.1.14 && nix8s node add 192.168.1.15 && nix8s apply && nix8s kubeconfig --merge");
-    user.run("kubectl config use-context home");
-    assert_eq!(ready_nodes(&user.run("kubectl get nodes")), MEMBERS.map(|member| format!("home-{member}")));
+    let output = user.follow_guide(&fingerprints);
+    assert_eq!(ready_nodes(&output), MEMBERS.map(|member| format!("home-{member}")));
     assert!(user.run("nix8s apply").contains("nothing was done"));
     for host in lab.hosts() {
         assert_eq!(host.sh("systemctl list-units --failed --no-legend"), "", "{}", host.name());

@@ -8,7 +8,9 @@ use nix8s_lab::Lab;
 use crate::guide;
 
 /// The user agrees to everything.
-const ANSWERS: &[(&str, &str)] = &[("[y/N] ", "y\n"), ("to continue: ", "erase\n")];
+const ANSWERS: &[(&str, &str)] = &[CONFIRMATIONS[0], CONFIRMATIONS[1], (" [3] ", "\n")];
+
+const CONFIRMATIONS: [(&str, &str); 2] = [("[y/N] ", "y\n"), ("to continue: ", "erase\n")];
 
 pub struct User<'lab> {
     lab: &'lab Lab,
@@ -45,7 +47,7 @@ impl<'lab> User<'lab> {
         }
         assert!(fingerprints.iter().all(|fingerprint| output.contains(fingerprint)), "{fingerprints:?}");
         assert_eq!(
-            ANSWERS.iter().map(|(prompt, _)| output.matches(prompt).count()).sum::<usize>(),
+            CONFIRMATIONS.iter().map(|(prompt, _)| output.matches(prompt).count()).sum::<usize>(),
             2,
             "the host keys and the disks"
         );
