@@ -40,3 +40,10 @@ jobs:
         run: |
           file "$RUNNER_TEMP/prefix/bin/nix8s-node" | grep static
           test "$(stat --format=%s "$RUNNER_TEMP/prefix/bin/nix8s-node")" -le 6000000
+      - name: cargo install and the Debian package include the program for machines
+        if: runner.os == 'Linux'
+        run: |
+          cargo install --locked --path crates/nix8s --root "$RUNNER_TEMP/cargo"
+          file "$RUNNER_TEMP/cargo/bin/nix8s-node" | grep static
+          scripts/dist.sh "$RUNNER_TEMP/prefix/bin/nix8s"
+          dpkg-deb --contents target/dist/*.deb | grep usr/bin/nix8s-node

@@ -64,8 +64,12 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: cachix/install-nix-action@v31
+      - run: sudo apt-get install --yes efibootmgr
       - run: |
+          export NIX8S_SKIP_LOG="$RUNNER_TEMP/skipped"
+          touch "$NIX8S_SKIP_LOG"
           inputs=$(nix flake archive --json)
           locate() { jq --raw-output --arg name "$1" '.inputs[$name].path' <<<"$inputs"; }
           NIX8S_NIXPKGS=$(locate nixpkgs) NIX8S_DISKO=$(locate disko) NIX8S_FLAKE_PARTS=$(locate flake-parts) \
             cargo test --locked --package nix8s --test nix -- --skip lab::
+          cargo xtask skips "$NIX8S_SKIP_LOG"
