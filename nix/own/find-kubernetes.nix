@@ -34,7 +34,14 @@ let
   configPath = config.services.k3s.configPath or null;
   inEtc = config.environment.etc."rancher/k3s/config.yaml" or { };
   readFile =
-    file: if builtins.isPath file then builtins.readFile file else file.text or file.value or null;
+    file:
+    if builtins.isPath file then
+      builtins.readFile file
+    # `pkgs.formats` keeps its input as JSON in older releases of nixpkgs, and as a set in newer releases.
+    else if builtins.isAttrs (file.value or null) then
+      builtins.toJSON file.value
+    else
+      file.text or file.value or null;
   contents = filter builtins.isString (
     if configPath != null then
       [ (readFile configPath) ]

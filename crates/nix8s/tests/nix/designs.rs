@@ -190,6 +190,13 @@ fn a_flake_is_read_as_k3s_reads_it_and_unsafe_systems_are_refused() {
         ),
         &["runs k3s with data-dir", "forgets /var/lib/nix8s"],
     );
+
+    // This is what `(pkgs.formats.yaml { }).generate` returns in nixpkgs 26.11, which the stand-in nixpkgs does not imitate.
+    let generated = r#"{ pkgs, ... }: { services.k3s.configPath = pkgs.runCommand "k3s.yaml" { } "" // { value.data-dir = "/data"; }; }"#;
+    project.expect(
+        &format!("echo '{generated}' >nodes/hardware.nix; ! nix8s validate --full"),
+        &["runs k3s with data-dir"],
+    );
 }
 
 #[test]
