@@ -133,4 +133,11 @@ in
   # VRRP is a protocol of its own (112), like TCP and UDP.
   services.keepalived.openFirewall = !config.networking.nftables.enable;
   networking.firewall.extraInputRules = lib.mkIf config.networking.nftables.enable "meta l4proto 112 accept";
+
+  assertions = [
+    {
+      assertion = config.networking.firewall.backend or null != "firewalld";
+      message = "clusters.${cluster.name}.ha.mode: firewalld would drop the VRRP packets of keepalived, so every control plane would take the virtual IP. Remove services.firewalld.enable, or use another mode.";
+    }
+  ];
 }

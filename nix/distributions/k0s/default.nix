@@ -159,6 +159,10 @@ in
 
   assertions = [
     {
+      assertion = config.networking.firewall.backend or null != "firewalld";
+      message = "${path}.distribution: firewalld would drop the IP-in-IP packets of k0s's pod network. Remove services.firewalld.enable.";
+    }
+    {
       assertion = !cluster.secrets.encryptionAtRest;
       message = "${path}.secrets.encryptionAtRest: nix8s sets it up with k3s only; k0s needs a key file on every control plane. Remove it.";
     }
