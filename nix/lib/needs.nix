@@ -46,7 +46,10 @@ let
     lib.optionals (!useNetworkd) (
       builtins.attrNames (
         lib.filterAttrs (_: it: !it.virtual && it.ipv4.addresses ++ it.ipv6.addresses != [ ]) (
-          removeAttrs interfaces ([ "lo" ] ++ builtins.attrNames (bonds // bridges // vlans // macvlans))
+          removeAttrs interfaces (
+            [ "lo" ]
+            ++ builtins.attrNames (bonds // bridges // vlans // macvlans // config.networking.ipvlans or { })
+          )
         )
       )
     );
