@@ -89,7 +89,6 @@ let
   # The options that nix8s takes over from NixOS, with a priority above that of a plain definition.
   takenOver = [
     "hardware.enableRedistributableFirmware"
-    "image.baseName"
     "boot.loader.grub.devices"
     "environment.etc.hosts.source"
     "image.baseName"
@@ -114,6 +113,28 @@ let
     || (
       definition.priority < lib.modules.defaultOverridePriority && builtins.elem definition.name takenOver
     );
+
+  # The patterns of the options in used.txt, by their first word.
+  checkedOptions = lib.pipe (builtins.readFile ../releases/used.txt) [
+    (lib.splitString "\n")
+    (builtins.filter (lib.hasPrefix "option "))
+    (map (lib.removePrefix "option "))
+    (lib.groupBy (name: builtins.head (lib.splitString "." name)))
+    (lib.mapAttrs (
+      _: map (name: lib.replaceStrings [ "<name>" ] [ ".+" ] "${lib.escapeRegex name}(\\..*)?")
+    ))
+  ];
+  isChecked =
+    { path, name, ... }:
+    let
+      first = builtins.head path;
+    in
+    builtins.elem first [
+      "_module"
+      "disko"
+      "nix8s"
+    ]
+    || lib.any (pattern: builtins.match pattern name != null) checkedOptions.${first} or [ ];
 
   # Null if there are no such definitions.
   report =
@@ -171,6 +192,9 @@ let
       (if config.warnings == [ ] then null else "warns: ${toString config.warnings}")
       (report "use a priority from lib/priority.nix" (
         builtins.filter (definition: !hasAllowedPriority definition) definitions
+      ))
+      (report "look up in the newest release, and add to releases/used.txt" (
+        builtins.filter (definition: !isChecked definition) definitions
       ))
       (report "this release has removed or renamed" (builtins.filter isRemoved definitions))
       (report "a default of NixOS replaces" (builtins.filter isReplaced definitions))
