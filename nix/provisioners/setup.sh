@@ -11,6 +11,10 @@ stop() {
 
 [ "$(id -u)" = 0 ] || exec sudo "$0" "$@"
 
+# The console starts while udev still loads drivers, so network cards and disks may be missing. The checks below report a device
+# that has not appeared when udevadm gives up.
+udevadm settle || true
+
 # $MACHINES has a file for each machine: its name, network card, disks and system.
 all=("$MACHINES"/*)
 [ -e "${all[0]}" ] || stop "these machines have ZFS and need images of their own: $APART"

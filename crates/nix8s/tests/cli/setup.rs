@@ -17,10 +17,11 @@ fn setup(machines: &[(&str, &str)], typed: &str) -> String {
         let text = format!("NAME={name} MAC={mac} DISKS=/dev/disk/by-id/none-of-{name} SYSTEM= DISKO=");
         fs::write(there.join(name), text).unwrap();
     }
-    // Otherwise it would become root.
-    let root = programs.join("id");
-    fs::write(&root, "#!/bin/sh\necho 0\n").unwrap();
-    fs::set_permissions(&root, PermissionsExt::from_mode(0o755)).unwrap();
+    // Without this `id`, the script would run sudo.
+    for (name, script) in [("id", "echo 0"), ("udevadm", "echo udevadm $1; exit 1")] {
+        fs::write(programs.join(name), format!("#!/bin/sh\n{script}\n")).unwrap();
+        fs::set_permissions(programs.join(name), PermissionsExt::from_mode(0o755)).unwrap();
+    }
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let mut command = Command::new("bash");
     command.args(["-c", include_str!("../../../../nix/provisioners/setup.sh")]);
@@ -69,6 +70,12 @@ fn a_machine_of_a_cluster_is_recognised_by_its_network_card() {
     let own = cards.next().expect("there is a loopback device");
     let output = setup(&[("prod-w1", "aa:bb:cc:00:00:01"), ("prod-w2", own.trim())], "");
     assert!(output.contains("prod-w2 is installed on") && !output.contains("Which of them"), "{output}");
+}
+
+#[test]
+fn setup_waits_for_udev_before_it_looks_for_network_cards_and_continues_after_a_timeout() {
+    let output = setup(&[("prod-w1", ""), ("prod-w2", "aa:bb:cc:00:00:01")], "");
+    assert!(output.starts_with("udevadm settle\nThis image has these machines:"), "{output}");
 }
 
 /// Runs the hardware checks with these variables, on a machine with Secure Boot whose disk needs `3w_sas`. Returns
