@@ -56,6 +56,7 @@ fn five_machines_become_a_cluster_with_a_virtual_address() {
         assert_eq!(host.sh("systemctl list-units --failed --no-legend"), "", "{}", host.name());
     }
 
+    user.run("nix8s kubeconfig --merge && kubectl config use-context home");
     let server = user.run("kubectl config view --minify --output 'jsonpath={.clusters[0].cluster.server}'");
     assert_eq!(server, format!("https://{VIP}:6443"));
     let [first] = find_holders(&lab)[..] else { panic!("holders: {:?}", find_holders(&lab)) };
