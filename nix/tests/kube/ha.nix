@@ -27,11 +27,6 @@ let
   };
   keepalived = ha "k3s" { mode = "keepalived"; };
   haproxy = ha "k3s" { mode = "haproxy"; };
-  # A real nixpkgs declares this option too, with its type. The stand-in nixpkgs does not have it.
-  firewalld = {
-    options.networking.firewall.backend = lib.mkOption { };
-    config.networking.firewall.backend = "firewalld";
-  };
   instance = given: (t.config given).services.keepalived.vrrpInstances.k8s_vip;
 in
 {
@@ -161,7 +156,7 @@ in
     )
   ];
   "firewalld is refused, because it ignores those rules" = t.refuses (
-    keepalived // { member.nixosModules = [ firewalld ]; }
+    keepalived // { member.nixosModules = [ t.firewalld ]; }
   ) "firewalld would drop the VRRP packets";
   "workers hold no address" =
     let
