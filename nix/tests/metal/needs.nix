@@ -77,6 +77,38 @@ in
         [ "eth2" ]
         true
       ];
+  "needs/without networkd, a macvlan and an ipvlan need not exist" =
+    let
+      withAddress = address: {
+        ipv4.addresses = lib.singleton {
+          inherit address;
+          prefixLength = 24;
+        };
+      };
+      scripted = {
+        # Older releases of NixOS have no ipvlans.
+        options.networking.ipvlans = lib.mkOption { };
+        config.networking = {
+          useNetworkd = lib.mkForce false;
+          macvlans.mac0.interface = "eno2";
+          ipvlans.ip0.interface = "eno2";
+          interfaces = lib.mapAttrs (_: withAddress) {
+            eno2 = "10.1.0.1";
+            mac0 = "10.2.0.1";
+            ip0 = "10.3.0.1";
+          };
+        };
+      };
+    in
+    t.equal
+      (needs {
+        network.interface = "eno1";
+        nixosModules = [ scripted ];
+      }).interfaces
+      [
+        "eno1"
+        "eno2"
+      ];
   "needs/the modules include those of the user" =
     let
       inherit (adjusted) modules;
