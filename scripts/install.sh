@@ -11,6 +11,8 @@ if ! mkdir -p "$prefix/bin" || [ ! -w "$prefix/bin" ]; then
   echo "error: cannot write to $prefix/bin. Choose another directory with: make install PREFIX=DIRECTORY" >&2
   exit 1
 fi
+# The advice about $PATH needs an absolute path.
+[[ $prefix == /* ]] || prefix=$PWD/$prefix
 
 finish() {
   scripts/share.sh "$prefix"
