@@ -121,12 +121,6 @@ rec {
     else
       "no warning says ${show part}: ${show warnings}";
 
-  # A module that selects firewalld. A real nixpkgs declares this option too, with its type.
-  firewalld = {
-    options.networking.firewall.backend = lib.mkOption { };
-    config.networking.firewall.backend = "firewalld";
-  };
-
   # The machine as a worker, with a control plane in its cluster.
   worker =
     given:

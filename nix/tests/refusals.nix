@@ -170,6 +170,26 @@ in
     member.extensions.gpu.enable = true;
   };
 
+  "firewalld with k0s and keepalived" = {
+    cluster = {
+      distribution = "k0s";
+      ha = {
+        mode = "keepalived";
+        vip = "10.0.0.5";
+      };
+    };
+    member.nixosModules = [
+      (
+        { lib, ... }:
+        {
+          # Older releases of NixOS lack this option. Newer releases declare the option too, with its type.
+          options.networking.firewall.backend = lib.mkOption { };
+          config.networking.firewall.backend = "firewalld";
+        }
+      )
+    ];
+  };
+
   "k0s of another release" = {
     cluster = {
       distribution = "k0s";

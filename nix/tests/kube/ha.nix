@@ -155,9 +155,6 @@ in
       ]
     )
   ];
-  "firewalld is refused, because it ignores those rules" = t.refuses (
-    keepalived // { member.nixosModules = [ t.firewalld ]; }
-  ) "firewalld would drop the VRRP packets";
   "workers hold no address" =
     let
       worker = t.config (

@@ -173,7 +173,4 @@ in
       cluster.k0s.extraArgs.control-plane = [ "--single" ];
     } "clusters.c.k0s.extraArgs: --single cannot be set: such a cluster has no etcd")
   ];
-  "firewalld is refused, because it ignores the rule for IP in IP" = refuses {
-    member.nixosModules = [ t.firewalld ];
-  } "firewalld would drop the IP-in-IP packets";
 }
