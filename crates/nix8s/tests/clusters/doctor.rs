@@ -1,4 +1,4 @@
-//! `doctor` and `status` for a running cluster, and what another computer does to it.
+//! `doctor`, `status` and `kubeconfig` for a running cluster, and what another computer does to the cluster.
 
 use std::fs::File;
 use std::path::Path;
@@ -9,6 +9,7 @@ use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 
 use crate::created;
+use crate::kubeconfig;
 use crate::real::command;
 use crate::real::edit;
 use crate::real::json;
@@ -49,6 +50,7 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     assert!(gates.contains("systemctl is-active no-such.service") && gates.contains("inactive"), "{gates}");
     edit(&lab, |text| text.replace("is-active, no-such.service", "is-active, k3s.service"));
     rule_11_another_computer_is_waited_for(&lab);
+    kubeconfig::check_fetching(&lab);
 }
 
 /// `apply` changes nothing while another computer changes the cluster. It goes on when that one has ended, or has been silent for a
