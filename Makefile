@@ -55,7 +55,7 @@ ALONE := speed:: virtual_machine::
 
 test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds all scenarios of a cluster's life
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
-	$(CARGO) test --workspace --locked --test kubernetes --test evictions --test objects
+	$(CARGO) test --workspace --locked --test kubernetes --test objects
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=3
 	$(CARGO) test --workspace --locked --test operator -- --test-threads=6
 	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
@@ -66,7 +66,8 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/reference/performance.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=2 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
+	$(CARGO) test --workspace --locked --test boot --test operator --test clusters --test evictions -- --test-threads=2 --ignored \
+	  $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod:: in_the_lab)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
 NEED_CHECKOUTS = : "$${NIX8S_NIXPKGS:?}" "$${NIX8S_DISKO:?}" "$${NIX8S_FLAKE_PARTS:?}" "$${NIX8S_NIXOS_ANYWHERE:?}"
