@@ -18,6 +18,7 @@ run_part() {
   case $1 in
   planner)
     NIX8S_SEEDS=200 run_tests --test converge
+    NIX8S_KILLS=500 run_tests --test cli kill::
     "$CARGO" xtask mutate || status=1
     ;;
   nixos)

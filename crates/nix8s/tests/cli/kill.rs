@@ -20,8 +20,8 @@ use nix8s_engine::state::log;
 use nix8s_sim::journal::Journal;
 use tempfile::TempDir;
 
-/// The total number of kills that is needed for a valid test.
-const KILLS_MIN: u32 = 500;
+/// The total number of kills, unless `$NIX8S_KILLS` is set, as `make test-rest` does.
+const KILLS: u32 = 200;
 
 /// The number of kills of one cluster before it may converge undisturbed.
 const KILLS_EACH: u32 = 40;
@@ -231,11 +231,15 @@ fn life(seed: u64) -> u32 {
 
 #[test]
 fn an_apply_that_is_killed_anywhere_resumes() {
+    let wanted = std::env::var("NIX8S_KILLS").map_or(KILLS, |value| value.parse().unwrap());
     let (mut killed, mut seed) = (0, 0);
-    while killed < KILLS_MIN {
+    while killed < wanted {
         killed += life(seed);
         seed += 1;
-        assert!(seed < 100, "only {killed} kills in {seed} lives: runs end before they are killed");
+        assert!(
+            seed < u64::from(wanted / 5).max(5),
+            "only {killed} kills in {seed} lives: runs end before they are killed"
+        );
     }
     println!("{killed} kills in {seed} lives");
 }
