@@ -122,9 +122,10 @@ impl UserClone {
     pub fn fetch_branch(&self) -> Result<String, CliError> {
         let tracking = format!("refs/remotes/origin/{}", self.branch);
         let refspec = format!("+refs/heads/{}:{tracking}", self.branch);
+        // A user may run `git pull` in the same clone at any moment, and that command merges whatever FETCH_HEAD names.
         self.repository.run(
             &self.directory,
-            &["fetch", "--quiet", "--no-tags", "origin", &refspec],
+            &["fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "origin", &refspec],
             FETCH_TIMEOUT,
         )?;
         self.run(&["rev-parse", &tracking])

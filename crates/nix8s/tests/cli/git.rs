@@ -38,7 +38,7 @@ fn clone_project() -> Project {
 #[test]
 fn only_valid_signed_descendants_are_checked_out() {
     let project = clone_project();
-    let first = run_script(&project, "git rev-parse HEAD");
+    let first = run_script(&project, "rm .git/FETCH_HEAD; git rev-parse HEAD");
     let mut service = Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]);
     for (script, expected) in [
         ("push", "is not signed by an allowed signer"),
@@ -63,6 +63,7 @@ fn only_valid_signed_descendants_are_checked_out() {
     }
     assert!(run(&project, "status --simulate").stdout.contains(&format!("Git: commit {newest:.12} of main")));
     assert_eq!(service.end().0, Some(0));
+    assert!(!project.path().join(".git/FETCH_HEAD").exists(), "that file belongs to the user's `git pull`");
 }
 
 #[test]
