@@ -303,7 +303,7 @@ fn in_the_lab() {
 }
 
 #[test]
-#[ignore = "a load test: make test-features"]
+#[ignore = "a load test with 1,000 pods, which would add 40 seconds to CI: make test-features"]
 fn a_thousand_pods_are_asked_for_once_each_and_a_budget_now_and_then() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(server) = lab.api_server_or_skip() else { return };
