@@ -86,6 +86,7 @@ pub fn list_violations(
     for step in &plan.steps {
         check.check_facts_are_known(step);
         check.check_erasure(step);
+        check.check_erased_machine_has_left(step);
         check.check_hardware_fit(step);
         check.check_vm_destruction(step);
         check.check_initialisation(step);

@@ -179,6 +179,9 @@ add_upkeep_reasons! {
     [WrongSystem] LeavesFromInstaller { name: MachineName }
         "{name} is to be removed, and runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run \
          `nix8s node delete --lost {name}`";
+    [WrongSystem] MayHideData { name: MachineName, os: String }
+        "{name} runs {os}, and is not erased while the API server does not answer, because its disks may have the cluster's data: boot \
+         from its disk, or give that data up with `nix8s node replace {name}`";
     [WrongSystem] InstallerInDestroy { name: MachineName, cluster: String }
         "{name} runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run `nix8s node delete --lost \
          {name}`; then run `nix8s destroy {cluster}` again";

@@ -57,6 +57,8 @@ pub enum Rule {
     ReplacementWorks,
     /// 22. A certificate authority, key or token is withdrawn only after every machine has its replacement.
     TrustIsKept,
+    /// 23. A machine is erased only after it has left the cluster, and etcd data is deleted only after its member has left etcd.
+    MembersAreNotErased,
 }
 
 /// Where a rule is enforced.
@@ -113,6 +115,7 @@ pub const RULES: &[RuleRow] = rows! {
     20 OneCluster "never two clusters" [Plan];
     21 ReplacementWorks "data stays until its replacement works" [Plan];
     22 TrustIsKept "no machine is locked out" [Plan];
+    23 MembersAreNotErased "members are not erased" [Plan];
 };
 
 impl Rule {
@@ -183,6 +186,6 @@ mod tests {
             assert_eq!(row.rule.row().number, number);
             assert_eq!(row.rule as u8 + 1, number);
         }
-        assert_eq!(RULES.len(), 22);
+        assert_eq!(RULES.len(), 23);
     }
 }

@@ -84,6 +84,7 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
         }
         match view.probe {
             Some(probe) if probe.datastore => holders.push(view.name),
+            Some(_) if view.has_datastore() == Known::Unknown => unknown.push(view.name),
             Some(probe) if probe.mark.is_none() => uninstalled.push(view.name),
             Some(_) => {}
             None => unknown.push(view.name),

@@ -18,6 +18,7 @@ mod hardware;
 mod objects;
 mod peers;
 mod recovery;
+mod reinstallations;
 mod removals;
 mod replacements;
 mod rotation;

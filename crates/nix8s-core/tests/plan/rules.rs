@@ -83,7 +83,7 @@ const FIVE: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 
 #[test]
 fn every_rule_for_plans_has_a_test() {
-    let attacked = [1, 2, 3, 4, 5, 6, 7, 8, 9, 14, 16, 17, 18, 19, 20, 21, 22];
+    let attacked = [1, 2, 3, 4, 5, 6, 7, 8, 9, 14, 16, 17, 18, 19, 20, 21, 22, 23];
     let held: Vec<u8> =
         RULES.iter().filter(|r| r.held.contains(&EnforcedBy::Plan)).map(|r| r.number).collect();
     assert_eq!(held, attacked);
@@ -102,6 +102,7 @@ fn rule_1_unknown_is_not_absent() {
 #[test]
 fn rule_2_a_machine_is_not_erased_again_without_a_new_approval() {
     let mut world = ready(K3s, &FIVE);
+    world.not_joined("w1");
     let again = install(&mut world, "w1");
     assert_eq!(broken(&world, vec![again.clone()]), [Rule::NeverErasedTwice]);
     world.approval.erase.insert(name("w1"), EraseScope::System);

@@ -1,4 +1,4 @@
-//! Rules 1, 2, 3 and 14, checked when nix8s records a step as started. This finds violations even if the machine or the port would
+//! Rules 1, 2, 3, 14 and 23, checked when nix8s records a step as started. This finds violations even if the machine or the port would
 //! have refused the step.
 
 use nix8s_core::effect::Effect;
@@ -26,6 +26,13 @@ impl World {
             | Effect::DeleteNode { machine, .. } => self.check_answered_or_lost(machine),
             Effect::Install { machine, .. } => {
                 self.check_answered_or_lost(machine);
+                if self.hosts.get(machine).is_some_and(|host| self.is_healthy_voter(host)) {
+                    self.record_violation(
+                        "r23",
+                        machine,
+                        "nix8s began to erase a running etcd member".to_owned(),
+                    );
+                }
                 let lived = self.hosts.get(machine).is_some_and(|m| m.lived);
                 let named = self.check.approval.as_ref().is_none_or(|p| p.erase.contains_key(machine));
                 if lived && !named {

@@ -1,4 +1,4 @@
-//! Rule 2: a machine that was installed once is erased only with approval.
+//! Rules 2 and 23: a machine that was installed once is erased only with approval, and only after it has left the cluster.
 
 use super::Check;
 use crate::created::ResourceAction;
@@ -8,6 +8,7 @@ use crate::hardware::Disk;
 use crate::hardware::DiskContent;
 use crate::model::EraseScope;
 use crate::model::MachineName;
+use crate::model::Role;
 use crate::observed::IdentityMark;
 use crate::observed::Os;
 use crate::plan::Step;
@@ -60,6 +61,34 @@ impl Check<'_> {
             self.seen.created.is_managed(name) && !was_installed && self.node(name).is_none()
         };
         change.does == ResourceAction::Replace && change.machine.as_ref().is_some_and(is_blank)
+    }
+
+    /// Neither a running member nor a disk that may have the last datastore is erased (rule 23).
+    pub(super) fn check_erased_machine_has_left(&mut self, step: &Step) {
+        let Effect::Install { machine, .. } = &step.effect else { return };
+        let Some(probe) = self.probe(machine) else { return };
+        let joined = self.seen.history.machines.get(machine).and_then(|history| history.joined.as_ref());
+        let is_ours = self.has_mark(machine);
+        let text = if (probe.datastore || probe.kubelet) && (is_ours || self.node(machine).is_some()) {
+            format!("{machine} still runs Kubernetes, or has etcd data")
+        } else if self
+            .etcd
+            .into_iter()
+            .flatten()
+            .any(|member| member.healthy && member.name == machine.as_str())
+            && is_ours
+        {
+            format!("{machine} is still an etcd member")
+        } else if is_ours
+            && probe.os == Os::Installer
+            && self.api().is_none()
+            && joined.is_some_and(|it| it.role == Role::ControlPlane)
+        {
+            format!("the disks of {machine} may have the last datastore")
+        } else {
+            return;
+        };
+        self.report_violation(Rule::MembersAreNotErased, &step.id, text);
     }
 
     /// An installed machine is erased only with an approval, and if its hardware is the same (rule 2).

@@ -48,7 +48,7 @@ impl Check<'_> {
         }
     }
 
-    fn has_mark(&self, name: &MachineName) -> bool {
+    pub(super) fn has_mark(&self, name: &MachineName) -> bool {
         let mark = self.probe(name).and_then(|probe| probe.mark.as_ref());
         mark.is_some_and(|mark| mark.cluster == self.cluster.name.as_str() && mark.machine == name.as_str())
     }

@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use crate::hardware::Disk;
+use crate::hardware::DiskContent;
 use crate::history::MachineHistory;
 use crate::model::Action;
 use crate::model::Cluster;
@@ -80,6 +82,30 @@ impl<'a> MachineFacts<'a> {
     /// Whether the machine runs NixOS and has its own identity mark.
     pub fn is_provisioned(&self, cluster: &Cluster) -> bool {
         self.probe.is_some_and(|p| matches!(p.os, Os::NixOs { .. })) && self.has_our_mark(cluster)
+    }
+
+    /// Whether the running system has a kubelet, or any state of a Kubernetes distribution.
+    pub fn holds_kubernetes(&self) -> bool {
+        self.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state || probe.datastore)
+    }
+
+    /// Whether the machine has a datastore. An installer cannot look into the installation on the disks, so a control plane that has
+    /// booted an installer may still have the cluster's data.
+    pub fn has_datastore(&self) -> Known<bool> {
+        let Some(probe) = self.probe else { return Known::Unknown };
+        let is_system_disk = |disk: &Disk| {
+            disk.content == DiskContent::Managed
+                && self
+                    .machine
+                    .is_none_or(|machine| !machine.disks.data.iter().any(|path| disk.has_path(path)))
+        };
+        let is_hidden = !matches!(probe.os, Os::NixOs { .. })
+            && (probe.mark.is_some() || probe.hardware.disks.iter().any(is_system_disk));
+        if is_hidden && self.joined_as_control_plane() {
+            Known::Unknown
+        } else {
+            Known::Known(probe.datastore)
+        }
     }
 
     /// The running system.

@@ -10,6 +10,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Version;
 use crate::observed::EtcdMember;
+use crate::observed::Known;
 use crate::observed::is_healthy_voter;
 use crate::observed::list_voters;
 
@@ -140,7 +141,7 @@ impl<'a> Machines<'a> {
         };
         let configured = |view: &MachineView<'_>| view.machine.is_some_and(|m| m.role == Role::ControlPlane);
         let has_none =
-            |view: &MachineView<'_>| view.history.lost || view.probe.is_some_and(|probe| !probe.datastore);
+            |view: &MachineView<'_>| view.history.lost || view.has_datastore() == Known::Known(false);
         self.api.is_none() && self.views.values().filter(|v| joined(v) || configured(v)).all(has_none)
     }
 

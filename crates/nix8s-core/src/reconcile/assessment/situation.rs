@@ -9,6 +9,7 @@ use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::model::Provisioner;
 use crate::observed::EtcdMember;
+use crate::observed::Known;
 use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::SshReachability;
@@ -100,7 +101,7 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<
         return row;
     }
     let foreign_mark = probe.mark.is_some() && !view.has_our_mark(cx.cluster);
-    match &probe.os {
+    let situation = match &probe.os {
         Os::Installer => classify_installer(view, cx),
         Os::Foreign(_) if view.was_provisioned() => {
             classify_by_erase_approval(view, cx, Situation::Unmanaged)
@@ -109,7 +110,34 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<
         Os::NixOs { .. } if foreign_mark => classify_by_erase_approval(view, cx, Situation::Unmanaged),
         Os::NixOs { .. } if probe.mark.is_none() => classify_unmarked_system(view, cx, machine.provisioner),
         Os::NixOs { .. } => classify_member(view, class, cx),
+    };
+    match situation {
+        Situation::Provision(_) => postpone_erasure(view, cx).unwrap_or(situation),
+        _ => situation,
     }
+}
+
+/// Returns the row of a machine whose erasure is approved, but that is a member of the cluster or may be a member (rule 23).
+fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation> {
+    let is_running = view.is_provisioned(cx.cluster) && view.holds_kubernetes();
+    let is_named = cx.approved_erase_scope(view.name).is_some();
+    let row = match view.node {
+        Known::Known(Some(_)) => (is_named || view.holds_kubernetes()).then_some(Situation::LeaveToErase),
+        // A Node may have been deleted by hand, which leaves the etcd member and the kubelet running.
+        Known::Known(None) => {
+            let mut members = cx.seen.list_etcd_views_with_quorum().flatten();
+            let is_in_etcd = members.any(|member| member.name == view.name.as_str());
+            (is_running || (is_named && is_in_etcd)).then_some(Situation::LeaveToErase)
+        }
+        // A control plane with a blank disk is installed only if no cluster is left that it could leave first: a restore needs it.
+        Known::Unknown => {
+            let mut probes = cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref());
+            let may_be_in_etcd = view.joined_as_control_plane()
+                && (view.has_datastore() != Known::Known(false) || probes.any(|probe| probe.datastore));
+            (is_running || may_be_in_etcd).then_some(Situation::Unknown)
+        }
+    };
+    Rule::MembersAreNotErased.refuses(row)
 }
 
 /// Returns `Unmanaged` if the hardware differs from the provisioned hardware, or lacks the configured MAC address.
@@ -132,11 +160,10 @@ fn classify_by_erase_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise
     if find_other_member(view, cx).is_some() {
         return Situation::Unmanaged;
     }
-    match (cx.approved_erase_scope(view.name), view.node_seen()) {
-        (Some(scope), _) if required_erase_scope(view, cx) > scope => Situation::NeedsErase,
-        (Some(_), Some(_)) => Situation::LeaveToErase,
-        (Some(scope), None) => Situation::Provision(scope),
-        (None, _) => otherwise,
+    match cx.approved_erase_scope(view.name) {
+        Some(scope) if required_erase_scope(view, cx) > scope => Situation::NeedsErase,
+        Some(scope) => Situation::Provision(scope),
+        None => otherwise,
     }
 }
 
@@ -213,7 +240,7 @@ fn classify_unmarked_system(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner
         // The user has deployed the same flake with another tool.
         false
             if cx.cluster.has_own_kubernetes()
-                && holds_kubernetes(view)
+                && view.holds_kubernetes()
                 && cx.approved_erase_scope(view.name).is_none() =>
         {
             Situation::Adopt
@@ -250,17 +277,17 @@ fn classify_member(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) 
         return if class == ChangeClass::Same { Situation::Same } else { Situation::Update };
     }
     let node = match &view.node {
-        crate::observed::Known::Unknown => return Situation::Unknown,
-        crate::observed::Known::Known(None) => {
+        Known::Unknown => return Situation::Unknown,
+        Known::Known(None) => {
             return if is_orphan(view, cx) { Situation::Orphan } else { Situation::Join };
         }
-        crate::observed::Known::Known(Some(node)) => node,
+        Known::Known(Some(node)) => node,
     };
     if cx.seen.has_lost_data(view.name) {
         return Situation::WithoutData;
     }
     let worker = machine.role == crate::model::Role::Worker && !node.control_plane;
-    if (worker && !holds_kubernetes(view)) || is_left_behind(view, cx) {
+    if (worker && !view.holds_kubernetes()) || is_left_behind(view, cx) {
         return Situation::Emptied;
     }
     match (node.ready, class) {
@@ -275,7 +302,7 @@ fn classify_member(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) 
 /// if old files exist.
 fn is_orphan(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let restarts_help = view.history.joining && cx.cluster.distribution.row().is_one_program;
-    holds_kubernetes(view) && !restarts_help
+    view.holds_kubernetes() && !restarts_help
 }
 
 /// Whether the machine is a control plane that is no longer an etcd member and cannot rejoin in its current state. Either its
@@ -287,13 +314,9 @@ fn is_left_behind(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let holds_old_data = !cx.cluster.distribution.row().is_one_program && holds_data;
     // A member without a name has not started yet, and may be this one.
     let is_other = |member: &EtcdMember| !member.name.is_empty() && member.name != view.name.as_str();
-    (holds_old_data || !holds_kubernetes(view))
+    (holds_old_data || !view.holds_kubernetes())
         && view.is_control_plane_node()
         && cx.seen.list_etcd_views_with_quorum().any(|members| members.iter().all(is_other))
-}
-
-fn holds_kubernetes(view: &MachineFacts<'_>) -> bool {
-    view.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state || probe.datastore)
 }
 
 /// The erase scope that an installation needs. The scope is wider if the disks to partition contain data that nix8s did not

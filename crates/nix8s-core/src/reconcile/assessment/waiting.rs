@@ -18,6 +18,7 @@ use crate::hardware::Disk;
 use crate::history::Failures;
 use crate::model::EraseScope;
 use crate::model::Provisioner;
+use crate::observed::Known;
 use crate::observed::Os;
 use crate::observed::SshReachability;
 use crate::plan::Reason;
@@ -40,6 +41,9 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
         Situation::NeedsErase => Some(explain_needed_erasure(view, cx)),
         Situation::WrongSystem => Some(explain_wrong_system(view)),
         Situation::Unmanaged => Some(explain_unmanaged_machine(view, cx)),
+        Situation::Unknown if view.has_datastore() == Known::Unknown => {
+            Some(Reason::MayHideData { name, os: view.describe_os() })
+        }
         Situation::Unknown if is_not_started(cx) => Some(Reason::ClusterIsNotStarted { name }),
         Situation::Unknown => Some(Reason::MembershipIsUnknown { name }),
         Situation::Leave

@@ -84,7 +84,7 @@ Examples:
   nix8s node reinstall w3 --undo         cancel the reinstallation
 
 The next `apply` shows the plan and asks for approval. It then removes the machine from the cluster, erases and installs the machine, and \
-joins it again. With `apply --yes`, this command counts as approval for the erasure, but the removal also needs `policy.remove: true`.";
+joins it again. With `apply --yes`, this command counts as approval for the removal and for the erasure.";
 
 /// Make the next `apply` erase and reinstall a machine
 #[derive(Debug, clap::Args)]

@@ -1,0 +1,79 @@
+//! A reinstallation never costs the cluster its data or its quorum, and never erases a data disk.
+
+use nix8s_core::effect::EffectKind;
+use nix8s_core::model::Distribution::K3s;
+use nix8s_core::model::*;
+use nix8s_core::observed::*;
+use nix8s_core::plan::Reason;
+use nix8s_core::plan::list_violations;
+use nix8s_core::plan::rule::Rule;
+
+use crate::world::*;
+
+const ALL: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
+
+fn request_reinstallation(machines: &[&str]) -> World {
+    let mut world = ready(K3s, &ALL);
+    for machine in machines {
+        world.history(machine).reinstall = Some(EraseScope::System);
+        world.approval.erase.insert(name(machine), EraseScope::System);
+    }
+    world
+}
+
+fn boot_installer(world: &mut World, machine: &str) {
+    let probe = world.probe(machine);
+    *probe = Probe { mark: probe.mark.clone(), ..Probe::new(Os::Installer, probe.hardware.clone()) };
+}
+
+pub fn list_kinds(world: &World) -> Vec<EffectKind> {
+    world.plan().steps.iter().map(|step| step.effect.kind()).collect()
+}
+
+pub fn list_reasons(world: &World) -> Vec<Reason> {
+    world.plan().waits.into_iter().filter_map(|wait| wait.reason).collect()
+}
+
+#[test]
+fn no_member_is_erased_while_the_api_server_does_not_answer() {
+    let mut world = request_reinstallation(&ALL);
+    world.seen.api = Known::Unknown;
+    assert!(!list_kinds(&world).contains(&EffectKind::Install));
+    for machine in ALL {
+        assert!(list_reasons(&world).contains(&Reason::MembershipIsUnknown { name: name(machine) }));
+    }
+}
+
+#[test]
+fn a_member_whose_node_was_deleted_leaves_etcd_before_it_is_erased() {
+    let mut world = request_reinstallation(&["cp2"]);
+    let Known::Known(api) = &mut world.seen.api else { unreachable!() };
+    api.nodes.remove(&name("cp2"));
+    let kinds = list_kinds(&world);
+    assert!(kinds.contains(&EffectKind::LeaveEtcd) && !kinds.contains(&EffectKind::Install), "{kinds:?}");
+}
+
+#[test]
+fn disks_that_an_installer_hides_may_have_the_last_datastore() {
+    let mut world = request_reinstallation(&["cp1"]);
+    world.seen.api = Known::Unknown;
+    for machine in &ALL[..3] {
+        boot_installer(&mut world, machine);
+    }
+    assert!(!list_kinds(&world).contains(&EffectKind::Install));
+    assert!(list_reasons(&world).iter().any(|reason| matches!(reason, Reason::MayHideData { .. })));
+
+    world.probe("cp1").mark = None;
+    assert!(
+        list_kinds(&world).contains(&EffectKind::Install),
+        "a restore needs the machine with the new disk"
+    );
+}
+
+#[test]
+fn the_check_refuses_to_erase_a_running_member() {
+    let plan = blank(K3s, &ALL).plan();
+    let world = request_reinstallation(&ALL);
+    let violations = list_violations(&world.cluster, &world.seen, &plan, &world.approval);
+    assert_eq!(violations.iter().filter(|it| it.rule == Rule::MembersAreNotErased).count(), ALL.len());
+}
