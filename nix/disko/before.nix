@@ -16,6 +16,19 @@ let
   data = lib.filterAttrs (name: disk: !disk.destroy && name != "second") config.disko.devices.disk;
   devices = map (disk: disk.device) (builtins.attrValues data);
 
+  # A name such as /dev/sda may have moved to a data disk.
+  erased = builtins.filter (disk: disk.destroy) (builtins.attrValues config.disko.devices.disk);
+  refuseDataDisk =
+    { device, ... }:
+    ''
+      labels=$(lsblk --noheadings --raw --output PARTLABEL ${lib.escapeShellArg device})
+      case $labels in *nix8s-data*)
+        if ! ${stops.isGivenUp device}; then
+          ${stops.stop "nothing was erased: ${device} is a data disk of nix8s. Name the disks by their /dev/disk/by-id paths"}
+        fi ;;
+      esac
+    '';
+
   # The partitions of pools that are kept.
   members = lib.concatMapStrings (
     device:
@@ -30,6 +43,7 @@ let
     ${stops.unlessThere}
     ${stops.unlessStarts}
     ${stops.unlessRead}
+    ${lib.concatMapStrings refuseDataDisk erased}
     ${stops.unlessAlone}
     ${stops.unlessWhole}
     ${lib.optionalString (config.disko.devices.disk ? second) (

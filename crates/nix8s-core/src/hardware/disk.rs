@@ -51,6 +51,9 @@ pub struct DiskDetails {
     pub file_systems: Vec<String>,
     /// Whether the disk is read-only, is no physical disk, or holds an installer image.
     pub is_unusable: bool,
+    /// Whether nix8s has laid the disk out as a data disk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_data_partition: bool,
 }
 
 /// The type of a disk.
@@ -101,6 +104,7 @@ impl Disk {
         let is_of_windows = file_systems.iter().any(|kind| ["ntfs", "BitLocker"].contains(&kind.as_str()));
         match self.content {
             DiskContent::Empty => "no data".to_owned(),
+            DiskContent::Managed if self.details.has_data_partition => "a nix8s data partition".to_owned(),
             DiskContent::Managed => "a nix8s installation".to_owned(),
             DiskContent::Foreign if is_of_windows => format!("Windows data ({})", file_systems.join(", ")),
             DiskContent::Foreign if file_systems.is_empty() => "unknown data".to_owned(),

@@ -137,6 +137,9 @@ add_upkeep_reasons! {
     [NeedsErase] DataDiskIsUsed { name: MachineName, path: String }
         "{path} of {name} is configured as a data disk, and contains data that nix8s did not create: remove it from install.disks.data, or \
          erase it with `--erase {name}:all`";
+    [NeedsErase] SystemDiskIsDataDisk { name: MachineName, path: String, disk: String }
+        "{name} would be installed on {path}, but that is now the data disk {disk}: name the disks in `install` by their /dev/disk/by-id \
+         paths. If the data on all its disks is not needed, erase them with `--erase {name}:all`";
     [NeedsErase] IsInstalledAs { name: MachineName, os: String, whose: String }
         "{name} runs {os}, and {whose} is installed on its disk: boot from the disk, or erase it with `--erase {name}`";
     [NeedsErase] WasInstalled { name: MachineName, os: String }

@@ -79,7 +79,8 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
         key.into_iter().for_each(|key| say(&["--disk-encryption-keys", path, key]));
     }
     // The file is passed even if it is empty, so that it overwrites the file of an earlier attempt.
-    let keeps = machine.disks.list_preserved().next().is_some() && anywhere.has_phase(InstallPhase::Disko);
+    let keeps = (machine.disks.list_preserved().next().is_some() || given.scope == EraseScope::All)
+        && anywhere.has_phase(InstallPhase::Disko);
     if keeps {
         say(&["--disk-encryption-keys", GIVEN_UP_FILE, &format!("{FILES}/{GIVEN_UP}")]);
     }
@@ -97,7 +98,11 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     command.files.insert(format!("{EXTRA}{IDENTITY_FILE}"), File::public(mark));
     if keeps {
         let given_up = machine.disks.list_preserved().filter(|(_, scope)| *scope <= given.scope);
-        let text: String = given_up.map(|(path, _)| format!("{path}\n")).collect();
+        // A former data disk may become the system disk only if the user has given up all data.
+        let system =
+            machine.disks.main.iter().chain(&machine.disks.etcd).filter(|_| given.scope == EraseScope::All);
+        let paths = given_up.map(|(path, _)| path).chain(system.map(String::as_str));
+        let text: String = paths.map(|path| format!("{path}\n")).collect();
         command.files.insert(GIVEN_UP.to_owned(), File::public(text));
     }
     command
@@ -387,10 +392,16 @@ mod tests {
         };
         assert_eq!(given_up("simple", EraseScope::System), "");
         assert_eq!(given_up("simple", EraseScope::Foreign), "");
-        assert_eq!(given_up("simple", EraseScope::All), "/dev/disk/by-id/b\n/dev/disk/by-id/c\n");
+        assert_eq!(
+            given_up("simple", EraseScope::All),
+            "/dev/disk/by-id/b\n/dev/disk/by-id/c\n/dev/disk/by-id/a\n"
+        );
         assert_eq!(given_up("raid", EraseScope::System), "");
         assert_eq!(given_up("raid", EraseScope::Foreign), "/dev/disk/by-id/b\n");
-        assert_eq!(given_up("raid", EraseScope::All), "/dev/disk/by-id/b\n/dev/disk/by-id/c\n");
+        assert_eq!(
+            given_up("raid", EraseScope::All),
+            "/dev/disk/by-id/b\n/dev/disk/by-id/c\n/dev/disk/by-id/a\n"
+        );
     }
 
     #[test]

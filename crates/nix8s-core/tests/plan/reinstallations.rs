@@ -1,6 +1,7 @@
 //! A reinstallation never costs the cluster its data or its quorum, and never erases a data disk.
 
 use nix8s_core::effect::EffectKind;
+use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::*;
 use nix8s_core::observed::*;
@@ -76,4 +77,18 @@ fn the_check_refuses_to_erase_a_running_member() {
     let world = request_reinstallation(&ALL);
     let violations = list_violations(&world.cluster, &world.seen, &plan, &world.approval);
     assert_eq!(violations.iter().filter(|it| it.rule == Rule::MembersAreNotErased).count(), ALL.len());
+}
+
+#[test]
+fn a_data_disk_under_the_name_of_the_system_disk_needs_the_widest_approval() {
+    let mut world = request_reinstallation(&["w1"]);
+    let disk = &mut world.probe("w1").hardware.disks[0];
+    (disk.content, disk.details.has_data_partition) = (DiskContent::Managed, true);
+    for scope in [EraseScope::System, EraseScope::Foreign] {
+        world.approval.erase.insert(name("w1"), scope);
+        assert_eq!(list_kinds(&world), []);
+        assert!(matches!(list_reasons(&world)[..], [Reason::SystemDiskIsDataDisk { .. }]));
+    }
+    world.approval.erase.insert(name("w1"), EraseScope::All);
+    assert!(world.foreseen().contains(&"install:w1".to_owned()));
 }

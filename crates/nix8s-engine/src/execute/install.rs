@@ -247,6 +247,9 @@ async fn confirm_identity(
         erase: list_erased_disks(world, machine, install.scope),
         foreign: install.scope >= EraseScope::Foreign,
         managed: install.again || world.approval.erase.contains_key(&machine.name),
+        // The approval is asked as well, so that a wrong scope in a plan cannot cost a data disk.
+        data: install.scope == EraseScope::All
+            && world.approval.erase.get(&machine.name) == Some(&EraseScope::All),
         mark: install.again.then(|| build_mark(world, &machine.name, install.installation)),
         any_mark: world.approval.erase.contains_key(&machine.name),
     };
@@ -285,6 +288,7 @@ pub async fn adopt_machine(
         erase: Vec::new(),
         foreign: true,
         managed: true,
+        data: false,
         mark: Some(mark.clone()),
         any_mark: false,
     };

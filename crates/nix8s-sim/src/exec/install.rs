@@ -211,9 +211,12 @@ fn erase_disks(
     world.check_erase(name, &paths);
     world.check_system_fits(name);
     let host = world.host_mut(name).ok_or_else(describe_lost_connection)?;
-    for path in &paths {
-        if let Some(disk) = host.disk_mut(path) {
-            disk.content = Content::Managed(installation.to_owned());
+    for disk in &mut host.disks {
+        let is_for_data = disk.paths.iter().any(|path| disks.data.contains(path));
+        if disk.paths.iter().any(|path| paths.contains(path))
+            || (is_for_data && disk.content == Content::Empty)
+        {
+            (disk.content, disk.data) = (Content::Managed(installation.to_owned()), is_for_data);
         }
     }
     host.installed = None;

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use nix8s_core::distribution;
 use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
+use nix8s_core::hardware::DiskDetails;
 use nix8s_core::hardware::Hardware;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
@@ -150,7 +151,10 @@ fn describe_hardware(host: &Host) -> Hardware {
         paths: disk.paths.clone(),
         serial: disk.serial.clone(),
         size: disk.size,
-        details: disk.details.clone(),
+        details: DiskDetails {
+            has_data_partition: disk.data && matches!(disk.content, Content::Managed(_)),
+            ..disk.details.clone()
+        },
         content: match disk.content {
             Content::Empty => DiskContent::Empty,
             Content::Foreign(_) => DiskContent::Foreign,
@@ -388,6 +392,9 @@ fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output
         };
         if found.serial != planned.serial {
             return no(format!("{path} is the disk {}, not {}", found.serial, planned.serial));
+        }
+        if found.details.has_data_partition && !expected.data {
+            return no(format!("{path} is a data disk"));
         }
         if found.content == DiskContent::Foreign && !expected.foreign {
             return no(format!("{path} contains data of another system"));

@@ -7,6 +7,7 @@ use crate::effect::Effect;
 use crate::hardware::Disk;
 use crate::hardware::DiskContent;
 use crate::model::EraseScope;
+use crate::model::InstallPhase;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::IdentityMark;
@@ -133,6 +134,18 @@ impl Check<'_> {
             );
         }
         let allowed = named.copied().unwrap_or(EraseScope::System);
+        let lays_out = self.cluster.anywhere.has_phase(InstallPhase::Disko);
+        let mut erased =
+            configured.into_iter().filter(|_| lays_out).flat_map(|m| m.disks.list_erased(*scope));
+        let is_data_disk =
+            |path| hardware.disks.iter().any(|disk| disk.has_path(path) && disk.details.has_data_partition);
+        if allowed < EraseScope::All && erased.any(is_data_disk) {
+            self.report_violation(
+                Rule::NeverErasedTwice,
+                &step.id,
+                format!("a data disk of {machine} would be erased"),
+            );
+        }
         let is_new = self.seen.created.machines.get(machine).is_some_and(|machine| machine.is_managed);
         let fresh =
             (self.approval.erase_all_new || is_new || self.approval.offered.contains(machine)) && !known;

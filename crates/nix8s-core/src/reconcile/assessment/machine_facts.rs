@@ -93,12 +93,8 @@ impl<'a> MachineFacts<'a> {
     /// booted an installer may still have the cluster's data.
     pub fn has_datastore(&self) -> Known<bool> {
         let Some(probe) = self.probe else { return Known::Unknown };
-        let is_system_disk = |disk: &Disk| {
-            disk.content == DiskContent::Managed
-                && self
-                    .machine
-                    .is_none_or(|machine| !machine.disks.data.iter().any(|path| disk.has_path(path)))
-        };
+        let is_system_disk =
+            |disk: &Disk| disk.content == DiskContent::Managed && !disk.details.has_data_partition;
         let is_hidden = !matches!(probe.os, Os::NixOs { .. })
             && (probe.mark.is_some() || probe.hardware.disks.iter().any(is_system_disk));
         if is_hidden && self.joined_as_control_plane() {

@@ -326,11 +326,22 @@ pub fn required_erase_scope(view: &MachineFacts<'_>, cx: &Facts<'_>) -> EraseSco
     if machine.provisioner.uses_nixos_anywhere() && !cx.cluster.anywhere.has_phase(InstallPhase::Disko) {
         return EraseScope::System;
     }
+    if find_misplaced_data_disk(view).is_some() {
+        return EraseScope::All;
+    }
     let foreign = |path: &str| is_foreign(probe, path);
     let mut erased = machine.disks.list_erased(EraseScope::System);
     let kept = machine.disks.list_preserved().filter(|(path, _)| foreign(path)).map(|(_, scope)| scope).max();
     let system = if erased.any(foreign) { EraseScope::Foreign } else { EraseScope::System };
     kept.map_or(system, |kept| kept.max(system))
+}
+
+/// Finds a data disk at the configured path of a system disk or an etcd disk. Names such as `/dev/sda` move when a disk is replaced.
+pub fn find_misplaced_data_disk<'a>(view: &MachineFacts<'a>) -> Option<(&'a str, &'a Disk)> {
+    let disks = &view.probe?.hardware.disks;
+    view.machine?.disks.list_erased(EraseScope::System).find_map(|path| {
+        Some((path, disks.iter().find(|disk| disk.has_path(path) && disk.details.has_data_partition)?))
+    })
 }
 
 /// Whether a disk contains data that nix8s did not create.

@@ -7,6 +7,7 @@ use jiff::SignedDuration;
 use super::failure;
 use super::machines::Machines;
 use super::situation::Situation;
+use super::situation::find_misplaced_data_disk;
 use super::situation::find_missing_release;
 use super::situation::find_other_member;
 use super::situation::is_foreign;
@@ -201,6 +202,9 @@ pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.describe_os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
+    if let Some((path, disk)) = find_misplaced_data_disk(view) {
+        return Reason::SystemDiskIsDataDisk { name, path: path.to_owned(), disk: disk.to_string() };
+    }
     let is_named = cx.approved_erase_scope(view.name).is_some();
     let is_new = mark.is_none() && !view.was_provisioned();
     if required_erase_scope(view, cx) == EraseScope::All

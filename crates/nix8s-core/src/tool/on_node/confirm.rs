@@ -21,6 +21,9 @@ pub struct ExpectedMachine {
     /// Whether the disks to erase may contain the disk layout of an installation by nix8s.
     #[serde(rename = "ours")]
     pub managed: bool,
+    /// Whether the disks to erase may be data disks of nix8s.
+    #[serde(default)]
+    pub data: bool,
     /// The identity mark that the machine may have; `None` for a machine that was never provisioned.
     pub mark: Option<IdentityMark>,
     /// Whether the machine may have any identity mark, because the user has named it with `--erase`.
@@ -74,6 +77,9 @@ impl ExpectedMachine {
         if found.size != planned.size {
             return Some(format!("{path} has {} bytes, not {}", found.size, planned.size));
         }
+        if found.details.has_data_partition && !self.data {
+            return Some(format!("{path} is a data disk, and the approval does not cover data disks"));
+        }
         match found.content {
             DiskContent::Foreign if !self.foreign => Some(format!("{path} contains data of another system")),
             DiskContent::Managed if !self.managed => {
@@ -113,6 +119,7 @@ mod tests {
             erase: vec!["/dev/disk/by-id/ata".to_owned()],
             foreign: false,
             managed: false,
+            data: false,
             mark: None,
             any_mark: false,
         }
@@ -165,5 +172,15 @@ mod tests {
         assert_eq!(expected().list_differences(&marked), ["this machine already has a nix8s installation"]);
         assert!(ExpectedMachine { any_mark: true, ..expected() }.list_differences(&marked).is_empty());
         assert!(ExpectedMachine { mark: Some(mark()), ..expected() }.list_differences(&marked).is_empty());
+    }
+
+    #[test]
+    fn a_data_partition_needs_its_own_approval() {
+        let mut data = disk("S1", DiskContent::Managed);
+        data.details.has_data_partition = true;
+        let (machine, approved) =
+            (found(hardware(data), None), ExpectedMachine { managed: true, foreign: true, ..expected() });
+        assert_eq!(approved.list_differences(&machine).len(), 1);
+        assert!(ExpectedMachine { data: true, ..approved }.list_differences(&machine).is_empty());
     }
 }

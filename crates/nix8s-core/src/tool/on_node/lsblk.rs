@@ -12,6 +12,9 @@ use crate::hardware::DiskKind;
 /// The prefix of the labels that nix8s gives to partitions and file systems.
 const LABEL_PREFIX: &str = "nix8s-";
 
+/// The prefix of the partition labels of data disks (`dataDisks` in nix/disko/parts.nix).
+const DATA_LABEL_PREFIX: &str = "nix8s-data";
+
 /// Block devices in memory, on the network or on other disks, which lsblk also calls disks.
 const VIRTUAL: [&str; 6] = ["/dev/zram", "/dev/ram", "/dev/drbd", "/dev/nbd", "/dev/rbd", "/dev/zd"];
 
@@ -97,10 +100,35 @@ impl BlockDevice {
                 || file_systems.contains("iso9660")
                 || VIRTUAL.iter().any(|prefix| self.path.starts_with(prefix)),
             file_systems: file_systems.into_iter().collect(),
+            has_data_partition: self.has_matching_device(&|device| {
+                device.partlabel.as_deref().is_some_and(|label| label.starts_with(DATA_LABEL_PREFIX))
+            }),
         }
     }
 
     fn has_matching_device(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
         holds(self) || self.children.iter().any(|child| child.has_matching_device(holds))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_data_disk_is_known_by_its_partition_label() {
+        for (label, is_data) in
+            [("nix8s-data0", true), ("nix8s-data12", true), ("nix8s-root", false), ("data", false)]
+        {
+            let partition =
+                serde_json::json!({ "path": "/dev/sda1", "type": "part", "size": 1, "partlabel": label });
+            let disk =
+                serde_json::json!({ "path": "/dev/sda", "type": "disk", "size": 1, "children": [partition] });
+            assert_eq!(
+                BlockDevice::deserialize(disk).unwrap().read_details().has_data_partition,
+                is_data,
+                "{label}"
+            );
+        }
     }
 }
