@@ -17,8 +17,8 @@ let
 in
 {
   config = lib.mkIf (install != null && install.encryption.enable) {
-    # The scripted initrd does not support TPMs.
-    boot.initrd.systemd.enable = true;
+    # The scripted initrd does not support TPMs. systemd is the default since 26.05, and 26.11 has removed the option.
+    boot.initrd.systemd.enable = lib.mkIf (lib.versionOlder lib.trivial.release "26.05") true;
 
     # Only an ordering dependency: a missing disk delays the boot until its timeout, but does not stop the boot.
     boot.initrd.systemd.services.initrd-cleanup.after = map (

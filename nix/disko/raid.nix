@@ -73,8 +73,8 @@ lib.mkIf (parts.is "raid" && parts.data != [ ]) (
           extensions.drbd.enable || extensions.gpu.enable || config.boot.supportedFilesystems.zfs or false
         )
       ) (preferred pkgs.linuxPackages_latest);
-      # The scripted initrd waits for both disks.
-      initrd.systemd.enable = preferred true;
+      # The scripted initrd waits for both disks. systemd is the default since 26.05, and 26.11 has removed the option.
+      initrd.systemd.enable = lib.mkIf (lib.versionOlder lib.trivial.release "26.05") (preferred true);
       # Failures are reported in the journal.
       swraid.mdadmConf = "PROGRAM ${lib.getExe' pkgs.util-linux "logger"}";
       loader.grub = {

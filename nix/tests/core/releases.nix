@@ -161,9 +161,9 @@ let
       packages = map toString config.environment.systemPackages;
       inherit (config.system) preSwitchChecks;
       initrd = config.system.build.initialRamdisk.drvPath;
-      initrdUnits = lib.optionalAttrs config.boot.initrd.systemd.enable (
-        texts config.boot.initrd.systemd.units
-      );
+      initrdUnits = lib.optionalAttrs (
+        config.boot.initrd.systemd.units ? "initrd-nixos-activation.service"
+      ) (texts config.boot.initrd.systemd.units);
     };
 
   checkSystem =

@@ -86,7 +86,9 @@ each "a profile lays out a disk that starts by BIOS and by UEFI" (
     (t.holds "the key is nowhere in the system" (
       lib.all (one: one.keyFile == null) (builtins.attrValues luks)
     ))
-    (t.holds "an initrd that knows TPMs" config.boot.initrd.systemd.enable)
+    (t.holds "an initrd that knows TPMs" (
+      config.boot.initrd.systemd.units ? "initrd-nixos-activation.service"
+    ))
   ]
 )
 // {

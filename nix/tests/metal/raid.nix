@@ -33,7 +33,9 @@ in
       (t.equal (map (swap: swap.device) config.swapDevices) [ "/dev/md/nix8s-swap" ])
       (t.holds "without the one" (builtins.elem "nofail" config.fileSystems."/boot".options))
       (t.holds "without the other" (builtins.elem "nofail" config.fileSystems."/boot-second".options))
-      (t.holds "with an initrd that does not wait for both" config.boot.initrd.systemd.enable)
+      (t.holds "with an initrd that does not wait for both" (
+        config.boot.initrd.systemd.units ? "initrd-nixos-activation.service"
+      ))
       (t.holds "with a Linux that reads what installers write, or not at all" (
         lib.versionAtLeast config.boot.kernelPackages.kernel.version "6.19"
         || lib.hasInfix "which does not read arrays" config.disko.devices._legacyDestroy

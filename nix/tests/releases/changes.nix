@@ -100,6 +100,8 @@ in
     # system/boot/systemd/journald.nix, and the release notes under "Backward Incompatibilities".
     added."services.journald.settings.Journal" = types.attrsOf types.anything;
     removed = [
+      # system/boot/systemd/initrd.nix
+      "boot.initrd.systemd.enable"
       "services.journald.extraConfig"
       "services.timesyncd.extraConfig"
       "systemd.user.extraConfig"
