@@ -176,6 +176,9 @@ enum Verb {
         /// Move the etcd data aside first
         #[arg(long)]
         keep_data: bool,
+        /// Also clean a machine that is still an etcd member
+        #[arg(long)]
+        destroy: bool,
         /// The distribution that runs on this machine
         #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
@@ -347,8 +350,16 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Verb::StayOut => kubernetes::prevent_k3s_restart(&machine),
         Verb::Stop { distribution } => restore::stop_control_plane(&machine, *distribution),
-        Verb::Clean { keep_data: true, distribution } => restore::clean_keeping_data(&machine, *distribution),
-        Verb::Clean { keep_data: false, distribution } => {
+        Verb::Clean { keep_data: true, distribution, destroy: _ } => {
+            restore::clean_keeping_data(&machine, *distribution)
+        }
+        Verb::Clean { keep_data: false, distribution, destroy } => {
+            if !destroy && machine.probe()?.is_serving_data() {
+                return Err(NodeError::new(
+                    ErrorKind::Refused,
+                    "this machine is still an etcd member, so nothing was deleted",
+                ));
+            }
             kubernetes::clean_distribution(&machine, *distribution)?;
             restore::delete_cluster_records(&machine)
         }

@@ -35,6 +35,14 @@ pub struct EtcdData {
 }
 
 impl Probe {
+    /// Whether this machine serves a cluster's data: as a healthy voter according to its own etcd, or as a k3s server with SQLite.
+    pub fn is_serving_data(&self) -> bool {
+        let is_this =
+            |member: &EtcdMember| self.mark.as_ref().is_some_and(|mark| mark.machine == member.name);
+        let mut voters = list_voters(self.etcd.as_deref().unwrap_or_default());
+        voters.any(|member| member.healthy && is_this(member)) || (self.sqlite && self.kubelet)
+    }
+
     /// Whether this machine's etcd reports enough healthy voters for a quorum.
     pub fn sees_quorum(&self) -> bool {
         let members = self.etcd.as_deref().unwrap_or_default();

@@ -115,7 +115,7 @@ pub const RULES: &[RuleRow] = rows! {
     20 OneCluster "never two clusters" [Plan];
     21 ReplacementWorks "data stays until its replacement works" [Plan];
     22 TrustIsKept "no machine is locked out" [Plan];
-    23 MembersAreNotErased "members are not erased" [Plan];
+    23 MembersAreNotErased "members are not erased" [Plan, Machine];
 };
 
 impl Rule {

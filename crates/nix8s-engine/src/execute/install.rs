@@ -243,6 +243,7 @@ async fn confirm_identity(
     install: &Install<'_>,
 ) -> Result<String, Failure> {
     let expected = on_node::ExpectedMachine {
+        cluster: world.cluster.name.to_string(),
         hardware: install.hardware.clone(),
         erase: list_erased_disks(world, machine, install.scope),
         foreign: install.scope >= EraseScope::Foreign,
@@ -284,6 +285,7 @@ pub async fn adopt_machine(
     let machine = find_machine(world, name)?;
     let mark = IdentityMark { booted: true, ..build_mark(world, name, installation) };
     let expected = on_node::ExpectedMachine {
+        cluster: world.cluster.name.to_string(),
         hardware: hardware.clone(),
         erase: Vec::new(),
         foreign: true,

@@ -61,7 +61,12 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
 
 /// Stops the distribution and removes its state; data disks are untouched.
 pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
-    let command = on_node::remove_kubernetes_state(find_machine(world, name)?, world.cluster.distribution);
+    let build_command = if world.approval.destroy {
+        on_node::destroy_kubernetes_state
+    } else {
+        on_node::remove_kubernetes_state
+    };
+    let command = build_command(find_machine(world, name)?, world.cluster.distribution);
     run_checked(world, "removing the distribution's state", &command).await?;
     Ok(None)
 }

@@ -89,7 +89,8 @@ impl SimExec {
                 self.run_effect(&to, (1, 5), |w, m| run_health_checks(w, m, &stdin)).await
             }
             ["nix8s", "on-node", "stay-out"] => self.run_effect(&to, (0, 1), prevent_k3s_restart).await,
-            ["nix8s", "on-node", "clean", _] => self.run_effect(&to, (5, 20), clean).await,
+            ["nix8s", "on-node", "clean", _] => self.run_effect(&to, (5, 20), clean_unless_member).await,
+            ["nix8s", "on-node", "clean", _, "--destroy"] => self.run_effect(&to, (5, 20), clean).await,
             ["systemd-run", .., "sshd", "-D", "-p", _] => {
                 self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
             }
@@ -190,14 +191,15 @@ fn etcd_version(running: &Option<nix8s_core::observed::System>) -> Option<String
     Some(if minor < 34 { "3.5.27" } else { "3.6.8" }.to_owned())
 }
 
-fn probe(world: &mut World, name: &MachineName) -> Output {
-    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
+/// What a machine knows about itself.
+fn build_probe(world: &World, host: &Host) -> Probe {
+    let name = &host.name;
     let nixos = host.os == Running::NixOs;
     let running = host.running().and_then(|p| world.systems.get(p)).map(|k| k.system.clone());
     let kube = if nixos { host.kube.clone() } else { KubeState::default() };
     let runs = world.running_system(name).map(|kind| kind.distribution);
     let version = running.as_ref().and_then(|s| s.version.clone());
-    let probe = Probe {
+    Probe {
         os: match &host.os {
             Running::Nothing => Os::Foreign("nothing".to_owned()),
             Running::Foreign(name) => Os::Foreign(name.clone()),
@@ -256,8 +258,12 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         clock: Some(read_clock_s(host, world.now)),
         space: list_free_space(host, world.now),
         running,
-    };
-    let now = world.now;
+    }
+}
+
+fn probe(world: &mut World, name: &MachineName) -> Output {
+    let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
+    let (probe, now) = (build_probe(world, host), world.now);
     world.check.answered.insert(name.clone(), now);
     if probe.datastore {
         world.check.reported_datastore.insert(name.clone());
@@ -376,32 +382,10 @@ fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output
         return fail_with(64, "error: not an expectation");
     };
     let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
-    let here = describe_hardware(host);
-    let no = |why: String| fail_with(NOT_CONFIRMED, why);
-    if here.uuid != expected.hardware.uuid {
-        return no(format!("this machine's UUID is {}, not {}", here.uuid, expected.hardware.uuid));
-    }
-    let mark = host.installed.as_ref().and_then(|i| i.mark.as_ref());
-    if !expected.any_mark && mark.is_some() && mark != expected.mark.as_ref() {
-        return no("this machine already has a nix8s installation".to_owned());
-    }
-    for path in &expected.erase {
-        let at = |hardware: &Hardware| hardware.disks.iter().find(|d| d.paths.contains(path)).cloned();
-        let (Some(found), Some(planned)) = (at(&here), at(&expected.hardware)) else {
-            return no(format!("there is no disk {path}"));
-        };
-        if found.serial != planned.serial {
-            return no(format!("{path} is the disk {}, not {}", found.serial, planned.serial));
-        }
-        if found.details.has_data_partition && !expected.data {
-            return no(format!("{path} is a data disk"));
-        }
-        if found.content == DiskContent::Foreign && !expected.foreign {
-            return no(format!("{path} contains data of another system"));
-        }
-        if found.content == DiskContent::Managed && !expected.managed {
-            return no(format!("{path} contains the partitions of a nix8s installation"));
-        }
+    // This is the guard of nix8s-node itself, and not a check of the simulation.
+    let differences = expected.list_differences(&build_probe(world, host));
+    if !differences.is_empty() {
+        return fail_with(NOT_CONFIRMED, differences.join("; "));
     }
     succeed_with("ssh-ed25519 c2ltdWxhdGVk\n")
 }
@@ -427,6 +411,14 @@ fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
         host.kube.start += u32::from(!host.kube.active);
     }
     succeed_with("")
+}
+
+fn clean_unless_member(world: &mut World, name: &MachineName) -> Output {
+    if world.hosts.get(name).is_some_and(|host| build_probe(world, host).is_serving_data()) {
+        world.check_has_left_etcd(name, "nix8s tried to clean it");
+        return fail_with(NOT_CONFIRMED, "error: this machine is still an etcd member");
+    }
+    clean(world, name)
 }
 
 fn clean(world: &mut World, name: &MachineName) -> Output {

@@ -332,7 +332,8 @@ pub fn required_erase_scope(view: &MachineFacts<'_>, cx: &Facts<'_>) -> EraseSco
     let foreign = |path: &str| is_foreign(probe, path);
     let mut erased = machine.disks.list_erased(EraseScope::System);
     let kept = machine.disks.list_preserved().filter(|(path, _)| foreign(path)).map(|(_, scope)| scope).max();
-    let system = if erased.any(foreign) { EraseScope::Foreign } else { EraseScope::System };
+    let has_other_etcd = probe.datastore && !view.has_our_mark(cx.cluster);
+    let system = if has_other_etcd || erased.any(foreign) { EraseScope::Foreign } else { EraseScope::System };
     kept.map_or(system, |kept| kept.max(system))
 }
 

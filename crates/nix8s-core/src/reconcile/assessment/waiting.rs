@@ -235,7 +235,12 @@ fn describe_used_disk(view: &MachineView<'_>) -> String {
         let path = machine.disks.list_erased(EraseScope::All).find(|path| is_foreign(probe, path))?;
         probe.hardware.disks.iter().find(|disk| disk.has_path(path))
     });
-    used.map_or_else(|| "unknown data".to_owned(), Disk::describe_content)
+    let other = if view.has_datastore() == Known::Known(true) {
+        "the etcd data of another cluster"
+    } else {
+        "unknown data"
+    };
+    used.map_or_else(|| other.to_owned(), Disk::describe_content)
 }
 
 fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {

@@ -1,4 +1,4 @@
-//! What a machine must confirm about itself before a disk is erased (rules 2 and 15).
+//! What a machine must confirm about itself before a disk is erased (rules 2, 15 and 23).
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -24,6 +24,9 @@ pub struct ExpectedMachine {
     /// Whether the disks to erase may be data disks of nix8s.
     #[serde(default)]
     pub data: bool,
+    /// The cluster that the machine is installed for.
+    #[serde(default)]
+    pub cluster: String,
     /// The identity mark that the machine may have; `None` for a machine that was never provisioned.
     pub mark: Option<IdentityMark>,
     /// Whether the machine may have any identity mark, because the user has named it with `--erase`.
@@ -45,6 +48,11 @@ impl ExpectedMachine {
         }
         if !self.any_mark && found.mark.is_some() && found.mark != self.mark {
             differs.push("this machine already has a nix8s installation".to_owned());
+        }
+        // `foreign` gives up the data of another cluster. No approval of an installation gives up this cluster's data.
+        let is_ours = found.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster);
+        if !self.erase.is_empty() && (found.datastore || found.etcd.is_some()) && (is_ours || !self.foreign) {
+            differs.push("this machine still has etcd data, and must leave its cluster first".to_owned());
         }
         for path in &self.erase {
             differs.extend(self.find_disk_difference(path, here));
@@ -120,6 +128,7 @@ mod tests {
             foreign: false,
             managed: false,
             data: false,
+            cluster: mark().cluster,
             mark: None,
             any_mark: false,
         }
@@ -182,5 +191,17 @@ mod tests {
             (found(hardware(data), None), ExpectedMachine { managed: true, foreign: true, ..expected() });
         assert_eq!(approved.list_differences(&machine).len(), 1);
         assert!(ExpectedMachine { data: true, ..approved }.list_differences(&machine).is_empty());
+    }
+
+    #[test]
+    fn no_approval_erases_an_etcd_member_of_this_cluster() {
+        let member =
+            Probe { datastore: true, ..found(hardware(disk("S1", DiskContent::Managed)), Some(mark())) };
+        let widest =
+            ExpectedMachine { managed: true, foreign: true, data: true, any_mark: true, ..expected() };
+        assert_eq!(widest.list_differences(&member).len(), 1);
+        let other = ExpectedMachine { cluster: "other".to_owned(), ..widest };
+        assert!(other.list_differences(&member).is_empty());
+        assert_eq!(ExpectedMachine { foreign: false, ..other }.list_differences(&member).len(), 1);
     }
 }

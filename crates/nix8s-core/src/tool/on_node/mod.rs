@@ -250,6 +250,13 @@ pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution) ->
     Command::on_machine(machine, argv, Duration::from_secs(300))
 }
 
+/// Like [`remove_kubernetes_state`], but also on a machine that still serves the cluster's data, which otherwise refuses (rule 23).
+pub fn destroy_kubernetes_state(machine: &Machine, distribution: Distribution) -> Command {
+    let mut command = remove_kubernetes_state(machine, distribution);
+    command.argv.push("--destroy".to_owned());
+    command
+}
+
 /// A part of the message that nix8s lacks `nix8s-node` for a machine's architecture.
 pub const NO_NODE_PROGRAM: &str = "this nix8s has no nix8s-node binary";
 
