@@ -224,7 +224,7 @@ pub enum Effect {
         /// Whether the system is activated now, and whether it is the default for reboots.
         #[serde(default, skip_serializing_if = "Action::is_switch")]
         action: Action,
-        /// Whether the machine is expected to reboot.
+        /// Whether the plan has a reboot. If not, a machine that would need a reboot refuses the switch.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         restarts: bool,
     },
@@ -249,6 +249,9 @@ pub enum Effect {
         machine: MachineName,
         /// The system to return to.
         to: StorePath,
+        /// Whether the machine must not reboot, because its node is not drained or `upgrade.reboot` is `never`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        live: bool,
     },
     /// Makes a node schedulable again that nix8s cordoned.
     Uncordon {

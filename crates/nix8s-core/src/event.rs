@@ -246,4 +246,7 @@ pub struct Failure {
     pub hint: Option<String>,
     /// The system that caused it (its health checks failed, or the machine rolled it back).
     pub bad_system: Option<StorePath>,
+    /// Whether the machine has refused a switch, because the system needs a reboot that the plan did not have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_reboot: bool,
 }

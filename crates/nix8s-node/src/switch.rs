@@ -3,6 +3,10 @@
 //! systemd runs everything that must survive the ssh connection: the activation as a service, and the rollback as a timer. All the
 //! data that they need is in files under /var/lib/nix8s/switch, which are written atomically.
 
+mod arguments;
+
+pub use arguments::SwitchArgs;
+
 use std::fs;
 
 use nix8s_core::model::Reboot;
@@ -15,6 +19,7 @@ use nix8s_core::switch::ConfirmationResult;
 use nix8s_core::switch::PendingSwitch;
 use nix8s_core::switch::RollbackMethod;
 use nix8s_core::switch::SwitchResult;
+use nix8s_core::tool::on_node::NEEDS_REBOOT;
 
 use super::failed;
 use super::loader;
@@ -30,41 +35,6 @@ use crate::error::NodeError;
 
 /// The directory of the GC roots that keep the previous and the new system while they may still be needed.
 const GC_ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
-
-/// How a system is switched to.
-#[derive(Debug, clap::Args)]
-pub struct SwitchArgs {
-    /// The store path of the system to activate
-    #[arg(value_parser = super::parse_system)]
-    system: StorePath,
-    /// When to reboot
-    #[arg(long, value_parser = parse_reboot, default_value = "never")]
-    reboot: Reboot,
-    /// The nonce that a client must send to confirm the switch
-    #[arg(long, required_unless_present_any = ["without_rollback", "boot_only"])]
-    nonce: Option<String>,
-    /// Activate without automatic rollback, for a manual rollback
-    #[arg(long = "unarmed", conflicts_with = "nonce")]
-    without_rollback: bool,
-    /// Make the system the boot default without activating it
-    #[arg(long, conflicts_with_all = ["nonce", "without_rollback"])]
-    boot_only: bool,
-    /// Do not change the boot default, even after confirmation
-    #[arg(long, requires = "nonce")]
-    test: bool,
-    /// Seconds to wait for confirmation before rolling back
-    #[arg(long, default_value_t = switch::BOOT_CONFIRM_TIMEOUT_S)]
-    window: u64,
-}
-
-fn parse_reboot(text: &str) -> Result<Reboot, String> {
-    match text {
-        "auto" => Ok(Reboot::Auto),
-        "always" => Ok(Reboot::Always),
-        "never" => Ok(Reboot::Never),
-        _ => Err("it must be auto, always or never".to_owned()),
-    }
-}
 
 fn refused(message: impl Into<String>) -> NodeError {
     NodeError::new(ErrorKind::Refused, message)
@@ -104,13 +74,16 @@ pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeErr
     }
     let (booted, wanted) = (machine.read_booted_kernel(), machine.read_system_kernel(to));
     let way = switch::choose_activation(args.reboot, &booted, &wanted, machine.is_switch_inhibited(to));
-    let Some(nonce) = &args.nonce else { return switch_without_rollback(machine, to, way) };
+    let Some(nonce) = &args.nonce else { return switch_without_rollback(machine, args, way) };
     if nonce.is_empty() || !nonce.bytes().all(|b| b.is_ascii_alphanumeric()) {
         return Err(NodeError::new(ErrorKind::Usage, "a nonce can only contain letters and digits"));
     }
+    if args.refuse_reboot && way == ActivationMethod::Boot {
+        return refuse_reboot();
+    }
     let unconfirmed = arm_rollback(machine, args, nonce, way)?;
     match way {
-        ActivationMethod::Live => switch_live(machine, &unconfirmed, args.reboot),
+        ActivationMethod::Live => switch_live(machine, &unconfirmed, args),
         ActivationMethod::Boot | ActivationMethod::Later => reboot_into_system(machine, &unconfirmed),
     }
 }
@@ -175,7 +148,7 @@ fn add_gc_root(machine: &Machine, name: &str, system: &StorePath) -> Result<(), 
 }
 
 /// Activates a system without rebooting. The default for booting does not change until the confirmation.
-fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Result<(), NodeError> {
+fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, args: &SwitchArgs) -> Result<(), NodeError> {
     let activated = activate(machine, unconfirmed)?;
     // An activation that hung and was stopped by the rollback has the same exit status as a successful activation.
     if !has_unconfirmed_switch(machine, &unconfirmed.nonce)? {
@@ -187,8 +160,13 @@ fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -
             eprintln!("some units failed; the health checks decide whether that matters");
             Ok(())
         }
+        ActivationResult::NeedsBoot if args.refuse_reboot => {
+            roll_back_with_reason(machine, &unconfirmed.nonce, "the system needs a reboot")?;
+            refuse_reboot()
+        }
         ActivationResult::NeedsBoot => {
-            let way = if reboot == Reboot::Never { ActivationMethod::Later } else { ActivationMethod::Boot };
+            let way =
+                if args.reboot == Reboot::Never { ActivationMethod::Later } else { ActivationMethod::Boot };
             let unconfirmed = PendingSwitch { way, ..unconfirmed.clone() };
             {
                 let _lock = record::lock(machine)?;
@@ -308,9 +286,10 @@ fn set_boot_default_only(machine: &Machine, to: &StorePath) -> Result<(), NodeEr
 /// Activates a system that is known to work, without automatic rollback.
 fn switch_without_rollback(
     machine: &Machine,
-    to: &StorePath,
+    args: &SwitchArgs,
     way: ActivationMethod,
 ) -> Result<(), NodeError> {
+    let to = &args.system;
     let _lock = record::lock(machine)?;
     if let Some(unconfirmed) = record::read_pending_switch(machine)? {
         rollback::cancel_timers(machine, &unconfirmed.nonce);
@@ -328,12 +307,20 @@ fn switch_without_rollback(
     };
     match live {
         ActivationResult::Yes | ActivationResult::WithFailedUnits => Ok(()),
+        ActivationResult::NeedsBoot if args.reboot == Reboot::Never => {
+            Err(failed(format!("{to} is the boot default now, but only a reboot can activate it")))
+        }
         ActivationResult::NeedsBoot => {
             reboot_soon(machine)?;
             Ok(())
         }
         ActivationResult::No(why) => Err(failed(why)),
     }
+}
+
+fn refuse_reboot() -> Result<(), NodeError> {
+    println!("{NEEDS_REBOOT}");
+    Err(refused("the system needs a reboot, which the plan does not have"))
 }
 
 /// Stops an activation: if it hangs, it holds the lock of switch-to-configuration.

@@ -35,6 +35,14 @@ impl History {
         if self.record_objects_failure(effect, failure, at) {
             return self.record_error(None, at);
         }
+        // The refusal is a fact for the next plan, which drains and reboots the machine.
+        if let Effect::Switch { machine, system, .. } = effect
+            && failure.needs_reboot
+        {
+            let history = self.machine_mut(machine);
+            (history.needs_reboot_for, history.updating) = (Some(system.clone()), None);
+            return;
+        }
         // A failed system is a result, not a failure of the step: a rollback follows, not a retry.
         if let (Some(name), Some(bad)) = (effect.machine(), &failure.bad_system) {
             let history = self.machine_mut(&name.clone());
@@ -166,6 +174,7 @@ impl History {
         let history = self.machine_mut(machine);
         history.rebuild = false;
         history.rebuild_by = None;
+        history.needs_reboot_for = None;
         history.held = (!action.is_switch()).then(|| PendingActivation { system: system.clone(), action });
         // Changes that need a reboot have not happened yet.
         if action != Action::Boot {

@@ -52,6 +52,9 @@ pub struct MachineHistory {
     pub bad: BTreeMap<StorePath, String>,
     /// The last system that passed its health checks on this machine.
     pub good: Option<StorePath>,
+    /// A system that the machine has refused to activate without a reboot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_reboot_for: Option<StorePath>,
     /// Whether `node rebuild` was run, or the exported config-hash file was removed.
     pub rebuild: bool,
     /// The action that `node rebuild` requested; `None` for the configured action.

@@ -177,7 +177,8 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
                 api.kubeadm = Some(version.clone());
             }
         }
-        Effect::Switch { machine, system, action, .. } => {
+        Effect::Switch { machine, system, action, restarts, .. } => {
+            change_probe(seen, machine, |probe| probe.needs_reboot &= !restarts);
             if *action != Action::Boot {
                 assume_switched(seen, machine, system);
             }
@@ -189,7 +190,7 @@ fn assume_effect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: T
             (probe.pending, probe.unconfirmed) = (false, false);
             probe.boots = Some(system.clone());
         }),
-        Effect::Rollback { machine, to: _ } => change_probe(seen, machine, |probe| probe.running = None),
+        Effect::Rollback { machine, .. } => change_probe(seen, machine, |probe| probe.running = None),
         Effect::WriteSecretFiles { machine, digest } => {
             change_probe(seen, machine, |probe| assume_secret_files(cluster, machine, digest.clone(), probe));
         }

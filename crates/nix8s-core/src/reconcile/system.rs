@@ -23,6 +23,7 @@ use crate::build_location::is_built_on_machine;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::model::Action;
+use crate::model::Reboot;
 use crate::model::Role;
 use crate::observed::System;
 use crate::plan::Day;
@@ -402,7 +403,9 @@ fn plan_rollback(
     let good = view.history.good.as_ref().filter(|path| view.probe.is_some_and(|p| p.copied.contains(path)));
     match good {
         Some(to) if cx.cluster.upgrade.rollback && *to != running.path => {
-            let effect = Effect::Rollback { machine: name.clone(), to: to.clone() };
+            let runs_pods = view.current_role().is_some() && !view.is_down();
+            let live = runs_pods || cx.cluster.upgrade.reboot == Reboot::Never;
+            let effect = Effect::Rollback { machine: name.clone(), to: to.clone(), live };
             out.add_step(Risk::None, effect, Purpose::SystemFailed { why });
         }
         _ => out.add_wait(Some(name), Reason::NothingToRollBackTo { name: name.clone(), why }),

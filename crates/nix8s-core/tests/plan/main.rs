@@ -17,6 +17,7 @@ mod faults;
 mod hardware;
 mod objects;
 mod peers;
+mod reboots;
 mod recovery;
 mod reinstallations;
 mod removals;

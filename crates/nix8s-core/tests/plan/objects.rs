@@ -231,6 +231,7 @@ fn a_failed_set_is_retried_only_after_a_change_or_a_request() {
         message: "0 of 1 pods are ready".to_owned(),
         hint: None,
         bad_system: None,
+        needs_reboot: false,
     };
     happens(&mut world, What::Failed { effect, failure });
     assert_eq!(steps(&world), ["apply-objects:b"]);

@@ -87,8 +87,13 @@ pub fn done(world: &mut World, effect: Effect) {
 
 pub fn fails(world: &mut World, id: &str) {
     let step = world.plan().steps.into_iter().find(|step| step.id == id).expect("it is planned");
-    let failure =
-        Failure { class: FailureClass::Permanent, message: "boom".to_owned(), hint: None, bad_system: None };
+    let failure = Failure {
+        class: FailureClass::Permanent,
+        message: "boom".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
     happens(world, What::Failed { effect: step.effect, failure });
 }
 
@@ -177,8 +182,13 @@ fn a_hook_runs_once_even_if_its_step_is_retried() {
     // The installation fails and is retried: the occasion is the same.
     let install = world.plan().steps.into_iter().find(|step| step.id == "install:cp1").unwrap().effect;
     happens(&mut world, What::Started { effect: install.clone() });
-    let failure =
-        Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };
+    let failure = Failure {
+        class: FailureClass::Transient,
+        message: "no".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
     happens(&mut world, What::Failed { effect: install.clone(), failure });
     world.now += SignedDuration::from_mins(10);
     assert!(ids(&world).contains(&"install:cp1".to_owned()));
@@ -411,8 +421,13 @@ fn an_error_runs_its_hooks_once() {
         vec![of_machines(script("alarm", ScriptTrigger::OnError)), script("all", ScriptTrigger::OnError)];
     let mut world = with(ready(K3s, &["cp1", "w1"]), hooks);
     assert_eq!(world.planned(), "");
-    let failure =
-        || Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };
+    let failure = || Failure {
+        class: FailureClass::Transient,
+        message: "no".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
     let effect = Effect::Uncordon { machine: name("w1") };
     happens(&mut world, What::Failed { effect: effect.clone(), failure: failure() });
     assert_eq!(ids(&world), ["script:alarm:w1", "script:all"]);

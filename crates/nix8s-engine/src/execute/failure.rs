@@ -16,7 +16,13 @@ use crate::world::World;
 
 /// Creates a failure after which a retry may succeed.
 pub fn transient(message: impl Into<String>) -> Failure {
-    Failure { class: FailureClass::Transient, message: message.into(), hint: None, bad_system: None }
+    Failure {
+        class: FailureClass::Transient,
+        message: message.into(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    }
 }
 
 /// Creates a failure that persists until the user changes something.

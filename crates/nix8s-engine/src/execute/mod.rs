@@ -47,6 +47,7 @@ use nix8s_core::event::Failure;
 use nix8s_core::event::What;
 use nix8s_core::model::Action;
 use nix8s_core::model::OnFailure;
+use nix8s_core::model::Reboot;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 pub use pods::PauseError;
@@ -339,14 +340,23 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
         Effect::Switch { machine, system, action: Action::Boot, .. } => {
             system::set_boot(world, machine, system).await
         }
-        Effect::Switch { machine, system, reboot, action, restarts: _ } => {
-            system::switch_system(world, machine, system, *reboot, *action).await
+        Effect::Switch { machine, system, reboot, action, restarts } => {
+            system::switch_system(
+                world,
+                machine,
+                system,
+                system::Activation { reboot: *reboot, action: *action, restarts: *restarts },
+            )
+            .await
         }
         Effect::Confirm { machine, system } => system::confirm_boot(world, machine, system).await,
         Effect::CheckGates { machine, system } => {
             gates::wait_until_healthy(world, machine, system, hold).await
         }
-        Effect::Rollback { machine, to } => system::roll_back_system(world, machine, to).await,
+        Effect::Rollback { machine, to, live } => {
+            system::roll_back_system(world, machine, to, if *live { Reboot::Never } else { Reboot::Auto })
+                .await
+        }
         Effect::Uncordon { machine } => pods::uncordon_node(world, machine).await,
         Effect::Restart { machine, voted, renew } => {
             system::restart_if_safe(world, machine, *voted, *renew).await

@@ -119,19 +119,34 @@ pub fn ensure_planned_system(
     ))
 }
 
+/// How the plan activates a system.
+pub struct Activation {
+    /// The configured policy for reboots.
+    pub reboot: Reboot,
+    /// Whether the system becomes the boot default.
+    pub action: Action,
+    /// Whether the plan has a reboot.
+    pub restarts: bool,
+}
+
 /// Activates a copied system with automatic rollback: unless it is confirmed over a new connection, the machine rolls
 /// back by itself (rule 12).
 pub async fn switch_system(
     world: &World,
     name: &MachineName,
     system: &StorePath,
-    reboot: Reboot,
-    action: Action,
+    Activation { reboot, action, restarts }: Activation,
 ) -> StepResult {
     let machine = find_machine(world, name)?;
     let nonce = world.ports.rng.next_u64();
-    match world.exec(&on_node::switch_system(machine, system, reboot, action, nonce)).await {
+    let mut command = on_node::switch_system(machine, system, reboot, action, nonce);
+    command.argv.extend((reboot == Reboot::Auto && !restarts).then(|| on_node::REFUSE_REBOOT.to_owned()));
+    match world.exec(&command).await {
         Ok(output) if output.status == 0 => {}
+        Ok(output) if output.stdout.lines().any(|line| line == on_node::NEEDS_REBOOT) => {
+            let message = "the new system needs a reboot, so the switch is planned again with a drain";
+            return Err(Failure { needs_reboot: true, ..transient(message.to_owned()) });
+        }
         Ok(output) if output.status == on_node::ROLLED_BACK => {
             return Err(explain_rollback(system, &output.stderr));
         }
@@ -209,11 +224,16 @@ fn explain_rollback(system: &StorePath, stderr: &str) -> Failure {
 }
 
 /// Rolls back to a system that worked.
-pub async fn roll_back_system(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
+pub async fn roll_back_system(
+    world: &World,
+    name: &MachineName,
+    to: &StorePath,
+    reboot: Reboot,
+) -> StepResult {
     run_checked(
         world,
         "rolling back to the previous system",
-        &on_node::roll_back(find_machine(world, name)?, to),
+        &on_node::roll_back(find_machine(world, name)?, to, reboot),
     )
     .await?;
     Ok(None)

@@ -6,7 +6,9 @@ use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
+use nix8s_core::tool::on_node::NEEDS_REBOOT;
 use nix8s_core::tool::on_node::NO_SUCH_SWITCH;
+use nix8s_core::tool::on_node::REFUSE_REBOOT;
 use nix8s_core::tool::on_node::ROLLED_BACK;
 use nix8s_engine::port::ExecError;
 
@@ -29,7 +31,8 @@ impl SimExec {
         rest: &[&str],
         command: &Command,
     ) -> Result<Output, ExecError> {
-        let (rest, action) = match rest {
+        let refuses_reboot = rest.last() == Some(&REFUSE_REBOOT);
+        let (rest, action) = match &rest[..rest.len() - usize::from(refuses_reboot)] {
             ["--reboot", reboot, "--nonce", nonce, "--test", path] => {
                 (&["--reboot", *reboot, "--nonce", *nonce, *path][..], Action::Test)
             }
@@ -49,16 +52,23 @@ impl SimExec {
                 };
                 let path = StorePath::new(path);
                 let begun = self
-                    .run_effect(to, (1, 2), |w, m| begin_switch(w, m, &path, nonce, (reboot, action)))
+                    .run_effect(to, (1, 2), |w, m| match refuses_reboot && w.needs_reboot(m, &path, reboot) {
+                        true => Output {
+                            stdout: NEEDS_REBOOT.to_owned(),
+                            ..fail_with(4, "error: the system needs a reboot")
+                        },
+                        false => begin_switch(w, m, &path, nonce, (reboot, action)),
+                    })
                     .await?;
                 if begun.status != 0 || begun.stdout == REBOOT_MESSAGE {
                     return Ok(begun);
                 }
                 self.wait_for_activation(to, &path).await
             }
-            ["--reboot", "auto", "--unarmed", path] => {
+            ["--reboot", reboot @ ("auto" | "never"), "--unarmed", path] => {
+                let reboot = if *reboot == "auto" { Reboot::Auto } else { Reboot::Never };
                 let path = StorePath::new(path);
-                self.run_effect(to, (8, 25), |w, m| switch_without_rollback(w, m, &path)).await
+                self.run_effect(to, (8, 25), |w, m| switch_without_rollback(w, m, &path, reboot)).await
             }
             _ => Ok(reject_unknown_command(command)),
         }
@@ -146,12 +156,17 @@ fn set_boot_default(world: &mut World, name: &MachineName, path: &StorePath) -> 
 }
 
 /// Activates a system without automatic rollback, as nix8s does for a requested rollback.
-fn switch_without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
+fn switch_without_rollback(
+    world: &mut World,
+    name: &MachineName,
+    path: &StorePath,
+    reboot: Reboot,
+) -> Output {
     let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs || !host.store.contains_key(path) {
         return fail_with(1, format!("error: {path} is not on this machine"));
     }
-    let reboots = world.needs_reboot(name, path, Reboot::Auto);
+    let reboots = world.needs_reboot(name, path, reboot);
     if let Some(host) = world.host_mut(name) {
         host.switch = None;
         if let Some(installed) = &mut host.installed {

@@ -129,13 +129,13 @@ impl World {
 
     /// Whether the kernel or initrd of the running system differs from what the machine has booted.
     pub fn runs_previous_kernel(&self, host: &Host) -> bool {
-        let booted = host.installed.as_ref().and_then(|installed| installed.booted.as_ref());
-        booted.is_some_and(|booted| self.needs_reboot(&host.name, booted, Reboot::Auto))
+        host.running().is_some_and(|running| self.needs_reboot(&host.name, running, Reboot::Auto))
     }
 
-    /// Whether activating a system reboots the machine.
+    /// Whether activating a system reboots the machine. Like a real machine, this compares with the booted system.
     pub fn needs_reboot(&self, name: &MachineName, to: &StorePath, reboot: Reboot) -> bool {
-        let from = self.hosts.get(name).and_then(|m| m.running()).and_then(|p| self.systems.get(p));
+        let installed = self.hosts.get(name).and_then(|host| host.installed.as_ref());
+        let from = installed.and_then(|it| self.systems.get(it.booted.as_ref().unwrap_or(&it.running)));
         let differs = match (from, self.systems.get(to)) {
             (Some(a), Some(b)) => {
                 a.system.parts.kernel != b.system.parts.kernel
@@ -206,11 +206,11 @@ impl World {
             return self.schedule_event(wait + SECOND, Due::GoBack(name.clone(), nonce.to_owned()));
         }
         switch.state = SwitchState::RolledBack;
-        let (to, back) = (switch.to.clone(), switch.back.clone());
+        let (to, back, has_booted) = (switch.to.clone(), switch.back.clone(), switch.boots);
         if let Some(installed) = &mut host.installed {
             installed.once = None;
         }
-        let rebooted = self.needs_reboot(name, &back, Reboot::Auto);
+        let rebooted = has_booted && self.needs_reboot(name, &back, Reboot::Auto);
         if self.poison_of(&to) == Some(Poison::CutsNetwork)
             && let Some(host) = self.host_mut(name)
         {

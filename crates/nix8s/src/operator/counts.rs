@@ -259,8 +259,13 @@ mod tests {
             Timestamp::UNIX_EPOCH,
             Arc::new(sample::build_step(effect, Risk::None, nix8s_core::plan::Purpose::HealthChecks)),
         );
-        let failure =
-            Failure { class: FailureClass::Permanent, message: String::new(), hint: None, bad_system: None };
+        let failure = Failure {
+            class: FailureClass::Permanent,
+            message: String::new(),
+            hint: None,
+            bad_system: None,
+            needs_reboot: false,
+        };
         counts.count_progress(&owner, &Progress::StepFailed { at, step: Arc::clone(&step), failure });
         counts.count_progress(&owner, &Progress::StepDone { at, step, took_ms: 20_000, note: None });
         let (mut all, mut text) = (Registry::default(), String::new());

@@ -138,8 +138,13 @@ fn metrics_are_reported_as_documented() {
     let mut board = board();
     board.record_progress(&planned_with(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
     board.record_progress(&Progress::StepDone { at: at(6), step: step(), took_ms: 1, note: None }, at(6));
-    let failure =
-        Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };
+    let failure = Failure {
+        class: FailureClass::Transient,
+        message: "no".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
     board.record_progress(&Progress::StepFailed { at: at(7), step: step(), failure }, at(7));
     board.record_progress(&Progress::StepSkipped { step: step(), why: "no".to_owned() }, at(8));
     let text = metrics::render(&board, None);

@@ -2,6 +2,7 @@
 
 use super::change::ChangeClass;
 use super::change::classify_change;
+use super::change::needs_reboot;
 use super::facts::Facts;
 use super::machine_facts::MachineFacts;
 use super::situation::classify_machine;
@@ -96,7 +97,7 @@ impl<'a> Facts<'a> {
         } else {
             ChangeClass::Same
         });
-        let reboots = self.cluster.upgrade.reboot == Reboot::Always;
+        let reboots = needs_reboot(self.cluster, view, wanted);
         match (class, view.action) {
             (ChangeClass::InPlace, Action::Switch) if reboots => ChangeClass::Drain,
             // Nothing is interrupted before the reboot.

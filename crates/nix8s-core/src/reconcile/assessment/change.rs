@@ -44,7 +44,12 @@ pub fn needs_reboot(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &Syst
         && match cluster.upgrade.reboot {
             Reboot::Always => true,
             Reboot::Never => false,
-            Reboot::Auto => machine.running_system().is_some_and(differs),
+            // The machine compares with the kernel that it has booted, which may be older than the running system.
+            Reboot::Auto => {
+                machine.running_system().is_some_and(differs)
+                    || machine.probe.is_some_and(|probe| probe.needs_reboot)
+                    || machine.history.needs_reboot_for.as_ref() == Some(&wanted.path)
+            }
         }
 }
 

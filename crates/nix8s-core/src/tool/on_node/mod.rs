@@ -145,13 +145,8 @@ pub fn switch_system(
     action: Action,
     nonce: u64,
 ) -> Command {
-    let reboot = match reboot {
-        Reboot::Auto => "auto",
-        Reboot::Never => "never",
-        Reboot::Always => "always",
-    };
     let nonce = format!("{nonce:016x}");
-    let mut argv = vec!["nix8s", "on-node", "switch", "--reboot", reboot, "--nonce", &nonce];
+    let mut argv = vec!["nix8s", "on-node", "switch", "--reboot", format_reboot(reboot), "--nonce", &nonce];
     argv.extend((action == Action::Test).then_some("--test"));
     argv.push(system.as_str());
     Command::on_machine(machine, argv, Duration::from_secs(900))
@@ -184,6 +179,20 @@ pub const NO_SUCH_SWITCH: i32 = 4;
 /// Exit status of [`switch_system`] and [`confirm_switch`] when the machine rolled back to the previous system.
 pub const ROLLED_BACK: i32 = 6;
 
+/// The flag of [`switch_system`] with which a machine refuses the switch instead of rebooting.
+pub const REFUSE_REBOOT: &str = "--refuse-reboot";
+
+/// The standard output of a switch that was refused because of [`REFUSE_REBOOT`].
+pub const NEEDS_REBOOT: &str = "needs-reboot";
+
+fn format_reboot(reboot: Reboot) -> &'static str {
+    match reboot {
+        Reboot::Auto => "auto",
+        Reboot::Never => "never",
+        Reboot::Always => "always",
+    }
+}
+
 /// Why a machine rolled back ([`ROLLED_BACK`]): the last line. The lines before it are the output of the
 /// rollback.
 pub fn parse_rollback_reason(stderr: &str) -> &str {
@@ -192,8 +201,8 @@ pub fn parse_rollback_reason(stderr: &str) -> &str {
 }
 
 /// Rolls back to a system that is on the machine.
-pub fn roll_back(machine: &Machine, to: &StorePath) -> Command {
-    let argv = ["nix8s", "on-node", "switch", "--reboot", "auto", "--unarmed", to.as_str()];
+pub fn roll_back(machine: &Machine, to: &StorePath, reboot: Reboot) -> Command {
+    let argv = ["nix8s", "on-node", "switch", "--reboot", format_reboot(reboot), "--unarmed", to.as_str()];
     Command::on_machine(machine, argv, Duration::from_secs(900))
 }
 

@@ -23,8 +23,13 @@ fn cordon() -> Effect {
 #[test]
 fn a_step_lasts_from_its_beginning_to_its_end() {
     let effect = cordon();
-    let failure =
-        Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };
+    let failure = Failure {
+        class: FailureClass::Transient,
+        message: "no".to_owned(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: false,
+    };
     let events = log(
         "r1",
         vec![

@@ -28,6 +28,7 @@ fn events(message: &str) -> Vec<Event> {
         message: message.to_owned(),
         hint: Some(message.to_owned()),
         bad_system: None,
+        needs_reboot: false,
     };
     let whats = [
         (0, What::RunStarted { command: message.to_owned() }),

@@ -124,3 +124,20 @@ fn rule_12_a_system_that_was_booted_is_confirmed_for_a_nix8s_that_is_gone() {
     assert_eq!(case.probe()["unconfirmed"], false);
     case.is_kept();
 }
+
+/// Nobody has drained a machine for which the plan expects no reboot.
+#[test]
+fn a_switch_that_needs_an_unplanned_reboot_is_refused_and_changes_nothing() {
+    let Some(lab) = Lab::start_or_skip(&["w1", "w2"]) else { return };
+    let (kernel, inhibitor) =
+        (r#"{ "kernel": "6.13" }"#, r#"{ "inhibitors": { "dbus-implementation": "broker" } }"#);
+    for (host, system) in [("w1", kernel), ("w2", inhibitor)] {
+        let case = Case::new(&lab, host, system);
+        let default = case.default();
+        let refused = operator(&lab, &case.line(&format!("--nonce n1 --window {LONG} --refuse-reboot")));
+        exits(&refused, 4);
+        assert_eq!(String::from_utf8_lossy(&refused.stdout).trim(), "needs-reboot");
+        assert_eq!((case.running(), case.default()), (case.old.clone(), default));
+        assert_eq!(case.probe()["armed"], false);
+    }
+}

@@ -1,0 +1,48 @@
+//! The plan decides whether a switch reboots its machine, and drains the node first.
+
+use nix8s_core::effect::Effect;
+use nix8s_core::effect::EffectKind;
+use nix8s_core::effect::FailureClass;
+use nix8s_core::event::Failure;
+use nix8s_core::event::What;
+use nix8s_core::model::Distribution::K3s;
+
+use crate::reinstallations::list_kinds;
+use crate::scripts::happens;
+use crate::world::*;
+
+fn change_a_setting() -> World {
+    let mut world = ready(K3s, &["cp1", "w1", "w2"]);
+    world.evaluate("other");
+    world.copy_all();
+    assert_eq!(list_kinds(&world), [EffectKind::Switch, EffectKind::CheckGates]);
+    world
+}
+
+fn assert_drain_and_reboot(world: &World) {
+    assert_eq!(list_kinds(world)[..2], [EffectKind::Cordon, EffectKind::Drain]);
+    assert!(matches!(world.plan().steps[2].effect, Effect::Switch { restarts: true, .. }));
+}
+
+#[test]
+fn a_small_change_drains_a_machine_with_a_pending_kernel() {
+    let mut world = change_a_setting();
+    world.probe("w1").needs_reboot = true;
+    assert_drain_and_reboot(&world);
+}
+
+#[test]
+fn a_switch_that_the_machine_refuses_is_planned_again_with_a_drain() {
+    let mut world = change_a_setting();
+    let effect = world.plan().steps[0].effect.clone();
+    let failure = Failure {
+        class: FailureClass::Transient,
+        message: String::new(),
+        hint: None,
+        bad_system: None,
+        needs_reboot: true,
+    };
+    happens(&mut world, What::Started { effect: effect.clone() });
+    happens(&mut world, What::Failed { effect, failure });
+    assert_drain_and_reboot(&world);
+}
