@@ -12,6 +12,7 @@ use crate::approval::Approval;
 use crate::effect::EffectKind;
 use crate::model::Cluster;
 use crate::model::MachineName;
+use crate::observed::NodeState;
 use crate::observed::Observed;
 use crate::observed::System;
 use crate::plan::Plan;
@@ -145,17 +146,19 @@ fn derive_stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectK
     match view.situation {
         // The machine is left alone until its turn has come and the step is approved.
         Situation::Leave | Situation::LeaveToErase
-            if planned.is_empty() && !view.is_our_cordon() && view.node_seen().is_some_and(|n| n.ready) =>
+            if planned.is_empty() && !view.is_our_cordon() && view.node.is_seen_as(|n| n.ready) =>
         {
             Ready
         }
-        Situation::Leave if view.node_seen().is_some() => Draining,
+        Situation::Leave if view.node.is_seen() => Draining,
         Situation::Leave => Deleting,
         Situation::Away => Gone,
         Situation::LeaveToErase => Draining,
-        Situation::Skip | Situation::Paused => {
-            view.node_seen().map_or(Pending, |n| if n.ready { Ready } else { Joined })
-        }
+        Situation::Skip | Situation::Paused => match view.node {
+            NodeState::Present(node) if node.ready => Ready,
+            NodeState::Present(_) => Joined,
+            NodeState::Unknown | NodeState::Absent => Pending,
+        },
         Situation::WrongKey | Situation::Silent => derive_unreachable_stage(cx, view),
         Situation::NotThereYet => Pending,
         Situation::Provision(_) if planned.contains(&EffectKind::Install) => Provisioning,
@@ -179,11 +182,11 @@ fn derive_stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectK
 
 fn derive_unreachable_stage(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Stage {
     let stale = view.history.silent_since.is_some_and(|since| cx.now >= since + STALE_AFTER);
-    match (stale, view.node_seen()) {
+    match (stale, view.node) {
         (true, _) if view.was_provisioned() => Stale,
-        (_, Some(node)) if node.ready => Ready,
-        (_, Some(_)) => Joined,
-        (_, None) if view.was_provisioned() => Provisioned,
-        (_, None) => Pending,
+        (_, NodeState::Present(node)) if node.ready => Ready,
+        (_, NodeState::Present(_)) => Joined,
+        (_, NodeState::Unknown | NodeState::Absent) if view.was_provisioned() => Provisioned,
+        (_, NodeState::Unknown | NodeState::Absent) => Pending,
     }
 }

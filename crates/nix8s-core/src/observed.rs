@@ -5,6 +5,7 @@
 mod etcd;
 mod layout;
 mod managed;
+mod node_state;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ pub use managed::CORDON_ANNOTATION;
 pub use managed::MANAGED_ANNOTATION;
 pub use managed::ManagedMetadata;
 pub use managed::PAUSED_ANNOTATION;
+pub use node_state::NodeState;
 pub use volume::CopyState;
 pub use volume::Volume;
 

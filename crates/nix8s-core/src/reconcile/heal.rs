@@ -55,7 +55,7 @@ pub fn find_busy_control_plane<'c>(
         let restarts = other.and_then(|v| v.history.restarts.as_ref());
         let restarted = restarts.is_some_and(|r| away || cx.now < r.last + restarts::RESTART_SETTLE_TIME);
         // The Node's status may be from before the restart; etcd's report about the vote is current.
-        restarted && (away || !other.and_then(|other| other.node_seen()).is_some_and(|n| n.ready))
+        restarted && (away || !other.is_some_and(|other| other.node.is_seen_as(|node| node.ready)))
     };
     let busy = |name: &&MachineName| {
         cx.disruptions.granted.contains_key(*name)

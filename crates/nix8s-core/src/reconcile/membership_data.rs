@@ -34,7 +34,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             | Situation::Same
             | Situation::Unknown => true,
             // The machine's pods communicate with pods on other nodes until the machine is removed.
-            Situation::Leave => view.node_seen().is_some() && !cx.disruptions.granted.contains_key(view.name),
+            Situation::Leave => view.node.is_seen() && !cx.disruptions.granted.contains_key(view.name),
             _ => false,
         };
         let Some(probe) = view.probe.filter(|_| keeps && view.is_provisioned(cx.cluster)) else { continue };
@@ -85,7 +85,7 @@ fn find_new_join_target<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Opt
     // etcd may have promoted a learner between the probe and the reading of its Node.
     let has_joined = |other: &MachineView<'_>| {
         votes(other)
-            || (cx.find_etcd_member(other.name).is_some() && other.node_seen().is_some_and(|node| node.ready))
+            || (cx.find_etcd_member(other.name).is_some() && other.node.is_seen_as(|node| node.ready))
     };
     // A machine does not answer at its configured address if its Node has a different address.
     let stays = |other: &&MachineView<'a>| {

@@ -15,6 +15,7 @@ use crate::model::NodeMeta;
 use crate::model::Role;
 use crate::observed::MANAGED_ANNOTATION;
 use crate::observed::ManagedMetadata;
+use crate::observed::NodeState;
 use crate::observed::ObservedNode;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -29,7 +30,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     // Most machines share the settings of their template.
     let mut last: Option<(&Arc<NodeMeta>, String)> = None;
     for view in cx.views.values() {
-        let (Some(machine), Some(node)) = (view.machine, view.node_seen()) else { continue };
+        let (Some(machine), NodeState::Present(node)) = (view.machine, view.node) else { continue };
         if matches!(
             view.situation,
             Situation::Leave

@@ -75,8 +75,7 @@ pub(super) fn await_other_nodes(
     // The API server shows the status from before the shutdown for another 40 seconds.
     let is_starting = |other: &&MachineView<'_>| {
         other.is_our_cordon()
-            && (other.probe.is_none_or(|probe| !probe.kubelet)
-                || other.node_seen().is_some_and(|node| !node.ready))
+            && (other.probe.is_none_or(|probe| !probe.kubelet) || other.node.is_seen_as(|node| !node.ready))
     };
     let Some(other) = cx.views.values().find(is_starting) else { return false };
     let reason = match other.name == view.name {
@@ -99,7 +98,7 @@ fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     // Pods of the first workers must not move to machines that are about to stop. A failed cordon is not worth a delay.
     let needs_cordon = |view: &&MachineView<'_>| {
-        view.node_seen().is_some_and(|node| node.cordon == Cordon::None)
+        view.node.is_seen_as(|node| node.cordon == Cordon::None)
             && !view.history.failures.contains_key(&EffectKind::Cordon)
     };
     for view in list_running(cx).filter(needs_cordon) {

@@ -12,6 +12,7 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Provisioner;
 use crate::model::Role;
+use crate::observed::NodeState;
 use crate::observed::SshReachability;
 use crate::observed::is_healthy_voter;
 use crate::plan::PlannedEffect;
@@ -89,9 +90,15 @@ fn plan_power_cycle(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize)
     // A machine that waits for its passphrase is not hung.
     let may_wait_at_console =
         machine.encryption.as_ref().is_some_and(|it| it.needs_console(&Default::default(), true));
+    let may_work = match view.node {
+        NodeState::Present(node) => node.ready,
+        NodeState::Absent => false,
+        // A hung control plane can be the reason why the API server does not answer. A worker cannot.
+        NodeState::Unknown => view.current_role() == Some(Role::Worker),
+    };
     if view.situation != Situation::Silent
         || !is_unreachable(view)
-        || view.node_seen().is_some_and(|node| node.ready)
+        || may_work
         || Rule::EtcdQuorum.forbids(is_voting)
         || may_wait_at_console
         || view.history.is_powered_off

@@ -10,6 +10,7 @@ use super::builder::PlanBuilder;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::model::Role;
+use crate::observed::NodeState;
 use crate::observed::Os;
 use crate::observed::SshReachability;
 use crate::plan::PlannedEffect;
@@ -82,9 +83,8 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     if Rule::UnknownIsNotAbsent.forbids(!answers && !view.history.lost) {
         return Some(Reason::LeavesAndIsSilent { name });
     }
-    let had_a_node = view.history.joined.is_some() || cx.seen.history.initialized.is_some();
-    let has_nothing_to_leave = view.history.lost && cx.is_data_gone();
-    if Rule::UnknownIsNotAbsent.forbids(cx.api.is_none() && had_a_node && !has_nothing_to_leave) {
+    if Rule::UnknownIsNotAbsent.forbids(view.node == NodeState::Unknown && !has_no_cluster_to_leave(cx, view))
+    {
         // The API is reached through configured control planes.
         return Some(match cx.cluster.machines.is_empty() {
             true => Reason::NoMemberIsLeft { name, cluster: cx.cluster.name.to_string() },
@@ -94,6 +94,11 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     let in_installer = view.probe.is_some_and(|p| p.os == Os::Installer);
     let is_hidden = in_installer && view.was_provisioned() && !view.history.lost;
     is_hidden.then_some(Reason::LeavesFromInstaller { name })
+}
+
+fn has_no_cluster_to_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+    let was_never_started = view.history.joined.is_none() && cx.seen.history.initialized.is_none();
+    was_never_started || (view.history.lost && cx.is_data_gone())
 }
 
 /// Removes a member that will join again: with another role, after its disk was erased, or because its etcd data is
@@ -125,7 +130,17 @@ fn list_removal_steps(
     // A restore brings back the Node of a machine that was cleaned after the backup. No pod runs there.
     let is_cleaned =
         view.history.removed && view.probe.is_some_and(|probe| !probe.kubelet && !probe.distribution_state);
-    if let Some(node) = view.node_seen()
+    let node = match view.node {
+        NodeState::Present(node) => Some(node),
+        NodeState::Absent => None,
+        // Without a cluster, there is no Node either.
+        NodeState::Unknown if has_no_cluster_to_leave(cx, view) => None,
+        NodeState::Unknown => {
+            out.add_wait(Some(name), Reason::LeavesWhenApiAnswers { name: machine() });
+            return None;
+        }
+    };
+    if let Some(node) = node
         && !gone
         && !is_cleaned
     {
@@ -159,7 +174,7 @@ fn list_removal_steps(
     if left_over && !gone && view.is_provisioned(cx.cluster) {
         links.push((Effect::Clean { machine: machine(), orphan: false }, Purpose::LeftoversAreRemoved));
     }
-    if let Some(node) = view.node_seen() {
+    if let Some(node) = node {
         let reason = if gone { Purpose::DeclaredLost } else { why };
         links.push((Effect::DeleteNode { machine: machine(), uid: node.uid.clone() }, reason));
     }

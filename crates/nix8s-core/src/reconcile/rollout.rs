@@ -13,9 +13,11 @@ use crate::effect::Effect;
 use crate::model::Action;
 use crate::model::Reboot;
 use crate::observed::Cordon;
+use crate::observed::NodeState;
 use crate::observed::System;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
+use crate::plan::Reason;
 
 /// What differs between the running system and the wanted system.
 pub(super) fn describe_changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
@@ -81,12 +83,16 @@ pub(super) fn plan_reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mu
     let machine = view.name.clone();
     let system = view.probe.and_then(|probe| probe.boots.as_ref()).unwrap_or(&running.path).clone();
     let mut links = Vec::from_iter(unlock::prepare_reboot(view, &system));
-    if view.node_seen().is_some() {
-        links.extend(plan_drain_if_possible(cx, view, Purpose::RebootWasRequested));
-    }
-    // The kubelet of a node that is not Ready would never confirm that an evicted pod has ended.
-    if !view.node_seen().is_some_and(|node| node.ready) {
-        links.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
+    match view.node {
+        NodeState::Present(node) => {
+            links.extend(plan_drain_if_possible(cx, view, Purpose::RebootWasRequested));
+            // The kubelet of a node that is not Ready would never confirm that an evicted pod has ended.
+            links.retain(|(effect, _)| node.ready || !matches!(effect, Effect::Drain { .. }));
+        }
+        NodeState::Unknown if view.history.joined.is_some() => {
+            return out.add_wait(Some(view.name), Reason::MembershipIsUnknown { name: machine });
+        }
+        NodeState::Unknown | NodeState::Absent => {}
     }
     links.push((
         Effect::Reboot { machine: machine.clone(), boot: boot.to_owned() },
@@ -107,8 +113,9 @@ fn plan_drain_if_possible(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Pur
 }
 
 fn plan_uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
-    view.node_seen().filter(|node| node.cordon != Cordon::Foreign)?;
-    Some((Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
+    view.node
+        .is_seen_as(|node| node.cordon != Cordon::Foreign)
+        .then(|| (Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
 }
 
 /// Whether another node can take pods: the node is Ready, is not cordoned by the user, and has no `NoSchedule` or `NoExecute`
@@ -125,7 +132,7 @@ fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
 pub(super) fn plan_drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
     let machine = view.name.clone();
     let mut links = Vec::new();
-    if view.node_seen().is_some_and(|n| n.cordon == Cordon::None) {
+    if view.node.is_seen_as(|n| n.cordon == Cordon::None) {
         links.push((Effect::Cordon { machine: machine.clone() }, why));
     }
     let timeout = compute_drain_timeout(cx, view);

@@ -23,6 +23,7 @@ use crate::model::Script;
 use crate::model::ScriptTrigger;
 use crate::model::Transition;
 use crate::model::phase_name;
+use crate::observed::NodeState;
 use crate::observed::SshReachability;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
@@ -120,7 +121,7 @@ fn find_creation_hook<'a>(
     view: &MachineView<'a>,
     out: &mut PlanBuilder<'_, '_>,
 ) -> Option<DueHook<'a>> {
-    let may_be_member = view.node_seen().is_some() || view.history.installing.is_some();
+    let may_be_member = view.node.is_seen() || view.history.installing.is_some();
     if view.situation != Situation::NotThereYet
         || may_be_member
         || !matches!(view.reach, SshReachability::Refused | SshReachability::TimedOut)
@@ -268,7 +269,7 @@ fn has_pending_work(cx: &PlanContext<'_>, at: u32) -> bool {
 
 /// Whether a member is about to become Ready, or to pass the health checks of its running system. A new member has done neither.
 fn is_settling(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    let (Some(node), Some(running)) = (view.node_seen(), view.running_system()) else { return false };
+    let (NodeState::Present(node), Some(running)) = (view.node, view.running_system()) else { return false };
     if view.machine.is_none_or(|machine| machine.skip) || !cx.is_selected(view.name) {
         return false;
     }

@@ -25,6 +25,7 @@ use crate::effect::Effect;
 use crate::model::Action;
 use crate::model::Reboot;
 use crate::model::Role;
+use crate::observed::NodeState;
 use crate::observed::System;
 use crate::plan::Day;
 use crate::plan::PlannedEffect;
@@ -74,7 +75,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
         if cx.approved_erase_scope(view.name).is_some()
             && view.history.reinstall.is_none()
-            && view.node_seen().is_some()
+            && view.node.is_seen()
         {
             out.add_wait(Some(view.name), Reason::NothingToErase { name: view.name.clone() });
         }
@@ -84,7 +85,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         report_pending_activation(view, out);
         unlock::plan_enrolment_finish(cx, view, out);
         match view.situation {
-            Situation::Join | Situation::Orphan | Situation::Unknown if view.node_seen().is_none() => {
+            Situation::Join | Situation::Orphan | Situation::Unknown => {
                 plan_update_before_join(cx, view, out);
             }
             Situation::Update | Situation::Same | Situation::NotReady if machine.role == Role::None => {
@@ -190,7 +191,11 @@ fn plan_update_before_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &m
     let too_old = view.is_configured_as_control_plane() && joining::check_version_too_old(cx, view).is_some();
     let cannot_join = too_old || joining::is_newer_than_cluster(cx, view);
     let may_run = (joining::may_register(view) && !(cannot_join && cx.find_etcd_member(view.name).is_none()))
-        || (matches!(view.situation, Situation::Unknown) && view.history.joined.is_some());
+        || match view.node {
+            NodeState::Present(_) => true,
+            NodeState::Unknown => view.history.joined.is_some() || !view.is_provisioned(cx.cluster),
+            NodeState::Absent => false,
+        };
     if view.is_staged_for_next_boot() {
         return;
     }
@@ -349,7 +354,7 @@ fn plan_healing(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     }
     // If the distribution includes a pod network, installing it takes a moment.
     let brings_one = cx.cluster.network.connects_pods;
-    if !brings_one && view.node_seen().is_some_and(|node| node.lacks_network) {
+    if !brings_one && view.node.is_seen_as(|node| node.lacks_network) {
         let (name, network) = (view.name.clone(), &cx.cluster.network);
         let reason = match network.cni_set {
             Some(_) => Reason::PodNetworkStarts { name, cni: network.cni.clone() },
@@ -373,8 +378,7 @@ fn plan_unfinished_work(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut 
     if view.history.bad.contains_key(&running.path) {
         return plan_rollback(cx, view, running, out);
     }
-    let ready =
-        view.machine.is_some_and(|m| m.role == Role::None) || view.node_seen().is_some_and(|n| n.ready);
+    let ready = view.machine.is_some_and(|m| m.role == Role::None) || view.node.is_seen_as(|n| n.ready);
     let exhausted = super::assessment::restarts::has_reached_restart_limit(view);
     let good = view.history.good.as_ref() == Some(&running.path) && !view.has_unchecked_reboot();
     let uncordon = view.is_down() && Rule::CordonOwner.allows(view.is_our_cordon());

@@ -5,6 +5,7 @@ use super::assessment::context::PlanContext;
 use super::assessment::disruption::Disruption;
 use super::assessment::machines::Machines;
 use super::builder::PlanBuilder;
+use crate::observed::NodeState;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
@@ -37,7 +38,7 @@ fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
         return;
     }
     for view in cx.views.values().filter(|v| v.class == ChangeClass::Same && v.machine.is_some()) {
-        let Some(node) = view.node_seen() else { continue };
+        let NodeState::Present(node) = view.node else { continue };
         let (name, runs, step) = (view.name.clone(), node.version.clone(), step.clone());
         let reason = if !end.is_met_by(&runs) {
             Reason::OnTheWay { name, runs, end: end.clone(), step }
@@ -52,12 +53,8 @@ fn report_intermediate_versions(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, 
 
 /// Refuses a downgrade to an earlier minor release, because etcd's data cannot be downgraded.
 fn check_downgrade(cx: &Machines<'_>) -> Option<Reason> {
-    let members = cx
-        .cluster
-        .machines
-        .keys()
-        .filter_map(|name| cx.find_view(name))
-        .filter(|view| view.node_seen().is_some());
+    let members =
+        cx.cluster.machines.keys().filter_map(|name| cx.find_view(name)).filter(|view| view.node.is_seen());
     // kubeadm upgrades the components before the kubelet.
     let newest = members
         .flat_map(|view| [view.kubelet_version(), view.probe.and_then(|probe| probe.components.as_ref())])

@@ -11,6 +11,7 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Role;
 use crate::model::Transition;
+use crate::observed::NodeState;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -31,7 +32,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Plans deleting the Node of a machine that has lost its Kubernetes state or its etcd membership. The machine then joins as a new
 /// node, which k3s refuses while the old Node exists.
 fn plan_node_deletion(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let (name, Some(node)) = (view.name, view.node_seen()) else { return };
+    let (name, NodeState::Present(node)) = (view.name, view.node) else { return };
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
     if node.ready && !holds_data {
         return out.add_wait_until(

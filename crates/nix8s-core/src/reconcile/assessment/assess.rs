@@ -12,7 +12,8 @@ use crate::model::Action;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Reboot;
-use crate::observed::Known;
+use crate::observed::NodeState;
+
 use crate::observed::ObservedMachine;
 use crate::observed::SshReachability;
 use crate::observed::System;
@@ -24,10 +25,7 @@ impl<'a> Facts<'a> {
     /// Assesses one machine.
     pub fn assess_machine(&self, name: &'a MachineName, machine: Option<&'a Machine>) -> MachineView<'a> {
         let seen = self.seen.machines.get(name).unwrap_or(&NEVER_SEEN);
-        let node = match self.api {
-            Some(api) => Known::Known(api.nodes.get(name)),
-            None => Known::Unknown,
-        };
+        let node = NodeState::look_up(&self.seen.api, name);
         let systems = self.seen.wanted.as_option().filter(|_| self.other_cluster.is_none());
         let wanted = systems.and_then(|systems| systems.get(name));
         let history = self.seen.history.machines.get(name).unwrap_or(&NO_HISTORY);

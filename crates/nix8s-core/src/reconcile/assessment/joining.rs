@@ -70,7 +70,7 @@ fn find_leaving_old_control_plane<'a>(cx: &Machines<'a>, version: &Version) -> O
     let mut behind = cx
         .views
         .values()
-        .filter(|view| view.node_seen().is_some_and(|node| node.control_plane && node.version <= *version));
+        .filter(|view| view.node.is_seen_as(|node| node.control_plane && node.version <= *version));
     let leaves = |view: &&MachineView<'a>| view.situation == Situation::Leave;
     let first = behind.next().filter(leaves)?;
     behind.all(|view| leaves(&view)).then_some(first.name)

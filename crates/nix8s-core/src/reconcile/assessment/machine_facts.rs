@@ -14,6 +14,7 @@ use crate::model::Version;
 use crate::observed::Cordon;
 use crate::observed::Known;
 use crate::observed::LayoutChange;
+use crate::observed::NodeState;
 use crate::observed::ObservedNode;
 use crate::observed::Os;
 use crate::observed::Probe;
@@ -31,7 +32,7 @@ pub struct MachineFacts<'a> {
     /// The state that the machine reported, if it answered.
     pub probe: Option<&'a Probe>,
     /// The machine's Node object.
-    pub node: Known<Option<&'a ObservedNode>>,
+    pub node: NodeState<'a>,
     /// The machine's history, read from events.
     pub history: &'a MachineHistory,
     /// The system that the machine should run.
@@ -41,14 +42,9 @@ pub struct MachineFacts<'a> {
 }
 
 impl<'a> MachineFacts<'a> {
-    /// The machine's Node object, if the API server returned one.
-    pub fn node_seen(&self) -> Option<&'a ObservedNode> {
-        self.node.as_option().copied().flatten()
-    }
-
     /// Whether the API server reports that the machine has no Node.
     pub fn is_node_absent(&self) -> bool {
-        matches!(self.node, Known::Known(None))
+        self.node == NodeState::Absent
     }
 
     /// Whether nix8s ever installed, adopted or joined the machine, according to its history.
@@ -117,7 +113,10 @@ impl<'a> MachineFacts<'a> {
     /// The version of the machine's kubelet. The Node may not report an upgrade yet.
     pub fn kubelet_version(&self) -> Option<&'a Version> {
         let runs = self.running_system().and_then(|system| system.version.as_ref());
-        self.node_seen().map(|node| &node.version).into_iter().chain(runs).max()
+        match self.node {
+            NodeState::Present(node) => runs.max(Some(&node.version)),
+            NodeState::Unknown | NodeState::Absent => runs,
+        }
     }
 
     /// Whether the machine is about to roll back an unconfirmed switch.
@@ -159,48 +158,51 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether the machine's Node is a control plane.
     pub fn is_control_plane_node(&self) -> bool {
-        self.node_seen().is_some_and(|node| node.control_plane)
+        self.node.is_seen_as(|node| node.control_plane)
     }
 
     /// The machine's current role in the cluster, which may differ from the configured role.
     pub fn current_role(&self) -> Option<Role> {
-        let by_node =
-            self.node_seen().map(|n| if n.control_plane { Role::ControlPlane } else { Role::Worker });
-        by_node.or_else(|| self.history.joined.as_ref().map(|j| j.role))
+        match self.node {
+            NodeState::Present(node) => {
+                Some(if node.control_plane { Role::ControlPlane } else { Role::Worker })
+            }
+            NodeState::Unknown | NodeState::Absent => self.history.joined.as_ref().map(|joined| joined.role),
+        }
     }
 
     /// Whether the machine is a member whose current role differs from its configured role.
     pub fn changes_role(&self) -> bool {
-        match (self.machine, self.node_seen()) {
-            (Some(machine), Some(node)) => match machine.role {
+        match (self.machine, self.node) {
+            (Some(machine), NodeState::Present(node)) => match machine.role {
                 Role::ControlPlane => !node.control_plane,
                 Role::Worker => node.control_plane,
                 Role::None => true,
             },
-            _ => false,
+            (None, _) | (_, NodeState::Unknown | NodeState::Absent) => false,
         }
     }
 
     /// The Node's current address and the configured address, if they differ.
     pub fn find_address_change(&self) -> Option<(IpAddr, IpAddr)> {
-        let node = self.node_seen().filter(|node| node.ready)?;
+        let NodeState::Present(node) = self.node else { return None };
         let (is, wanted) = (node.ip?, self.machine?.ip?);
-        (is != wanted).then_some((is, wanted))
+        (node.ready && is != wanted).then_some((is, wanted))
     }
 
     /// Whether nix8s cordoned the machine's Node.
     pub fn is_our_cordon(&self) -> bool {
-        self.node_seen().is_some_and(|n| n.cordon == Cordon::Managed)
+        self.node.is_seen_as(|n| n.cordon == Cordon::Managed)
     }
 
     /// Whether the user paused the machine.
     pub fn is_paused(&self) -> bool {
-        self.node_seen().is_some_and(ObservedNode::is_paused)
+        self.node.is_seen_as(ObservedNode::is_paused)
     }
 
     /// Whether the machine cannot run pods now, because its Node is not Ready or is cordoned.
     pub fn is_down(&self) -> bool {
-        self.node_seen().is_some_and(|n| !n.ready || n.cordon != Cordon::None)
+        self.node.is_seen_as(|n| !n.ready || n.cordon != Cordon::None)
     }
 
     /// The machine's operating system, for display.

@@ -164,6 +164,6 @@ impl<'a> Machines<'a> {
 
 /// Whether a machine is a usable control plane: its kubelet is active, and its Node is Ready or only lacks a pod network.
 fn is_usable_control_plane(view: &MachineView<'_>) -> bool {
-    view.node_seen().is_some_and(|n| (n.ready || n.lacks_network) && n.control_plane)
+    view.node.is_seen_as(|n| (n.ready || n.lacks_network) && n.control_plane)
         && view.probe.is_some_and(|p| p.kubelet)
 }

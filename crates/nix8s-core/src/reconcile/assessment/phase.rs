@@ -189,7 +189,7 @@ pub fn is_ready_for(cx: &Machines<'_>, script: &Script, at: u32, view: &MachineV
     }
     let provisioned = view.is_provisioned(cx.cluster);
     let outside = view.machine.is_some_and(|m| m.role == Role::None);
-    let member = at < look_up_order(cx, phase_name::KUBERNETES) || outside || view.node_seen().is_some();
+    let member = at < look_up_order(cx, phase_name::KUBERNETES) || outside || view.node.is_seen();
     provisioned && member
 }
 

@@ -9,6 +9,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Version;
 use crate::observed::Known;
+use crate::observed::NodeState;
 use crate::observed::ObservedApi;
 use crate::observed::ObservedNode;
 use crate::observed::System;
@@ -71,7 +72,10 @@ const ETCD_3_5_SAFE_PATCH: u32 = 26;
 /// Whether the wanted system upgrades a machine to etcd 3.6.
 pub fn brings_etcd_3_6(view: &MachineView<'_>) -> bool {
     let wanted = view.wanted.and_then(|wanted| wanted.version.as_ref());
-    let is = view.node_seen().filter(|node| node.control_plane).map(|node| &node.version);
+    let is = match view.node {
+        NodeState::Present(node) => node.control_plane.then_some(&node.version),
+        NodeState::Unknown | NodeState::Absent => None,
+    };
     wanted.is_some_and(|wanted| wanted.minor >= ETCD_3_6) && is.is_some_and(|is| is.minor < ETCD_3_6)
 }
 
@@ -110,7 +114,7 @@ pub fn plan_component_upgrade(
     view: &MachineView<'_>,
     wanted: &System,
 ) -> Option<PlannedEffect> {
-    let node = view.node_seen()?;
+    let NodeState::Present(node) = view.node else { return None };
     let version = wanted.version.as_ref()?;
     // Components are never downgraded: if a later system failed and was rolled back, they stay newer than the kubelet.
     let has_older = view.probe.is_some_and(|p| p.components.as_ref().is_none_or(|now| now < version));

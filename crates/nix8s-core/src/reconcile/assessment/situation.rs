@@ -10,6 +10,7 @@ use crate::model::InstallPhase;
 use crate::model::Provisioner;
 use crate::observed::EtcdMember;
 use crate::observed::Known;
+use crate::observed::NodeState;
 use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::SshReachability;
@@ -72,7 +73,7 @@ pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<
     }
     if view.history.removed {
         // If the Node has reappeared after the machine left, the machine is removed again.
-        return if view.node_seen().is_some() { Situation::Leave } else { Situation::Away };
+        return if view.node.is_seen() { Situation::Leave } else { Situation::Away };
     }
     if machine.skip {
         return Situation::Skip;
@@ -122,15 +123,15 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
     let is_running = view.is_provisioned(cx.cluster) && view.holds_kubernetes();
     let is_named = cx.approved_erase_scope(view.name).is_some();
     let row = match view.node {
-        Known::Known(Some(_)) => (is_named || view.holds_kubernetes()).then_some(Situation::LeaveToErase),
+        NodeState::Present(_) => (is_named || view.holds_kubernetes()).then_some(Situation::LeaveToErase),
         // A Node may have been deleted by hand, which leaves the etcd member and the kubelet running.
-        Known::Known(None) => {
+        NodeState::Absent => {
             let mut members = cx.seen.list_etcd_views_with_quorum().flatten();
             let is_in_etcd = members.any(|member| member.name == view.name.as_str());
             (is_running || (is_named && is_in_etcd)).then_some(Situation::LeaveToErase)
         }
         // A control plane with a blank disk is installed only if no cluster is left that it could leave first: a restore needs it.
-        Known::Unknown => {
+        NodeState::Unknown => {
             let mut probes = cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref());
             let may_be_in_etcd = view.joined_as_control_plane()
                 && (view.has_datastore() != Known::Known(false) || probes.any(|probe| probe.datastore));
@@ -272,16 +273,18 @@ fn classify_member(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) 
     if cx.approved_erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
         return classify_by_erase_approval(view, cx, Situation::Same);
     }
-    let may_be_member = cx.api.is_none() && view.history.joined.is_some();
+    let may_be_member = view.node == NodeState::Unknown
+        && (view.history.joined.is_some()
+            || view.holds_kubernetes() && cx.cluster.control_planes().next().is_some());
     if machine.role == crate::model::Role::None && !may_be_member {
         return if class == ChangeClass::Same { Situation::Same } else { Situation::Update };
     }
-    let node = match &view.node {
-        Known::Unknown => return Situation::Unknown,
-        Known::Known(None) => {
+    let node = match view.node {
+        NodeState::Unknown => return Situation::Unknown,
+        NodeState::Absent => {
             return if is_orphan(view, cx) { Situation::Orphan } else { Situation::Join };
         }
-        Known::Known(Some(node)) => node,
+        NodeState::Present(node) => node,
     };
     if cx.seen.has_lost_data(view.name) {
         return Situation::WithoutData;

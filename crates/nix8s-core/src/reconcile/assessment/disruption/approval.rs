@@ -11,6 +11,7 @@ use super::Situation;
 use crate::approval::Risk;
 use crate::model::MachineName;
 use crate::model::Role;
+use crate::observed::NodeState;
 use crate::observed::SshReachability;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -58,7 +59,7 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
     }
     if c.kind == Disruption::Leave
         && !view.history.lost
-        && let (Some(api), Some(node)) = (cx.api, view.node_seen())
+        && let (Some(api), NodeState::Present(node)) = (cx.api, view.node)
         && is_endpoint(api, node)
         && api.nodes.len() > 1
     {
@@ -77,6 +78,10 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
             false => Reason::LostAnswers { name },
         });
     }
-    let is_ready = view.node_seen().is_some_and(|node| node.ready);
-    (view.history.lost && is_ready).then_some(Reason::LostIsReady { name })
+    match view.node {
+        NodeState::Present(node) => (view.history.lost && node.ready).then_some(Reason::LostIsReady { name }),
+        NodeState::Absent => None,
+        NodeState::Unknown => (view.history.lost && cx.seen.history.initialized.is_some())
+            .then_some(Reason::LeavesWhenApiAnswers { name }),
+    }
 }

@@ -195,10 +195,7 @@ fn list_candidates<'c, 'a>(
 
 fn has_cordon_of_shutdown(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let is_older_than_start = cx.seen.history.started_at.is_some() && view.history.cordoned_at.is_none();
-    is_older_than_start
-        && !cx.foresee
-        && view.is_our_cordon()
-        && view.node_seen().is_some_and(|node| node.ready)
+    is_older_than_start && !cx.foresee && view.is_our_cordon() && view.node.is_seen_as(|node| node.ready)
 }
 
 /// Finds the disruption that a machine needs, if any.
@@ -264,8 +261,11 @@ fn find_needed_upkeep(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disru
     } else if upkeep::plan_unfinished_upgrade(cx, view).is_some() {
         Some(Disruption::Components)
     } else {
-        let units =
-            || view.node_seen().and(upkeep::plan_stale_unit_restart(cx, view)).map(|_| Disruption::Units);
+        let units = || {
+            upkeep::plan_stale_unit_restart(cx, view)
+                .filter(|_| view.node.is_seen())
+                .map(|_| Disruption::Units)
+        };
         upkeep::is_renewal_due(cx, view)
             .then_some(Disruption::Renew)
             .or_else(units)
@@ -278,8 +278,8 @@ fn changes_version(view: &MachineView<'_>) -> bool {
     let Some(wanted) = view.wanted.and_then(|w| w.version.as_ref()) else { return false };
     let running = view.running_system().and_then(|r| r.version.as_ref());
     // During an upgrade over several minor releases, some machines are ahead of the current step.
-    if view.class == ChangeClass::Same && view.node_seen().is_some_and(|node| node.version > *wanted) {
+    if view.class == ChangeClass::Same && view.node.is_seen_as(|node| node.version > *wanted) {
         return false;
     }
-    view.node_seen().is_some_and(|node| node.version != *wanted || running.is_some_and(|r| r != wanted))
+    view.node.is_seen_as(|node| node.version != *wanted || running.is_some_and(|r| r != wanted))
 }

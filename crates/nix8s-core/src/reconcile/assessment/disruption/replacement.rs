@@ -29,7 +29,7 @@ pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opt
 
 /// Whether the machine's node is Ready.
 fn is_node_ready(view: &MachineView<'_>) -> bool {
-    view.node_seen().is_some_and(|node| node.ready)
+    view.node.is_seen_as(|node| node.ready)
 }
 
 /// Whether the machine is configured with this role, and is neither skipped nor leaving.

@@ -166,14 +166,14 @@ impl<'a> UnprovenMachines<'a> {
                 // machines.
                 None => v.history.good.is_some() && !v.history.untried && v.history.updating.is_none(),
             };
-            let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
+            let ill = v.is_our_cordon() || v.node.is_seen_as(|n| !n.ready);
             let bad = v.running_system().is_some_and(|r| v.history.bad.contains_key(&r.path));
             // nix8s on another computer may have been killed during the switch, and the machine may still roll back. The quorum
             // budget already counts an unhealthy member as down.
             let may_be_switching = v.probe.is_none()
                 && cx.find_etcd_member(v.name).is_some_and(|member| member.healthy)
                 && v.history.updating.is_none()
-                && v.node_seen().is_some_and(|n| n.control_plane && n.ready && n.cordon != Cordon::None);
+                && v.node.is_seen_as(|n| n.control_plane && n.ready && n.cordon != Cordon::None);
             let waits = bad
                 || may_be_switching
                 || v.has_unconfirmed_switch()
