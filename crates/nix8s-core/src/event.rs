@@ -145,6 +145,16 @@ pub enum What {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         replace: bool,
     },
+    /// `restore` or `recover` goes on without a control plane, which the user has named with `--lost`.
+    LeftBehind {
+        /// The control plane.
+        machine: MachineName,
+    },
+    /// A control plane that was left behind no longer has the data of a former etcd, or takes part in a new restore or recovery.
+    TakenBack {
+        /// The control plane.
+        machine: MachineName,
+    },
     /// `node undelete` was run, or a member that had been removed is no longer in the configuration.
     Undeleted {
         /// The machine that is no longer removed.

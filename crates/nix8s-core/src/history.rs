@@ -216,6 +216,8 @@ impl History {
                 history.lost = *lost;
                 history.replace = *replace;
             }
+            What::LeftBehind { machine } => self.machine_mut(machine).left_behind = true,
+            What::TakenBack { machine } => self.machine_mut(machine).left_behind = false,
             What::Undeleted { machine } => {
                 let history = self.machine_mut(machine);
                 history.delete = false;

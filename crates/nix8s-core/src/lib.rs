@@ -43,6 +43,7 @@ pub mod project_flake;
 pub mod provision;
 pub mod reconcile;
 pub mod redacted;
+pub mod roster;
 pub mod saved_plan;
 pub mod secret;
 pub mod selector;

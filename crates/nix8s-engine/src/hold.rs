@@ -16,6 +16,8 @@ use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::System;
+use nix8s_core::roster::Roster;
+use nix8s_core::roster::Standing;
 use nix8s_core::tool::on_node::system::parse_system;
 use nix8s_core::tool::on_node::system::read_description;
 
@@ -61,8 +63,12 @@ pub async fn prepare_hold(
     if !run.systems.keys().any(|name| probe(name).is_some()) {
         return Err(HoldError::NoAnswer);
     }
+    let roster = Roster::from_history(&world.cluster, history);
     let installed = world.cluster.machines.values().filter_map(|machine| {
-        let known = history.machines.get(&machine.name).filter(|known| !machine.skip && !known.removed)?;
+        let known = history
+            .machines
+            .get(&machine.name)
+            .filter(|_| !machine.skip && roster.find_standing(&machine.name) != Some(Standing::Removed))?;
         // A machine that has joined since that run keeps its system.
         Some((machine, known, run.systems.get(&machine.name).or(known.good.as_ref())?))
     });

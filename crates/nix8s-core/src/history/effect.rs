@@ -200,6 +200,7 @@ impl History {
                 self.record_transition(machine, Transition::Provision, at);
                 let history = self.machine_mut(machine);
                 history.installing = None;
+                history.left_behind = false;
                 history.reinstall = None;
             }
             Effect::Adopt { machine, installation, hardware } => {
@@ -263,6 +264,7 @@ impl History {
                 let history = self.machine_mut(machine);
                 history.drains += 1;
                 history.joined = None;
+                history.left_behind = false;
                 history.joining = false;
                 self.destroyed = self.destroyed.map(|machines| machines + 1);
             }
@@ -285,6 +287,7 @@ impl History {
                     let history = self.machine_mut(machine);
                     history.joined = None;
                     history.removed = true;
+                    history.left_behind = false;
                     history.delete = false;
                     history.reinstall = None;
                     history.failures.clear();

@@ -48,6 +48,9 @@ pub struct MachineHistory {
     /// Whether the machine has left the cluster. The machine stays out until `node undelete`, or until it is removed from the
     /// configuration.
     pub removed: bool,
+    /// Whether a restore or a recovery went on without this control plane, whose disk may still have the data of the former etcd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub left_behind: bool,
     /// Systems that failed their health checks on this machine, with the message.
     pub bad: BTreeMap<StorePath, String>,
     /// The last system that passed its health checks on this machine.

@@ -81,7 +81,7 @@ field_groups! {
         joining: bool,
     }
     /// Whether a machine is to be removed, or has been removed.
-    Removal of MachineHistory { delete: bool, lost: bool, replace: bool, removed: bool }
+    Removal of MachineHistory { delete: bool, lost: bool, replace: bool, removed: bool, left_behind: bool }
     /// The systems that have passed or failed their health checks on a machine.
     TestedSystems of MachineHistory {
         bad: BTreeMap<StorePath, String>,

@@ -52,10 +52,19 @@ impl Probe {
 }
 
 impl Observed {
+    /// Lists the probes, except those of the control planes that were left behind, which may describe a former etcd.
+    pub fn list_current_probes(&self) -> impl Iterator<Item = &Probe> {
+        let is_left_behind = |name| self.history.machines.get(name).is_some_and(|known| known.left_behind);
+        self.machines.iter().filter_map(move |(name, machine)| {
+            machine.probe.as_ref().filter(|probe| !(probe.datastore && is_left_behind(name)))
+        })
+    }
+
     /// Lists the etcd members as each machine reports them, for the machines whose etcd has quorum.
     pub fn list_etcd_views_with_quorum(&self) -> impl Iterator<Item = &[EtcdMember]> {
-        let probes = self.machines.values().filter_map(|machine| machine.probe.as_ref());
-        probes.filter(|probe| probe.sees_quorum()).filter_map(|probe| probe.etcd.as_deref())
+        self.list_current_probes()
+            .filter(|probe| probe.sees_quorum())
+            .filter_map(|probe| probe.etcd.as_deref())
     }
 
     /// Whether a control plane has lost some or all of its etcd data, while the other members have quorum and still list it as a

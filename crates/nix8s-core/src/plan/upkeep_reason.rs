@@ -14,6 +14,14 @@ macro_rules! add_upkeep_reasons {
         "{name} rolled back from {system}, which it was testing. To install that system, run `nix8s node rebuild {name}` or change the \
          configuration";
 
+    // Control planes that a restore or a recovery has left behind.
+    [Refused] WasLeftBehind { name: MachineName }
+        "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run `nix8s node replace {name}`, \
+         or remove it with `nix8s node delete --lost {name}`";
+    [Refused] RunsFormerCluster { name: MachineName }
+        "{name} was declared lost, and runs the former etcd as a second cluster: switch the machine off, give it a new disk, and run \
+         `nix8s node replace {name}`";
+
     // Rollbacks.
     [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
         "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run `nix8s rollback {cluster} --release`";

@@ -110,7 +110,7 @@ impl Check<'_> {
             // A learner has data but no log that counts, and cannot continue a cluster.
             Some(other) if *action == Action::ResetEtcd => other.log_end.is_some() && !stopped.contains(name),
             Some(other) => other.probe.datastore && !stopped.contains(name),
-            None => !self.survey.lost.contains(*name),
+            None => !self.survey.lost.contains(*name) && !self.survey.removed.contains(*name),
         };
         let mut others =
             self.cluster.managed_control_planes().map(|other| &other.name).filter(|name| *name != machine);

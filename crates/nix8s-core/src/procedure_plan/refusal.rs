@@ -89,7 +89,7 @@ impl Refusal {
             Self::LostButAnswers(_) => "To let the machine join again, leave out its `--lost`. Otherwise, switch the machine off.".to_owned(),
             Self::LeftOut(machines) => {
                 let commands = List::new(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
-                format!("Remove these machines with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
+                format!("If this checkout is outdated, update it. Otherwise, remove these machines with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
             }
             Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
             Self::HasOwnAuthority => "Rotate the CA by hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/".to_owned(),

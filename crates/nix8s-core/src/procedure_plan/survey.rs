@@ -21,6 +21,8 @@ use crate::procedure::BackupSource;
 use crate::procedure::Credentials;
 use crate::procedure::ProcedureRecord;
 use crate::procedure::ProcedureStage;
+use crate::roster::Roster;
+use crate::roster::Standing;
 use crate::tool::etcd_wal::LogEnd;
 
 /// A machine that answers. A fact that the procedure does not need is `None`.
@@ -72,9 +74,45 @@ pub struct Survey {
     pub unavailable: BTreeMap<MachineName, String>,
     /// The control planes that the user has named with `--lost`.
     pub lost: BTreeSet<MachineName>,
+    /// The configured machines that were removed from the cluster, and take no part.
+    pub removed: BTreeSet<MachineName>,
 }
 
 impl Survey {
+    /// Decides which control planes take part in a restore or a recovery. `lost` has the machines that `--lost` names.
+    ///
+    /// # Errors
+    /// If a machine in `lost` answers with etcd data.
+    pub fn select_participants(
+        mut self,
+        cluster: &Cluster,
+        roster: &Roster<'_>,
+        lost: &BTreeSet<MachineName>,
+    ) -> Result<Self, Refusal> {
+        if let Some(member) = self.members().find(|member| lost.contains(member.name())) {
+            return Err(Refusal::LostButAnswers(member.name().clone()));
+        }
+        self.lost.clone_from(lost);
+        for machine in cluster.control_planes() {
+            let name = machine.name.clone();
+            // A lost machine that answers with etcd data has to be stopped like any other member.
+            let has_data = self.find_control_plane(&name).is_some_and(|present| present.probe.datastore);
+            match roster.find_standing(&name) {
+                Some(Standing::Removed) => drop(self.removed.insert(name)),
+                Some(Standing::Lost | Standing::LeftBehind) => self.lost.extend((!has_data).then_some(name)),
+                // A skipped member would go on with the former etcd.
+                Some(Standing::Member | Standing::Leaving) => {
+                    self.unavailable.extend(machine.skip.then(|| (name, "`skip` is set".to_owned())));
+                }
+                Some(Standing::Joining | Standing::Returning | Standing::MissingFromCheckout) | None => {}
+            }
+        }
+        let takes_part = |name: &MachineName| !self.lost.contains(name) && !self.removed.contains(name);
+        self.control_planes.retain(|present| takes_part(present.name()));
+        self.unavailable.retain(|name, _| takes_part(name));
+        Ok(self)
+    }
+
     /// The control plane with this name, if it answers.
     pub fn find_control_plane(&self, name: &MachineName) -> Option<&SurveyedMachine> {
         self.control_planes.iter().find(|present| present.name() == name)
@@ -211,22 +249,30 @@ impl Survey {
     }
 }
 
-/// Checks that every member with one of these roles is still configured, because a procedure reaches only configured machines.
-/// `gone` has the machines that the user has declared lost or has removed.
+/// Checks that every member with one of these roles is configured, because a procedure reaches only configured machines.
 ///
 /// # Errors
-/// If a member has left the configuration but not the cluster.
+/// If this checkout lacks a member.
 pub fn ensure_no_member_is_left_out(
     cluster: &Cluster,
     history: &History,
-    gone: &BTreeSet<MachineName>,
+    roster: &Roster<'_>,
     roles: &[Role],
 ) -> Result<(), Refusal> {
-    let members = history
-        .machines
-        .iter()
-        .filter(|(_, history)| history.joined.as_ref().is_some_and(|joined| roles.contains(&joined.role)));
-    let is_left_out = |name: &&MachineName| !cluster.machines.contains_key(*name) && !gone.contains(*name);
-    let left_out: Vec<MachineName> = members.map(|(name, _)| name).filter(is_left_out).cloned().collect();
+    let is_left_out = |(name, standing): &(&MachineName, Standing)| match standing {
+        Standing::MissingFromCheckout | Standing::Leaving => {
+            let joined = history.machines.get(*name).and_then(|known| known.joined.as_ref());
+            !cluster.machines.contains_key(*name)
+                && roles.contains(&joined.map_or(Role::None, |joined| joined.role))
+        }
+        Standing::Member
+        | Standing::Joining
+        | Standing::Returning
+        | Standing::Lost
+        | Standing::LeftBehind
+        | Standing::Removed => false,
+    };
+    let left_out: Vec<MachineName> =
+        roster.list_standings().filter(is_left_out).map(|(name, _)| name.clone()).collect();
     if left_out.is_empty() { Ok(()) } else { Err(Refusal::LeftOut(left_out)) }
 }

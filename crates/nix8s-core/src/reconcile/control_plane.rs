@@ -76,7 +76,7 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
     for view in cx.views.values() {
         let is_control_plane = view.is_configured_as_control_plane() || view.joined_as_control_plane();
         // Workers keep their pods until the cluster is restored.
-        if view.history.joined.is_some() && !view.history.lost {
+        if view.history.joined.is_some() && !view.standing.is_gone() {
             members.push(view.name);
         }
         if !is_control_plane {
@@ -84,6 +84,8 @@ fn detect_cluster<'a>(cx: &Machines<'a>) -> ClusterExistence<'a> {
         }
         match view.probe {
             Some(probe) if probe.datastore => holders.push(view.name),
+            // A cluster that has had data is not initialised anyway, and the advice must not wait for these machines.
+            _ if view.standing.is_gone() && history.has_had_data => {}
             Some(_) if view.has_datastore() == Known::Unknown => unknown.push(view.name),
             Some(probe) if probe.mark.is_none() => uninstalled.push(view.name),
             Some(_) => {}
@@ -148,7 +150,7 @@ fn list_members_of_unknown_origin<'a>(cx: &Machines<'a>, first: &MachineName) ->
 /// Returns a reason to wait if `nix8s destroy` was interrupted and the API server no longer answers. The user wanted to remove the
 /// cluster, so nix8s neither initialises it again nor repairs it.
 fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
-    let is_left = |view: &&MachineView<'_>| view.history.joined.is_some() && !view.history.lost;
+    let is_left = |view: &&MachineView<'_>| view.history.joined.is_some() && !view.standing.is_gone();
     let left: Vec<&MachineName> = cx.views.values().filter(is_left).map(|view| view.name).collect();
     let began = cx.seen.history.destroyed.is_some_and(|machines| machines > 0);
     if !began || cx.api.is_some() || left.is_empty() {
@@ -197,7 +199,11 @@ fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
 fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);
-        if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_selected(view.name) {
+        if !holds_data
+            || view.standing.is_gone()
+            || view.machine.is_none_or(|m| m.skip)
+            || !cx.is_selected(view.name)
+        {
             continue;
         }
         if super::assessment::waiting::find_lost_quorum(view, cx).is_some() {

@@ -47,7 +47,7 @@ fn plan_machine_cleanup(
         return;
     }
     let is_left = view.probe.is_some_and(|p| p.distribution_state || p.kubelet || p.datastore);
-    if view.history.lost || !view.is_provisioned(cx.cluster) || !is_left {
+    if !view.is_provisioned(cx.cluster) || !is_left {
         return;
     }
     if let Some(refusal) = find_blocker(cx, Some(view.name), EffectKind::Clean) {
@@ -68,15 +68,14 @@ fn plan_machine_cleanup(
 /// Returns a reason to wait if it is unknown whether a machine still has cluster state.
 fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
-    if view.history.lost {
+    if view.standing.is_gone() {
         return None;
     }
     if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
         return Some(Reason::IsSkippedInDestroy { name });
     }
     // If the cluster was not initialised from this state directory, the history does not show which machines were ever installed.
-    let may_be_member =
-        !view.history.removed && (view.was_provisioned() || cx.seen.history.first_server.is_none());
+    let may_be_member = view.was_provisioned() || cx.seen.history.first_server.is_none();
     match view.reach {
         SshReachability::Answered => {}
         _ if !may_be_member => return None,

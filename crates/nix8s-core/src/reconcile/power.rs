@@ -134,7 +134,7 @@ fn rank_for_shutdown(view: &MachineView<'_>) -> u8 {
 fn list_installed<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c MachineView<'a>> {
     cx.views.values().filter(|view| {
         view.was_provisioned()
-            && !view.history.lost
+            && (!view.standing.is_gone() || view.holds_kubernetes())
             && !matches!(view.situation, Situation::Skip | Situation::Away)
     })
 }

@@ -25,9 +25,11 @@ const TRIAL_BOOT_EXPIRY: SignedDuration = SignedDuration::from_hours(24);
 /// Plans unlocking, powering on and power-cycling the machines that do not answer.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let is_expected = |view: &&MachineView<'_>| {
-        matches!(view.situation, Situation::Silent | Situation::NotThereYet)
+        // etcd may need the vote of a member that is about to be removed.
+        matches!(view.situation, Situation::Silent | Situation::NotThereYet | Situation::Leave)
+            && view.probe.is_none()
             && cx.is_selected(view.name)
-            && !view.history.lost
+            && !view.standing.is_gone()
             && !view.is_paused()
     };
     let silent: Vec<&MachineView<'_>> = cx.views.values().filter(is_expected).collect();
@@ -64,7 +66,9 @@ fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Planned
         _ if was_tried || !is_unreachable(view) => return None,
         Situation::NotThereYet if is_started_without_state(cx) => Purpose::StartWasRequested,
         Situation::NotThereYet if cx.approval.task.is_none() => Purpose::IsToBeInstalled,
-        Situation::Silent if view.history.is_powered_off || is_start => Purpose::StartWasRequested,
+        Situation::Silent | Situation::Leave if view.history.is_powered_off || is_start => {
+            Purpose::StartWasRequested
+        }
         _ => return None,
     };
     let netboot = purpose == Purpose::IsToBeInstalled

@@ -17,6 +17,7 @@ use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::roster::Standing;
 
 /// Plans removals, and reports nodes that nix8s does not manage.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -81,7 +82,11 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
         return Some(Reason::LeavesWithOtherKey { name });
     }
     if Rule::UnknownIsNotAbsent.forbids(!answers && !view.history.lost) {
-        return Some(Reason::LeavesAndIsSilent { name });
+        return Some(if view.standing == Standing::LeftBehind {
+            Reason::WasLeftBehind { name }
+        } else {
+            Reason::LeavesAndIsSilent { name }
+        });
     }
     if Rule::UnknownIsNotAbsent.forbids(view.node == NodeState::Unknown && !has_no_cluster_to_leave(cx, view))
     {

@@ -15,6 +15,7 @@ use crate::observed::NodeState;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::roster::Standing;
 
 /// Plans joining workers, and cleaning leftovers on machines of both roles.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -59,6 +60,9 @@ fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     }
     if probe.datastore && cx.etcd.is_none() {
         return out.add_wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
+    }
+    if view.standing == Standing::LeftBehind && probe.sees_quorum() {
+        return out.add_wait(Some(name), Reason::RunsFormerCluster { name: name.clone() });
     }
     // A working machine that nix8s never joined belongs to a cluster that the user created. A member that missed a recovery also
     // works and has no Node, but its etcd has no quorum.

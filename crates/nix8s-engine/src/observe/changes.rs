@@ -34,6 +34,9 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
         let history = seen.history.machines.get(name).unwrap_or(&unknown);
         let marked = recognise_installation(world, name, machine, history, &mut changes);
         let node = seen.api.as_option().and_then(|api| api.nodes.get(name));
+        if history.left_behind && !may_have_former_etcd(name, machine, seen) {
+            changes.push(What::TakenBack { machine: name.clone() });
+        }
         let is_back = history.is_powered_off && !seen.history.is_shut_down;
         if is_back && machine.reach == SshReachability::Answered {
             changes.push(What::Sighted { machine: name.clone() });
@@ -79,6 +82,13 @@ fn detect_changed_hooks(world: &World, seen: &Observed) -> Option<What> {
     let scripts = world.cluster.bootstrap.scripts.iter().filter(|script| after(&script.when));
     let names: BTreeSet<String> = scripts.map(|script| script.name.clone()).collect();
     (!names.iter().eq(seen.history.hooks.keys())).then_some(What::HooksKnown { names })
+}
+
+/// A recovery that was given up before its first step leaves a "lost" control plane in the current etcd.
+fn may_have_former_etcd(name: &MachineName, machine: &ObservedMachine, seen: &Observed) -> bool {
+    let is_clean =
+        machine.probe.as_ref().is_some_and(|probe| probe.os.nixos_release().is_some() && !probe.datastore);
+    !is_clean && !seen.list_etcd_views_with_quorum().any(|members| is_healthy_voter(members, name))
 }
 
 fn cluster_exists(world: &World, seen: &Observed) -> bool {

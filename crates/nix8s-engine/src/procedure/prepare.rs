@@ -1,10 +1,8 @@
 //! Surveys the machines for a procedure, and lets core plan and check it. Nothing here changes a machine.
 
 use std::collections::BTreeSet;
-use std::io;
 
 use nix8s_core::backup;
-use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Ha;
@@ -18,6 +16,7 @@ use nix8s_core::procedure_plan::Refusal;
 use nix8s_core::procedure_plan::RestoreRequest;
 use nix8s_core::procedure_plan::Survey;
 use nix8s_core::procedure_plan::ensure_no_member_is_left_out;
+use nix8s_core::roster::Roster;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
@@ -68,7 +67,10 @@ pub(super) async fn prepare_with_history(
     history: &History,
     way_back: DowngradeSteps,
 ) -> Result<PreparedProcedure, ProcedureError> {
-    let (cluster, gone) = (&*world.cluster, list_gone_machines(world, history)?);
+    let (cluster, history) =
+        (&*world.cluster, &marker::add_pending_requests(&*world.ports.store, &world.cluster, history)?);
+    let roster = Roster::from_history(cluster, history);
+    ensure_no_member_is_left_out(cluster, history, &roster, request.list_affected_roles())?;
     let (procedure, survey) = match request {
         Request::Restore { .. } | Request::Recover(_) | Request::RotateAuthorities(_)
             if cluster.has_own_kubernetes() =>
@@ -76,10 +78,9 @@ pub(super) async fn prepare_with_history(
             return Err(Refusal::HasOwnKubernetes.into());
         }
         Request::Restore { restart, other_cluster } => {
-            ensure_no_member_is_left_out(cluster, history, &gone, &[Role::ControlPlane])?;
             let backup =
                 world.supplies.backup.as_deref().expect("the caller of a restore supplies the backup");
-            let survey = survey_for_restart(world, restart).await?;
+            let survey = survey_for_restart(world, &roster, restart).await?;
             let request = RestoreRequest {
                 name: &backup.name,
                 manifest: &backup.manifest,
@@ -94,8 +95,7 @@ pub(super) async fn prepare_with_history(
             (procedure, survey)
         }
         Request::Recover(restart) => {
-            ensure_no_member_is_left_out(cluster, history, &gone, &[Role::ControlPlane])?;
-            let mut survey = survey_for_restart(world, restart).await?;
+            let mut survey = survey_for_restart(world, &roster, restart).await?;
             survey::add_log_ends(world, &mut survey).await?;
             (procedure_plan::plan_recovery(cluster, &survey, restart.on.as_ref())?, survey)
         }
@@ -103,8 +103,7 @@ pub(super) async fn prepare_with_history(
             return Err(Refusal::HasOwnAuthority.into());
         }
         Request::RotateAuthorities(goal) => {
-            ensure_no_member_is_left_out(cluster, history, &gone, &[Role::ControlPlane, Role::Worker])?;
-            let survey = survey_for_rotation(world, &gone).await?;
+            let survey = survey_for_rotation(world, &roster).await?;
             (procedure_plan::plan_rotation(cluster, &survey, *goal)?, survey)
         }
         Request::DeliverSecrets => {
@@ -115,7 +114,7 @@ pub(super) async fn prepare_with_history(
             {
                 return Err(Refusal::HasOwnKubernetes.into());
             }
-            let survey = survey_for_delivery(world, &secrets.values, history, &gone).await;
+            let survey = survey_for_delivery(world, &secrets.values, history, &roster).await;
             (procedure_plan::plan_delivery(cluster, &survey, &secrets.values.list_undelivered())?, survey)
         }
         Request::Cancel(credentials) => {
@@ -134,33 +133,20 @@ pub(super) async fn prepare_with_history(
     }
 }
 
-/// The machines that the user has removed or declared lost, also since the last run.
-fn list_gone_machines(world: &World, history: &History) -> io::Result<BTreeSet<MachineName>> {
-    let marked = marker::read_pending_events(&*world.ports.store, &world.cluster, history)?
-        .into_iter()
-        .filter_map(|what| match what {
-            What::MarkedDelete { machine, lost: true, .. } => Some(machine),
-            _ => None,
-        });
-    let recorded = history.machines.iter().filter(|(_, history)| history.lost || history.removed);
-    Ok(recorded.map(|(name, _)| name.clone()).chain(marked).collect())
-}
-
-async fn survey_for_restart(world: &World, Restart { lost, .. }: &Restart) -> Result<Survey, Refusal> {
-    let mut survey = survey::survey_control_planes(world).await;
-    if let Some(member) = survey.members().find(|member| lost.contains(member.name())) {
-        return Err(Refusal::LostButAnswers(member.name().clone()));
-    }
-    survey.control_planes.retain(|present| !lost.contains(present.name()));
-    survey.unavailable.retain(|name, _| !lost.contains(name));
-    Ok(Survey { lost: lost.clone(), ..survey })
+async fn survey_for_restart(
+    world: &World,
+    roster: &Roster<'_>,
+    restart: &Restart,
+) -> Result<Survey, Refusal> {
+    survey::survey_control_planes(world).await.select_participants(&world.cluster, roster, &restart.lost)
 }
 
 /// Surveys the cluster's members. Other machines get the current CAs when they join.
-async fn survey_for_rotation(world: &World, gone: &BTreeSet<MachineName>) -> Result<Survey, Refusal> {
-    let mut survey =
-        survey::survey_machines(world, |machine| machine.role != Role::None && !gone.contains(&machine.name))
-            .await;
+async fn survey_for_rotation(world: &World, roster: &Roster<'_>) -> Result<Survey, Refusal> {
+    let mut survey = survey::survey_machines(world, |machine| {
+        machine.role != Role::None && !roster.is_gone(&machine.name)
+    })
+    .await;
     // A half-restored control plane has no CAs to read, and the planner refuses the rotation anyway.
     if survey.find_unfinished(&world.cluster).is_some_and(|record| record.rotates.is_none()) {
         return Ok(survey);
@@ -189,7 +175,7 @@ async fn survey_for_delivery(
     world: &World,
     secrets: &ClusterSecrets,
     history: &History,
-    gone: &BTreeSet<MachineName>,
+    roster: &Roster<'_>,
 ) -> Survey {
     let mut survey = survey::survey_machines(world, |machine| !machine.skip).await;
     // A skipped machine gets nothing, and would be locked out if the previous value were deleted.
@@ -202,7 +188,7 @@ async fn survey_for_delivery(
             survey.unavailable.insert(machine.name.clone(), "it is skipped".to_owned());
         }
     }
-    survey.unavailable.retain(|name, _| !gone.contains(name));
+    survey.unavailable.retain(|name, _| !roster.is_gone(name));
     if let Some(token) = secrets.values.get(&Secret::Token).filter(|token| token.before.is_some()) {
         for present in &mut survey.control_planes {
             present.has_replaced_token = survey::has_saved_token(world, &present.machine, &token.text).await;

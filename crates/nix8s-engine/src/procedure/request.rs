@@ -9,6 +9,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
 use nix8s_core::plan::Violation;
 use nix8s_core::procedure::Credentials;
 use nix8s_core::procedure_plan::Refusal;
@@ -50,6 +51,16 @@ impl Request {
             Self::Recover(_) => "recover",
             Self::RotateAuthorities(_) | Self::Cancel(Credentials::Authorities(_)) => "certs rotate",
             Self::DeliverSecrets | Self::Cancel(Credentials::Tokens) => "secrets deliver",
+        }
+    }
+
+    /// The roles of the machines that the procedure must reach. [`Role::None`] includes installed machines that have not joined.
+    pub(super) fn list_affected_roles(&self) -> &'static [Role] {
+        match self {
+            Self::Restore { .. } | Self::Recover(_) => &[Role::ControlPlane],
+            Self::RotateAuthorities(_) => &[Role::ControlPlane, Role::Worker],
+            Self::DeliverSecrets => &[Role::ControlPlane, Role::Worker, Role::None],
+            Self::Cancel(_) => &[],
         }
     }
 

@@ -14,6 +14,9 @@ use nix8s_core::procedure_plan;
 use nix8s_core::procedure_plan::DowngradeSteps;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::SurveyedMachine;
+use nix8s_core::roster::Roster;
 
 use super::prepare::PreparedProcedure;
 use super::prepare::prepare_with_history;
@@ -28,6 +31,9 @@ use crate::observe::inspect_cluster;
 use crate::observe::survey;
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::sharing::Direction;
+use crate::sharing::Sharing;
+use crate::sharing::fetch_existing_copies;
 use crate::state::journal::Journal;
 use crate::stop::Level;
 use crate::stop::Stop;
@@ -88,12 +94,15 @@ impl Run<'_> {
             if is_restore { self.plan_way_back(approved).await? } else { DowngradeSteps::default() };
         // The machines may have changed while nix8s waited for the user or for the lock. For example, a quorum may have returned.
         let preparing = prepare_with_history(self.world, request, self.journal.history(), way_back);
-        let PreparedProcedure { procedure, .. } = unless_stopped(self.stop, preparing).await??;
+        let PreparedProcedure { procedure, survey } = unless_stopped(self.stop, preparing).await??;
         if !procedure_plan::is_covered_by(&procedure.plan, &approved.procedure.plan) {
             return Err(Refusal::PlanChanged.into());
         }
 
         self.journal.record([What::RunStarted { command: request.command().to_owned() }])?;
+        if request.restart().is_some() {
+            self.record_lost_machines(&survey).await?;
+        }
         let mut result = self.execute_plan(&procedure.plan).await;
         if let Some(record) = procedure.record.as_ref().filter(|_| is_restore && result.is_ok()) {
             result = self.end_restore(record).await;
@@ -108,6 +117,28 @@ impl Run<'_> {
         self.journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
         self.observer.on_progress(&Progress::Ended { ending });
         result.map(|()| procedure)
+    }
+
+    /// Records and shares which control planes are left behind, before etcd restarts without them.
+    async fn record_lost_machines(&mut self, survey: &Survey) -> std::io::Result<()> {
+        let is_recorded = |name: &MachineName| {
+            self.journal.history().machines.get(name).is_some_and(|known| known.left_behind)
+        };
+        let lost = survey
+            .lost
+            .difference(&survey.removed)
+            .filter(|name| !is_recorded(name))
+            .map(|name| What::LeftBehind { machine: name.clone() });
+        let back = survey.control_planes.iter().map(SurveyedMachine::name).filter(|name| is_recorded(name));
+        let events: Vec<What> =
+            lost.chain(back.map(|name| What::TakenBack { machine: name.clone() })).collect();
+        if events.is_empty() {
+            return Ok(());
+        }
+        let mut sharing = Sharing::open(self.world, &self.journal, Direction::Both)?;
+        self.journal.record(events)?;
+        let copies = fetch_existing_copies(self.world, self.journal.history()).await;
+        sharing.exchange(&mut self.world.clone(), &mut self.journal, copies).await.map(drop)
     }
 
     async fn plan_way_back(
@@ -128,9 +159,11 @@ impl Run<'_> {
     async fn end_restore(&mut self, record: &ProcedureRecord) -> Result<(), ProcedureError> {
         let world = self.world;
         let fail = |cause: String| ProcedureError::Failed { machine: record.on.clone(), cause };
-        let mut survey =
-            survey::survey_machines(world, |machine| !machine.skip && !record.lost.contains(&machine.name))
-                .await;
+        let roster = Roster::from_history(&world.cluster, self.journal.history());
+        let mut survey = survey::survey_machines(world, |machine| {
+            !machine.skip && (machine.name == record.on || !roster.is_gone(&machine.name))
+        })
+        .await;
         if let Some(cause) = survey.unavailable.get(&record.on) {
             return Err(fail(cause.clone()));
         }

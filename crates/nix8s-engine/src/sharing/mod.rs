@@ -17,6 +17,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::ObservedMachine;
 use nix8s_core::observed::Os;
+use nix8s_core::roster::Roster;
 use nix8s_core::shared_record;
 use nix8s_core::shared_record::SharedRecord;
 use nix8s_core::tool::on_node;
@@ -66,11 +67,11 @@ pub fn is_installed(world: &World, name: &MachineName, seen: &ObservedMachine) -
 }
 
 fn list_control_planes(world: &World, history: &History) -> Vec<Arc<Machine>> {
-    let is_gone = |name| history.machines.get(name).is_some_and(|machine| machine.lost || machine.removed);
+    let roster = Roster::from_history(&world.cluster, history);
     world
         .cluster
         .control_planes()
-        .filter(|machine| !machine.skip && !is_gone(&machine.name))
+        .filter(|machine| !machine.skip && !roster.is_gone(&machine.name))
         .cloned()
         .collect()
 }

@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use nix8s_core::event::EVENT_VERSION;
+use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
@@ -205,4 +207,22 @@ fn read_machine_markers(
     }
     let is_known = known.is_some_and(|history| history.delete && history.lost == lost && !history.replace);
     Ok((!is_known).then(|| (What::MarkedDelete { machine, lost, replace }, Vec::new())))
+}
+
+/// Returns the history as it will be once the requests that wait for the lock are recorded.
+///
+/// # Errors
+/// When the state directory cannot be read.
+pub fn add_pending_requests(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<History> {
+    let mut history = history.clone();
+    for what in read_pending_events(store, cluster, &history)? {
+        history.apply(&Event {
+            v: EVENT_VERSION,
+            seq: 0,
+            at: jiff::Timestamp::UNIX_EPOCH,
+            run: String::new(),
+            what,
+        });
+    }
+    Ok(history)
 }

@@ -11,6 +11,7 @@ use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
+use nix8s_core::roster::Roster;
 
 use crate::catch_up;
 use crate::context::Cx;
@@ -121,12 +122,10 @@ fn list_installed(
     history: &History,
     mut selected: BTreeSet<MachineName>,
 ) -> Result<BTreeSet<MachineName>, CliError> {
+    let roster = Roster::from_history(cluster, history);
     selected.retain(|name| {
-        let is_installed = history
-            .machines
-            .get(name)
-            .is_some_and(|machine| machine.provisioned.is_some() && !machine.removed);
-        is_installed && !cluster.machines[name].skip
+        let is_installed = history.machines.get(name).is_some_and(|machine| machine.provisioned.is_some());
+        is_installed && !roster.is_gone(name) && !cluster.machines[name].skip
     });
     if selected.is_empty() {
         let message = "the selected machines are not installed, were removed, or have `skip: true`";

@@ -47,6 +47,8 @@ pub fn find_machine(what: &What) -> Option<&MachineName> {
         | What::Ready { machine }
         | What::MarkedDelete { machine, .. }
         | What::Undeleted { machine }
+        | What::LeftBehind { machine }
+        | What::TakenBack { machine }
         | What::Retry { machine }
         | What::Rebuild { machine, .. }
         | What::Reboot { machine, .. }
@@ -99,6 +101,8 @@ fn describe_event(what: &What, paint: Paint) -> String {
         What::MarkedDelete { machine, replace: true, .. } => saw("request ", machine, "replace it"),
         What::MarkedDelete { machine, lost: false, .. } => saw("request ", machine, "remove it"),
         What::MarkedDelete { machine, lost: true, .. } => saw("request ", machine, "remove the lost machine"),
+        What::LeftBehind { machine } => saw("request ", machine, "go on without this control plane"),
+        What::TakenBack { machine } => saw("observed", machine, "it is no longer lost"),
         What::Undeleted { machine } => saw("request ", machine, "undo the removal"),
         What::Retry { machine } => saw("request ", machine, "retry the failed steps"),
         What::WaitBegan { machine, cause, text } => {

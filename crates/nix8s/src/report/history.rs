@@ -266,6 +266,8 @@ impl Run {
             What::MarkedDelete { lost: true, .. } => {
                 self.add_mark(event, "requested: remove the lost machine", News::Good);
             }
+            What::LeftBehind { .. } => self.add_mark(event, "declared lost", News::Bad),
+            What::TakenBack { .. } => self.add_mark(event, "no longer lost", News::Good),
             What::Undeleted { .. } => self.add_mark(event, "requested: undo the removal", News::Good),
             What::Retry { .. } => self.add_mark(event, "requested: retry the failed steps", News::Good),
             What::WaitBegan { machine, cause, text } => self.waits.push(Waited {

@@ -68,7 +68,13 @@ impl Check<'_> {
     pub(super) fn check_erased_machine_has_left(&mut self, step: &Step) {
         let Effect::Install { machine, .. } = &step.effect else { return };
         let Some(probe) = self.probe(machine) else { return };
-        let joined = self.seen.history.machines.get(machine).and_then(|history| history.joined.as_ref());
+        let joined = self
+            .seen
+            .history
+            .machines
+            .get(machine)
+            .filter(|history| !history.left_behind)
+            .and_then(|history| history.joined.as_ref());
         let is_ours = self.has_mark(machine);
         let text = if (probe.datastore || probe.kubelet) && (is_ours || self.node(machine).is_some()) {
             format!("{machine} still runs Kubernetes, or has etcd data")

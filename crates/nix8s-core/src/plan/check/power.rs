@@ -23,6 +23,18 @@ impl Check<'_> {
                     );
                 }
             }
+            if let Effect::PowerOn { machine, .. }
+            | Effect::PowerCycle { machine, .. }
+            | Effect::Unlock { machine } = &step.effect
+                && self
+                    .seen
+                    .history
+                    .machines
+                    .get(machine)
+                    .is_some_and(|known| known.lost || known.left_behind)
+            {
+                self.report_violation(Rule::OneCluster, &step.id, format!("{machine} was declared lost"));
+            }
             let Effect::PowerOff { machine } = &step.effect else { continue };
             if self.approval.task != Some(Task::Shutdown) {
                 self.report_violation(

@@ -46,7 +46,7 @@ pub(super) fn list_changed_by_terraform<'a>(
 
 /// The etcd members, as a healthy control plane reports them.
 pub(super) fn find_etcd_members(seen: &Observed) -> Option<&[EtcdMember]> {
-    let answers = seen.machines.values().filter_map(|m| m.probe.as_ref()?.etcd.as_deref());
+    let answers = seen.list_current_probes().filter_map(|probe| probe.etcd.as_deref());
     answers.max_by_key(|members| (members.iter().filter(|m| m.healthy).count(), members.len()))
 }
 

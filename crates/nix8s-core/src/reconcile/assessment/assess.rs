@@ -13,6 +13,7 @@ use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::observed::NodeState;
+use crate::roster::Standing;
 
 use crate::observed::ObservedMachine;
 use crate::observed::SshReachability;
@@ -23,7 +24,8 @@ static NO_HISTORY: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::ne
 
 impl<'a> Facts<'a> {
     /// Assesses one machine.
-    pub fn assess_machine(&self, name: &'a MachineName, machine: Option<&'a Machine>) -> MachineView<'a> {
+    pub fn assess_machine(&self, name: &'a MachineName, standing: Standing) -> MachineView<'a> {
+        let machine = self.cluster.machines.get(name).map(|machine| &**machine);
         let seen = self.seen.machines.get(name).unwrap_or(&NEVER_SEEN);
         let node = NodeState::look_up(&self.seen.api, name);
         let systems = self.seen.wanted.as_option().filter(|_| self.other_cluster.is_none());
@@ -31,7 +33,17 @@ impl<'a> Facts<'a> {
         let history = self.seen.history.machines.get(name).unwrap_or(&NO_HISTORY);
         let probe = seen.probe.as_ref();
         let action = self.choose_action(machine, history);
-        let facts = MachineFacts { name, machine, reach: &seen.reach, probe, node, history, wanted, action };
+        let facts = MachineFacts {
+            name,
+            machine,
+            standing,
+            reach: &seen.reach,
+            probe,
+            node,
+            history,
+            wanted,
+            action,
+        };
         let held = self.find_held_action(&facts);
         let class = match (held, facts.running_system(), wanted) {
             (None, Some(running), Some(wanted)) => self.classify_system_change(&facts, running, wanted),

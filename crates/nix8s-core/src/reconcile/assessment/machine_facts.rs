@@ -20,6 +20,7 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::SshReachability;
 use crate::observed::System;
+use crate::roster::Standing;
 
 /// What is known of one machine: its configuration, its observed state and its history.
 pub struct MachineFacts<'a> {
@@ -27,6 +28,8 @@ pub struct MachineFacts<'a> {
     pub name: &'a MachineName,
     /// The machine's configuration; `None` if the machine is no longer configured.
     pub machine: Option<&'a Machine>,
+    /// The machine's entry in the roster.
+    pub standing: Standing,
     /// The result of connecting to the machine over SSH.
     pub reach: &'a SshReachability,
     /// The state that the machine reported, if it answered.
@@ -151,9 +154,10 @@ impl<'a> MachineFacts<'a> {
         self.machine.is_some_and(|machine| machine.role == Role::ControlPlane)
     }
 
-    /// Whether the machine joined as a control plane, according to its history.
+    /// Whether the machine joined as a control plane, according to its history, and etcd has not been restarted without it.
     pub fn joined_as_control_plane(&self) -> bool {
-        self.history.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
+        !self.history.left_behind
+            && self.history.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
     }
 
     /// Whether the machine's Node is a control plane.

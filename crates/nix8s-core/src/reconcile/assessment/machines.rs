@@ -13,6 +13,7 @@ use crate::observed::EtcdMember;
 use crate::observed::Known;
 use crate::observed::is_healthy_voter;
 use crate::observed::list_voters;
+use crate::roster::Roster;
 
 /// The machines, and the facts that they were assessed from.
 pub struct Machines<'a> {
@@ -35,17 +36,14 @@ impl<'a> Machines<'a> {
     /// Assesses each machine once.
     pub fn from_facts(facts: Facts<'a>) -> Self {
         let (cluster, seen) = (facts.cluster, facts.seen);
-        let configured = cluster.machines.values().map(|m| (&m.name, Some(&**m)));
-        let remembered = seen.history.machines.iter().filter(|(name, history)| {
-            !cluster.machines.contains_key(*name)
-                && (history.joined.is_some() || history.provisioned.is_some() || history.delete)
-        });
-        let all = configured.chain(remembered.map(|(name, _)| (name, None)));
-        let views: BTreeMap<&MachineName, MachineView<'a>> =
-            all.map(|(name, machine)| (name, facts.assess_machine(name, machine))).collect();
-        let etcd = views
-            .values()
-            .filter_map(|v| v.probe?.etcd.as_deref())
+        let roster = Roster::new(cluster, &seen.history, &seen.api);
+        let views = roster
+            .list_standings()
+            .map(|(name, standing)| (name, facts.assess_machine(name, standing)))
+            .collect();
+        let etcd = seen
+            .list_current_probes()
+            .filter_map(|probe| probe.etcd.as_deref())
             .max_by_key(|members| (members.iter().filter(|m| m.healthy).count(), members.len()));
         Self { facts, views, etcd }
     }
@@ -141,7 +139,7 @@ impl<'a> Machines<'a> {
         };
         let configured = |view: &MachineView<'_>| view.machine.is_some_and(|m| m.role == Role::ControlPlane);
         let has_none =
-            |view: &MachineView<'_>| view.history.lost || view.has_datastore() == Known::Known(false);
+            |view: &MachineView<'_>| view.standing.is_gone() || view.has_datastore() == Known::Known(false);
         self.api.is_none() && self.views.values().filter(|v| joined(v) || configured(v)).all(has_none)
     }
 

@@ -16,6 +16,7 @@ use crate::observed::Probe;
 use crate::observed::SshReachability;
 use crate::onboarding::may_offer_erasure;
 use crate::plan::rule::Rule;
+use crate::roster::Standing;
 
 /// The rows of the decision table, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,12 +69,11 @@ pub enum Situation {
 /// Returns the first row that a machine matches. `class` says how disruptive the change to the wanted system is.
 pub fn classify_machine(view: &MachineFacts<'_>, class: ChangeClass, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
-    if view.history.delete {
-        return Situation::Leave;
-    }
-    if view.history.removed {
-        // If the Node has reappeared after the machine left, the machine is removed again.
-        return if view.node.is_seen() { Situation::Leave } else { Situation::Away };
+    match view.standing {
+        Standing::Leaving | Standing::Lost | Standing::MissingFromCheckout => return Situation::Leave,
+        Standing::LeftBehind if view.history.delete => return Situation::Leave,
+        Standing::Removed => return Situation::Away,
+        Standing::Member | Standing::Joining | Standing::Returning | Standing::LeftBehind => {}
     }
     if machine.skip {
         return Situation::Skip;
@@ -132,7 +132,7 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
         }
         // A control plane with a blank disk is installed only if no cluster is left that it could leave first: a restore needs it.
         NodeState::Unknown => {
-            let mut probes = cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref());
+            let mut probes = cx.seen.list_current_probes();
             let may_be_in_etcd = view.joined_as_control_plane()
                 && (view.has_datastore() != Known::Known(false) || probes.any(|probe| probe.datastore));
             (is_running || may_be_in_etcd).then_some(Situation::Unknown)

@@ -26,6 +26,7 @@ use crate::plan::Reason;
 use crate::plan::Remedy;
 use crate::plan::Sign;
 use crate::plan::Silence;
+use crate::roster::Standing;
 
 /// Returns why a machine waits, or `None` if its row of the decision table is not a waiting row.
 pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Reason> {
@@ -35,6 +36,9 @@ pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Rea
         Situation::Paused => Some(Reason::IsPaused { name }),
         Situation::Away => Some(Reason::WasRemoved { name }),
         Situation::WrongKey => explain_host_key(view),
+        Situation::Silent | Situation::NotThereYet if view.standing == Standing::LeftBehind => {
+            Some(Reason::WasLeftBehind { name })
+        }
         Situation::Silent => Some(explain_silence(view, cx)),
         // The failed step already reports that the machine is not created. A wait for the machine would never end.
         Situation::NotThereYet if is_given_up(view, cx) => None,

@@ -130,6 +130,8 @@ impl Overview {
             | What::Rebuild { .. }
             | What::Reinstall { .. }
             | What::Renew { .. }
+            | What::LeftBehind { .. }
+            | What::TakenBack { .. }
             | What::Migrated { .. } => {}
         }
     }
