@@ -310,7 +310,7 @@ add_upkeep_reasons! {
         "{name} waits until {other} has passed its health checks with renewed certificates";
     [Halted] SecretFailsElsewhere { name: MachineName, other: MachineName } "{name} is not restarted, because the changed secret file fails on {other}";
     [Earlier] ComesAfterChecks { name: MachineName, other: MachineName } "{name} waits until {other} has passed its health checks";
-    [Earlier] OtherComesBack { name: MachineName, other: MachineName } "{name} waits until {other} is back in the cluster";
+    [Earlier] OtherComesBack { name: MachineName, other: MachineName } "{name} waits until {other} is back in the cluster, which `nix8s apply` takes care of";
     [Earlier] OneControlPlane { name: MachineName, other: MachineName }
         "{name} waits for {other}: control planes change one at a time";
     [Earlier] RestartsAfter { name: MachineName, other: MachineName }

@@ -14,7 +14,9 @@ macro_rules! add_upkeep_reasons {
         "{name} rolled back from {system}, which it was testing. To install that system, run `nix8s node rebuild {name}` or change the \
          configuration";
 
-    // Control planes that a restore or a recovery has left behind.
+    // Control planes that are replaced, or that a restore or a recovery has left behind.
+    [VersionSkew] ReturnsBeforeUpgrade { name: MachineName, wanted: Version, minor: Version }
+        "{name} cannot join again with {wanted} before the upgrade, and the upgrade needs its vote: set `version: {minor}` until {name} is back";
     [Refused] WasLeftBehind { name: MachineName }
         "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run `nix8s node replace {name}`, \
          or remove it with `nix8s node delete --lost {name}`";

@@ -7,6 +7,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
+use crate::model::Transition;
 use crate::observed::EtcdMember;
 use crate::plan::Step;
 use crate::plan::rule::Rule;
@@ -69,6 +70,23 @@ impl Check<'_> {
         if members.len() >= 3 && healthy < needed {
             let text = format!("without {first}, {healthy} of {} etcd members are healthy", members.len());
             self.report_violation(Rule::EtcdQuorum, first.as_str(), text);
+        }
+        let has_left = |name: &MachineName| {
+            self.seen.history.machines.get(name).is_some_and(|known| {
+                let was_member = [Transition::Join, Transition::Delete]
+                    .iter()
+                    .any(|it| known.transitions.contains_key(it));
+                was_member && !known.delete && !known.removed && !known.left_behind
+            })
+        };
+        let mut configured = self.cluster.managed_control_planes().map(|machine| &machine.name);
+        if self.down.contains(first)
+            && votes(first)
+            && self.api().is_some()
+            && let Some(other) =
+                configured.find(|name| *name != first && has_left(name) && self.node(name).is_none())
+        {
+            self.report_violation(Rule::EtcdQuorum, first.as_str(), format!("{other} has not returned yet"));
         }
         if members.len() < 3 && !leaving && !self.approval.allows_on(first, Risk::Interrupts) {
             self.report_violation(

@@ -14,6 +14,7 @@ use crate::observed::EtcdMember;
 use crate::observed::System;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::roster::Standing;
 use crate::secret::user_files::digest_machine;
 
 /// Whether a machine is ready to join with its current system. A machine with a running kubelet joins as it is, and is updated
@@ -48,6 +49,9 @@ pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
     // The running version counts too, because the desired version may be unknown at the moment.
     let versions = [view.wanted, view.running_system()].into_iter().flatten();
     let wanted = versions.filter_map(|system| system.version.as_ref()).max()?;
+    if view.standing == Standing::Returning && view.is_configured_as_control_plane() {
+        return Rule::Order.refuses(check_return_version(cx, view, wanted));
+    }
     // API servers of one minor release are compatible, and a control plane that is being removed does not get
     // another patch release.
     let same = view.is_configured_as_control_plane()
@@ -62,6 +66,17 @@ pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Optio
             }
             None => Reason::JoinsAfterUpgrade { name, wanted, lowest },
         }
+    })
+}
+
+/// Why a control plane cannot return with this version. The other control planes are not upgraded while it is away, so it may join
+/// as soon as any of them has its minor release.
+pub fn check_return_version(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &Version) -> Option<Reason> {
+    let newest = cx.control_plane_nodes.iter().map(|(_, node)| &node.version).max()?;
+    (wanted.minor > newest.minor).then(|| Reason::ReturnsBeforeUpgrade {
+        name: view.name.clone(),
+        wanted: wanted.clone(),
+        minor: newest.minor_only(),
     })
 }
 

@@ -14,6 +14,7 @@ use crate::observed::Known;
 use crate::observed::is_healthy_voter;
 use crate::observed::list_voters;
 use crate::roster::Roster;
+use crate::roster::Standing;
 
 /// The machines, and the facts that they were assessed from.
 pub struct Machines<'a> {
@@ -77,6 +78,15 @@ impl<'a> Machines<'a> {
     pub fn find_join_target(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
         self.find_healthy_control_plane(Some(joining))
             .or_else(|| self.control_planes().find(|v| v.name != joining && is_usable_control_plane(v)))
+    }
+
+    /// Finds a control plane that has left etcd, and is expected back.
+    pub fn find_returning_control_plane(&self) -> Option<&MachineView<'a>> {
+        self.views.values().find(|view| {
+            view.standing == Standing::Returning
+                && view.is_configured_as_control_plane()
+                && view.situation != Situation::Skip
+        })
     }
 
     /// A control plane that has the cluster's data and a running kubelet.

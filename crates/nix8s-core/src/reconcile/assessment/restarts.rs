@@ -58,6 +58,10 @@ fn check_vote_is_spare(cx: &Machines<'_>, view: &MachineView<'_>, members: &[Etc
     let others = cx.count_other_healthy_voters(members, name);
     let is_needed = match predict_outage(members, name, others) {
         Outage::None => false,
+        // Two healthy members have a quorum, whether or not this computer reaches the API server.
+        Outage::Short if others > 0 && cx.api.is_none() && cx.find_returning_control_plane().is_some() => {
+            true
+        }
         Outage::Short => !cx.approval.allows_on(name, Risk::Interrupts) && cx.api.is_some(),
         Outage::MajorityLost => true,
     };

@@ -212,6 +212,9 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
         if let Some(other) = cx.views.values().filter(is_server).find(is_ill) {
             return Some(Reason::OneControlPlane { name: server.name.clone(), other: other.name.clone() });
         }
+        if let Some(other) = cx.find_returning_control_plane().filter(|other| other.name != server.name) {
+            return Some(Reason::OtherComesBack { name: server.name.clone(), other: other.name.clone() });
+        }
         if let Some(reason) = restarts::check_etcd_quorum(cx, server) {
             return Some(reason);
         }

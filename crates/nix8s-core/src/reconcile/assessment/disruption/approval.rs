@@ -19,6 +19,7 @@ use crate::reconcile::assessment::disk::check_required_disks;
 use crate::reconcile::assessment::disk::find_unresolved_rule;
 use crate::reconcile::assessment::foundation::is_endpoint;
 use crate::reconcile::assessment::hardware::find_install_block;
+use crate::reconcile::assessment::joining::check_return_version;
 
 /// How many machines would be affected, if that exceeds the limit.
 pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Option<u32> {
@@ -69,6 +70,13 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         && let Some(reason) = find_unresolved_rule(view)
             .or_else(|| check_required_disks(cx, view))
             .or_else(|| find_install_block(cx, view))
+    {
+        return Some(reason);
+    }
+    if view.situation == Situation::LeaveToErase
+        && view.is_control_plane_node()
+        && view.node.is_seen_as(|node| node.ready)
+        && let Some(reason) = check_return_version(cx, view, &cx.seen.wanted_version)
     {
         return Some(reason);
     }

@@ -15,6 +15,7 @@ use crate::model::Role;
 use crate::model::Transition;
 use crate::observed::EtcdMember;
 use crate::observed::compute_quorum;
+use crate::observed::is_healthy_voter;
 use crate::observed::list_voters;
 use crate::plan::Reason;
 use crate::plan::TruncatedNames;
@@ -41,7 +42,7 @@ impl Budget {
             let awaits_turn =
                 v.is_our_cordon() && candidates.iter().any(|c| c.view.name == v.name && !c.begun);
             let is_down = v.current_role() == Some(Role::Worker) && v.is_down() && !awaits_turn;
-            !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_member(v, Role::Worker))
+            !v.machine.is_some_and(|m| m.skip) && (is_down || is_returning_worker(v))
         };
         // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if it runs the desired
         // system.
@@ -51,11 +52,7 @@ impl Budget {
         let is_candidate = |name: &MachineName| candidates.iter().any(|c| c.view.name == name);
         Self {
             control_plane_taken: busy.map(|v| v.name).find(|n| !is_candidate(n)).cloned(),
-            comes_back: cx
-                .views
-                .values()
-                .find(|v| is_returning_member(v, Role::ControlPlane))
-                .map(|v| v.name.clone()),
+            comes_back: cx.find_returning_control_plane().map(|v| v.name.clone()),
             join_first: crate::reconcile::assessment::joining::find_next_join(cx).is_some(),
             workers_down: cx.views.values().filter(worker).map(|v| v.name.clone()).collect(),
             paused: cx.views.values().filter(worker).find(|v| v.is_paused()).map(|v| v.name.clone()),
@@ -103,7 +100,7 @@ impl Budget {
         }
         let name = c.view.name.clone();
         let comes_back =
-            self.comes_back.as_ref().filter(|other| **other != name && c.kind == Disruption::Leave);
+            self.comes_back.as_ref().filter(|other| **other != name && must_await_return(cx, c, other));
         let reason = match (comes_back, &self.control_plane_taken) {
             (Some(other), _) => Some(Reason::OtherComesBack { name, other: other.clone() }),
             (None, Some(other)) => Some(Reason::OneControlPlane { name, other: other.clone() }),
@@ -120,8 +117,26 @@ impl Budget {
 /// How many machines a message lists by name. Further machines are only counted.
 const NAMED_MAX: usize = 3;
 
-/// Whether a machine was a member in this role and will return: it is being reinstalled or is joining again.
-fn is_returning_member(view: &MachineView<'_>, role: Role) -> bool {
+/// Whether a control plane has to wait until `other` is back in etcd. A member without a working vote does not wait, because no
+/// control plane can join before that member is repaired or removed.
+fn must_await_return(cx: &Machines<'_>, c: &Candidate<'_, '_>, other: &MachineName) -> bool {
+    let has_vote = cx.etcd.is_some_and(|members| is_healthy_voter(members, c.view.name));
+    has_vote
+        && match c.kind {
+            Disruption::System(ChangeClass::InPlace) => false,
+            // Certificates would expire while a spare part is on its way.
+            Disruption::Renew => cx.find_view(other).is_some_and(|other| other.probe.is_some()),
+            Disruption::Leave
+            | Disruption::Units
+            | Disruption::Components
+            | Disruption::Version
+            | Disruption::System(_)
+            | Disruption::Reboot => true,
+        }
+}
+
+/// Whether a worker is being reinstalled or is joining again.
+fn is_returning_worker(view: &MachineView<'_>) -> bool {
     let is_on_its_way = matches!(
         view.situation,
         Situation::Provision(_)
@@ -135,7 +150,7 @@ fn is_returning_member(view: &MachineView<'_>, role: Role) -> bool {
     is_on_its_way
         && was_member
         && view.is_node_absent()
-        && view.machine.is_some_and(|machine| machine.role == role)
+        && view.machine.is_some_and(|machine| machine.role == Role::Worker)
 }
 
 /// Returns the reason to wait if etcd cannot spare this control plane.
