@@ -57,6 +57,9 @@ pub struct History {
     /// Whether a run has started, and no run has converged since.
     #[serde(default)]
     pub is_under_way: bool,
+    /// Whether the current run has made a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_backed_up: bool,
     /// Machines whose installation this run has started: an approval to erase is valid only once.
     pub installed: BTreeSet<MachineName>,
     /// Machines whose requested reinstallation turned out to be done already, each with the id of the run that noticed. The
@@ -148,6 +151,7 @@ impl History {
                 self.done_before.retain(|_, run| *run == event.run);
                 self.installed = self.done_before.keys().cloned().collect();
                 self.is_under_way = true;
+                self.has_backed_up = false;
                 if command == "start" {
                     self.retry_power_on();
                 }
@@ -155,6 +159,7 @@ impl History {
             }
             What::RunEnded { outcome } => {
                 self.is_under_way = outcome != "converged";
+                self.has_backed_up = false;
                 // An `apply` may also end a destruction, by repairing the cluster.
                 if self.destroyed.is_some() && !self.is_under_way && self.members().is_empty() {
                     self.has_had_data = false;

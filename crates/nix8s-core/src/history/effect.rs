@@ -221,6 +221,7 @@ impl History {
                 history.joined = Some(Joined { role: *role, uid: None, at });
                 history.joining = false;
             }
+            Effect::BackUp { .. } => self.has_backed_up = true,
             Effect::BeginShutdown => self.is_shut_down = true,
             Effect::EndShutdown => self.end_shutdown(at),
             Effect::CheckGates { machine, system } => {
@@ -321,7 +322,6 @@ impl History {
             | Effect::InstallPlatform { .. }
             | Effect::ApplyObjects { .. }
             | Effect::DeleteObjects { .. }
-            | Effect::BackUp { .. }
             | Effect::CheckBackup
             | Effect::Reboot { .. }
             | Effect::PowerOff { .. }

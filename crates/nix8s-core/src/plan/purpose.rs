@@ -106,7 +106,7 @@ sentences! {
     CheckIsOld { age: Age } "the last successful check was {age} ago";
     NoCheck "no backup has been checked yet";
     BackupBeforeUpgrade "control planes are about to be upgraded, and the newest backup is older than an hour";
-    BackupBeforeRemoval "a control plane is about to be removed, and the newest backup is older than an hour";
+    BackupBeforeRemoval "a control plane is about to leave etcd";
 
     // Procedures.
     ProgressIsShared "so that other computers can see the progress";

@@ -60,12 +60,11 @@ fn plan_scheduled_check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.add_step(Risk::None, Effect::CheckBackup, reason);
 }
 
-/// Plans a backup before a control plane leaves, unless the newest backup is recent. Returns whether the removal has to wait. A
+/// Plans a backup before a control plane leaves, unless this run has just made one. Returns whether the removal has to wait. A
 /// backup that reached only one destination is enough here, because the control plane may have failed.
 pub(super) fn plan_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
-    cx.cluster.backup.is_on
-        && find_recent_backup(cx).is_none()
-        && plan_backup(cx, Purpose::BackupBeforeRemoval, out)
+    let is_there = cx.seen.history.has_backed_up && (cx.foresee || find_recent_backup(cx).is_some());
+    cx.cluster.backup.is_on && !is_there && plan_backup(cx, Purpose::BackupBeforeRemoval, out)
 }
 
 /// Plans a backup before a shutdown, and returns whether the shutdown has to wait. A failed backup is not retried, because the power

@@ -62,10 +62,7 @@ fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
         false => Purpose::NotConfigured,
     };
     let Some(mut links) = list_removal_steps(cx, view, why, out) else { return };
-    let leaves_etcd = links.iter().any(|(effect, _)| matches!(effect, Effect::LeaveEtcd { .. }));
-    if leaves_etcd && super::backup::plan_before_removal(cx, out) {
-        return;
-    }
+
     let risk = if links.is_empty() && cx.is_data_gone() { Risk::None } else { Risk::Removes };
     links.push((Effect::Forget { machine: name.clone(), tombstone }, Purpose::HasLeft));
     out.add_chain(risk, links);
@@ -172,6 +169,9 @@ fn list_removal_steps(
             out.add_wait(Some(name), Reason::NoControlPlaneToRemoveIt { name: name.clone() });
             return None;
         };
+        if super::backup::plan_before_removal(cx, out) {
+            return None;
+        }
         let effect = Effect::LeaveEtcd { machine: machine(), via: via.name.clone(), there: !gone };
         links.push((effect, Purpose::LeavesEtcdFirst { why: Box::new(why.clone()) }));
     }

@@ -115,6 +115,7 @@ fn a_control_plane_leaves_after_a_backup() {
     world.history("cp3").delete = true;
     assert_eq!(planned(&world), (true, false));
     (world.seen.backup.made, world.seen.backup.is_incomplete) = (Some(world.now), true);
+    world.seen.history.has_backed_up = true;
     let plan = world.planned();
     assert!(plan.contains("leave-etcd:cp3") && !plan.contains("back-up"), "{plan}");
 }

@@ -92,3 +92,12 @@ fn a_data_disk_under_the_name_of_the_system_disk_needs_the_widest_approval() {
     world.approval.erase.insert(name("w1"), EraseScope::All);
     assert!(world.foreseen().contains(&"install:w1".to_owned()));
 }
+
+#[test]
+fn a_run_that_erases_an_etcd_member_begins_with_a_backup_of_its_own() {
+    let mut world = request_reinstallation(&["cp2"]);
+    world.cluster.backup.is_on = true;
+    world.seen.backup.made = Some(world.now);
+    assert_eq!(list_kinds(&world), [EffectKind::BackUp]);
+    assert!(world.foreseen().contains(&"install:cp2".to_owned()));
+}

@@ -127,7 +127,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
             listed(&impact.api_away)
         ));
     }
-    if view.plan.steps.iter().chain(view.forecast).any(|step| step.effect.kind() == EffectKind::PowerOff) {
+    if has_step(view, EffectKind::PowerOff) {
         lines.push("all workloads and the Kubernetes API stop until you run `nix8s start`".to_owned());
     }
     let built = view.plan.steps.iter().chain(view.forecast).filter_map(|step| match &step.effect {
@@ -139,6 +139,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
     {
         lines.push(format!("Kubernetes is upgraded in several rounds, first to {first}, and each round interrupts all machines"));
     }
+    lines.extend(describe_missing_backup(view));
     if impact.leaves_two {
         lines.push("2 control planes are left: if either is lost, etcd stops".to_owned());
     }
@@ -149,8 +150,7 @@ pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
             listed(&impact.workloads_away)
         ));
     }
-    let begins =
-        view.plan.steps.iter().chain(view.forecast).any(|step| step.effect.kind() == EffectKind::Init);
+    let begins = has_step(view, EffectKind::Init);
     let network = &view.cluster.network;
     match &network.cni_set {
         Some(brings) if begins => lines.push(format!(
@@ -213,4 +213,13 @@ fn describe_passphrase_prompts(view: View<'_>, impact: &Impact<'_>, detail: Deta
             names::describe_machines(&Vec::from_iter(names), view.cluster, detail)
         )
     })
+}
+
+fn has_step(view: View<'_>, kind: EffectKind) -> bool {
+    view.plan.steps.iter().chain(view.forecast).any(|step| step.effect.kind() == kind)
+}
+
+fn describe_missing_backup(view: View<'_>) -> Option<String> {
+    (!view.cluster.backup.is_on && has_step(view, EffectKind::LeaveEtcd))
+        .then(|| "an etcd member is removed without a backup, because `backup` is not configured".to_owned())
 }
