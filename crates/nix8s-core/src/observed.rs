@@ -99,8 +99,12 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// Replaces the configured systems by the held systems, if the cluster is held at an earlier run.
+    /// Replaces the configured systems by the held systems, if the cluster is held at an earlier run. A changed
+    /// configuration is planned without the hold, which stays recorded until that plan is approved.
     pub fn apply_hold(&mut self) {
+        self.history.hold.take_if(|hold| {
+            self.wanted.as_option().is_some_and(|configured| hold.is_superseded_by(configured))
+        });
         let Some(hold) = &self.history.hold else { return };
         let mut wanted = self.wanted.as_option().cloned().unwrap_or_default();
         // A machine that is about to be installed again has lost its earlier systems.

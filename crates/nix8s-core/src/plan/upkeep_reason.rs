@@ -27,6 +27,9 @@ macro_rules! add_upkeep_reasons {
     // Rollbacks.
     [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
         "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run `nix8s rollback {cluster} --release`";
+    [Refused] WouldGetRolledBackSystem { name: MachineName, cluster: String }
+        "{name} is not installed, because it would get the system that was rolled back: correct the configuration, or run `nix8s rollback \
+         {cluster} --release`";
     [Refused] HeldSystemIsGone { name: MachineName, cluster: String }
         "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run `nix8s \
          rollback {cluster} --release`";

@@ -3,6 +3,7 @@
 mod approval;
 mod catch_up;
 mod claim;
+mod decisions;
 mod keep;
 mod patience;
 mod records;
@@ -324,8 +325,14 @@ impl<'a> Run<'a> {
             journal.record(self.waiting.update(&plan.waits, now))?;
         }
         self.records.write(world, &seen, &plan, hear);
+
         if plan.steps.is_empty() {
-            return Ok(self.wait_or_end(&plan, seen.at, now, stop, hear).await);
+            let ending = self.wait_or_end(&plan, seen.at, now, stop, hear).await;
+            if ending == Some(Ending::Converged) {
+                decisions::record_decisions(world, journal, &seen, &plan)?;
+                self.share_events(journal, stop).await?;
+            }
+            return Ok(ending);
         }
         if now >= self.deadline {
             return Ok(Some(Ending::TimedOut { waits: plan.waits.clone() }));
@@ -351,6 +358,7 @@ impl<'a> Run<'a> {
             }
         }
         self.record_start(journal)?;
+        decisions::record_decisions(world, journal, &seen, &plan)?;
         journal.record(self.waiting.update(&plan.waits, now))?;
         let limits = Limits {
             covered,

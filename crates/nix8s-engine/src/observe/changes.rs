@@ -56,22 +56,9 @@ pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
             detect_readiness_change(name, seen, node, history, &mut changes);
         }
     }
-    if seen
-        .history
-        .hold
-        .as_ref()
-        .zip(seen.wanted.as_option())
-        .is_some_and(|(hold, configured)| hold.is_superseded_by(configured))
-    {
-        changes.push(What::HoldEnded);
-    }
+
     changes.extend(detect_changed_hooks(world, seen));
-    for (name, history) in &seen.history.machines {
-        let tombstone = history.removed && history.joined.is_none();
-        if tombstone && !world.cluster.machines.contains_key(name) {
-            changes.push(What::Undeleted { machine: name.clone() });
-        }
-    }
+
     changes
 }
 

@@ -96,19 +96,20 @@ pub async fn observe(
         hear.on_progress(&Progress::Warning { text });
     }
     let changes: Vec<What> = changes::detect_changes(world, &seen);
-    if let Some(hold) = seen.history.hold.as_ref().filter(|_| changes.contains(&What::HoldEnded)) {
-        let text = format!(
-            "the configuration has changed, so the cluster is no longer held at run {}: all machines get the configured systems, \
-             including the changes that were rolled back",
-            hold.run
-        );
-        hear.on_progress(&Progress::Warning { text });
-    }
+
     if !changes.is_empty() {
         journal.record(changes)?;
         seen.history = journal.history().clone();
     }
     seen.apply_hold();
+    if let Some(hold) = journal.history().hold.as_ref().filter(|_| seen.history.hold.is_none()) {
+        let text = format!(
+            "the configuration has changed, so this plan ends the hold at run {}: all machines get the configured systems, including \
+             the changes that were rolled back",
+            hold.run
+        );
+        hear.on_progress(&Progress::Warning { text });
+    }
     Ok(seen)
 }
 
@@ -247,9 +248,7 @@ pub async fn recall_last_observation(
     let secret_files = user_secrets::digest_files(world).await;
     let backup = BackupTimes::from_record(read_last_backup(world).as_ref(), world.ports.clock.now());
     let mut seen = Observed { backup, created: read_created(world), secret_files, build_platforms, ..seen };
-    seen.history
-        .hold
-        .take_if(|hold| seen.wanted.as_option().is_some_and(|configured| hold.is_superseded_by(configured)));
+
     seen.apply_hold();
     (seen, warnings)
 }

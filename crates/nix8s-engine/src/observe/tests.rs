@@ -255,14 +255,14 @@ async fn a_restart_is_over_when_the_machine_itself_shows_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tombstone_ends_when_its_member_leaves_the_configuration() {
+async fn observing_with_a_checkout_that_lacks_a_removed_machine_keeps_it_removed() {
     let fakes = Fakes::new();
     let effect = Effect::Forget { machine: name("w1"), tombstone: true };
     let removed = [What::ClusterFound, What::Done { effect, took_ms: 0, note: None }];
     let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &removed).await;
     assert_eq!(events, []);
     let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
-    assert_eq!(events[2..], [What::Undeleted { machine: name("w1") }]);
+    assert_eq!(events[2..], []);
 }
 
 #[tokio::test(start_paused = true)]

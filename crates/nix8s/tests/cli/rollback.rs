@@ -46,7 +46,7 @@ fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
         assert_eq!((list_systems(&project), list_done(&project, "build").len()), (first.clone(), builds));
 
         edit_configuration(&project, "[one]", "[two]");
-        assert!(run(&project, "plan --simulate").stderr.contains("no longer held at run 1"));
+        assert!(run(&project, "plan --simulate").stderr.contains("ends the hold at run 1"));
         run_checked(&project, "apply --yes --simulate");
         assert!(!run_checked(&project, "plan --simulate").contains("held"));
         assert_ne!(list_systems(&project), first);

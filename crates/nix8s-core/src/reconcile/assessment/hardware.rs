@@ -13,6 +13,11 @@ pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reas
         view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
     let name = view.name.clone();
     let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
+    // Only the configured system can be built, and the user has rolled that system back.
+    let held = cx.seen.history.hold.as_ref().and_then(|hold| hold.machines.get(view.name));
+    if held.is_some_and(|held| held.instead_of.iter().any(|configured| *configured != held.system.path)) {
+        return Some(Reason::WouldGetRolledBackSystem { name, cluster: cx.cluster.name.to_string() });
+    }
     // nixos-anywhere builds the flake's `nixosConfigurations`, which have the configured version.
     let (step, target) = (&cx.seen.wanted_version, &cx.cluster.version);
     if step != target && is_built_on_machine(cx.cluster.anywhere.build, machine, &cx.seen.build_platforms) {
