@@ -30,6 +30,8 @@ use nix8s_core::observed::ObservedApi;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Step;
+use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::accept_procedure;
 use nix8s_engine::execute;
 use nix8s_engine::execute::Limits;
 use nix8s_engine::port::EvictionOutcome;
@@ -275,7 +277,7 @@ async fn drained(kubeconfig: &str) {
     let begun = Instant::now();
     let mut observer = Ignore;
     let carried = tokio::select! {
-        carried = execute::execute(&world, &mut journal, &plan, limits, &mut stop, &mut observer) => carried.unwrap(),
+        carried = execute::execute(&world, &mut journal, accept_procedure(&world.cluster, &Survey::default(), &plan).unwrap(), limits, &mut stop, &mut observer) => carried.unwrap(),
         () = others.end_pods() => unreachable!("it goes on"),
         () = async {
             while api.answers.lock().unwrap().get("held").is_none_or(|held| *held < PODS) {

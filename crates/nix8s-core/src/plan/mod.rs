@@ -1,6 +1,7 @@
 //! A plan: the steps, their order, and the blocked work. A plan is so specific that the executor has nothing left to decide.
 
 pub mod check;
+mod checked;
 mod clause;
 mod misfit;
 mod purpose;
@@ -21,6 +22,7 @@ use crate::model::ClusterName;
 
 pub use check::Violation;
 pub use check::list_violations;
+pub use checked::CheckedPlan;
 pub use clause::*;
 pub use misfit::Correction;
 pub use misfit::Misfit;

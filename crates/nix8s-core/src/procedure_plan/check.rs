@@ -10,6 +10,7 @@ use crate::authority::Goal;
 use crate::effect::Effect;
 use crate::model::Cluster;
 use crate::model::MachineName;
+use crate::plan::CheckedPlan;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::Violation;
@@ -28,6 +29,19 @@ pub fn is_covered_by(current: &Plan, approved: &Plan) -> bool {
             .get(step.id.as_str())
             .is_some_and(|effect| step.risk < Risk::Removes || **effect == step.effect)
     })
+}
+
+/// Checks the plan of a procedure for the executor.
+///
+/// # Errors
+/// The first rule that the plan would break.
+pub fn accept_procedure<'p>(
+    cluster: &Cluster,
+    survey: &Survey,
+    plan: &'p Plan,
+) -> Result<CheckedPlan<'p>, Violation> {
+    CheckedPlan::unless_violated(plan, check_procedure(cluster, survey, plan))
+        .map_err(|mut all| all.swap_remove(0))
 }
 
 /// The safety rules that the plan would break.

@@ -13,6 +13,7 @@ mod sequence;
 mod survey;
 mod way_back;
 
+pub use check::accept_procedure;
 pub use check::check_procedure;
 pub use check::is_covered_by;
 pub use deliver::plan_delivery;

@@ -27,17 +27,16 @@ use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Observed;
+use nix8s_core::plan::CheckedPlan;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
-use nix8s_core::plan::list_violations;
 use nix8s_core::reconcile;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use crate::ending::Ending;
 use crate::execute::Limits;
-use crate::execute::WINDOW_MIN;
 use crate::execute::execute;
 use crate::observe::observe;
 use crate::observe::system_changes::describe_system_changes;
@@ -122,9 +121,6 @@ pub struct Settings {
 /// How long `apply` waits for machines and anything else outside nix8s.
 pub const PATIENCE: Duration = Duration::from_secs(900);
 
-/// The limit up to which the size of a fleet lengthens the window for starting steps. Installing a thousand machines takes a day.
-const WINDOW_LARGE_MAX: Duration = Duration::from_secs(3600);
-
 /// Observes, plans and carries out until the plan is empty, only justified waits are left, or the run has to stop.
 ///
 /// # Errors
@@ -164,6 +160,13 @@ async fn run_one_shot_reconcilers(world: &World, hear: &mut dyn Observer) -> Vec
         hear.on_progress(&Progress::Warning { text });
     }
     outcome
+}
+
+/// An approved plan, and the observation that it was made from.
+struct Round<'r> {
+    seen: &'r Observed,
+    plan: CheckedPlan<'r>,
+    limits: Limits,
 }
 
 /// A run in progress.
@@ -317,9 +320,10 @@ impl<'a> Run<'a> {
         let cycle = self.report.cycles;
         let before = self.plan.replace(plan.clone());
         hear.on_progress(&Progress::CycleBegan { cycle, plan: plan.clone() });
-        if let Some(ending) = self.check_plan(&seen, &plan).await {
-            return Ok(Some(ending));
-        }
+        let checked = match self.check_plan(&seen, &plan).await {
+            Ok(checked) => checked,
+            Err(ending) => return Ok(Some(ending)),
+        };
         // Waits are recorded even if no step is planned: users search the log for the reason why the loop waits.
         if self.began.is_some() || plan.steps.is_empty() {
             journal.record(self.waiting.update(&plan.waits, now))?;
@@ -344,6 +348,21 @@ impl<'a> Run<'a> {
             Ok(covered) => covered,
             Err(ending) => return Ok(Some(ending)),
         };
+        let window = patience::compute_start_window(seen.at, now, seen.machines.len());
+        let round =
+            Round { seen: &seen, plan: checked, limits: Limits { covered, deadline: self.deadline, window } };
+        self.carry_out(journal, round, stop, hear).await
+    }
+
+    /// Takes the Lease, and runs the steps of an approved plan.
+    async fn carry_out(
+        &mut self,
+        journal: &mut Journal,
+        Round { seen, plan, limits }: Round<'_>,
+        stop: &mut Stop,
+        hear: &mut dyn Observer,
+    ) -> io::Result<Option<Ending>> {
+        let (world, now) = (&self.world.clone(), plan.at);
         match self.claim.acquire(world, seen.api.as_option().is_some(), hear).await? {
             LeaseState::Kept => {}
             LeaseState::Regained => {
@@ -358,14 +377,10 @@ impl<'a> Run<'a> {
             }
         }
         self.record_start(journal)?;
-        decisions::record_decisions(world, journal, &seen, &plan)?;
+        decisions::record_decisions(world, journal, seen, &plan)?;
         journal.record(self.waiting.update(&plan.waits, now))?;
-        let limits = Limits {
-            covered,
-            deadline: self.deadline,
-            window: compute_start_window(seen.at, now, seen.machines.len()),
-        };
-        let carried = execute(world, journal, &plan, limits, stop, hear).await?;
+
+        let carried = execute(world, journal, plan, limits, stop, hear).await?;
         self.share_events(journal, stop).await?;
         self.report.done += carried.done;
         self.report.internal += carried.internal;
@@ -376,14 +391,12 @@ impl<'a> Run<'a> {
     }
 
     /// Ends the run if the plan breaks a safety rule, or goes beyond the saved plan.
-    async fn check_plan(&self, seen: &Observed, plan: &Plan) -> Option<Ending> {
-        let violations = list_violations(&self.world.cluster, seen, plan, &self.world.approval);
-        if !violations.is_empty() {
-            return Some(Ending::Bug { violations });
-        }
+    async fn check_plan<'p>(&self, seen: &Observed, plan: &'p Plan) -> Result<CheckedPlan<'p>, Ending> {
+        let checked = CheckedPlan::new(&self.world.cluster, seen, plan, &self.world.approval)
+            .map_err(|violations| Ending::Bug { violations })?;
         let has_begun = self.report.done + self.report.failed > 0;
         let differences = saved_plan::list_differences(&self.world, seen, plan, has_begun).await;
-        (!differences.is_empty()).then_some(Ending::Outdated { differences })
+        if differences.is_empty() { Ok(checked) } else { Err(Ending::Outdated { differences }) }
     }
 
     async fn obtain_approval(
@@ -476,14 +489,4 @@ impl<'a> Run<'a> {
         hear.on_progress(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }
-}
-
-/// Computes the window in which the steps of one plan may start. Observing a large fleet takes a while, and should take at most a
-/// twentieth of a run. The share is smaller for larger fleets, as long as no step that has become possible waits longer than
-/// [`WINDOW_LARGE_MAX`].
-fn compute_start_window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
-    let observation = Duration::try_from(now.duration_since(probed)).unwrap_or_default();
-    let large = u32::try_from(machines / 200).unwrap_or(u32::MAX);
-    let longer = observation.saturating_mul(large.saturating_add(20)).min(WINDOW_LARGE_MAX);
-    (observation * 20).max(longer).max(WINDOW_MIN)
 }

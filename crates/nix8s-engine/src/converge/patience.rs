@@ -10,6 +10,7 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 
 use crate::ending::Ending;
+use crate::execute::WINDOW_MIN;
 
 /// The shortest pause between two observations, whatever the waits say: a plan that cannot progress must not busy-loop.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -175,6 +176,19 @@ pub(super) fn compute_next_observation(waits: &[Wait], now: Timestamp, interval:
         None => now + interval,
     };
     at.max(now + PAUSE_MIN)
+}
+
+/// The limit up to which the size of a fleet lengthens the window for starting steps. Installing a thousand machines takes a day.
+const WINDOW_LARGE_MAX: Duration = Duration::from_secs(3600);
+
+/// Computes the window in which the steps of one plan may start. Observing a large fleet takes a while, and should take at most a
+/// twentieth of a run. The share is smaller for larger fleets, as long as no step that has become possible waits longer than
+/// [`WINDOW_LARGE_MAX`].
+pub(super) fn compute_start_window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
+    let observation = Duration::try_from(now.duration_since(probed)).unwrap_or_default();
+    let large = u32::try_from(machines / 200).unwrap_or(u32::MAX);
+    let longer = observation.saturating_mul(large.saturating_add(20)).min(WINDOW_LARGE_MAX);
+    (observation * 20).max(longer).max(WINDOW_MIN)
 }
 
 #[cfg(test)]

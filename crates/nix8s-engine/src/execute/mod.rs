@@ -48,7 +48,7 @@ use nix8s_core::event::What;
 use nix8s_core::model::Action;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Reboot;
-use nix8s_core::plan::Plan;
+use nix8s_core::plan::CheckedPlan;
 use nix8s_core::plan::Step;
 pub use pods::PauseError;
 pub use pods::pause_node;
@@ -109,7 +109,7 @@ pub const WINDOW_MIN: Duration = Duration::from_secs(300);
 pub async fn execute(
     world: &World,
     journal: &mut Journal,
-    plan: &Plan,
+    plan: CheckedPlan<'_>,
     limits: Limits,
     stop: &mut Stop,
     hear: &mut dyn Observer,

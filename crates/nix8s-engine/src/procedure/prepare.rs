@@ -127,10 +127,8 @@ pub(super) async fn prepare_with_history(
     {
         ensure_api_endpoint(world, &record.on).await?;
     }
-    match procedure_plan::check_procedure(cluster, &survey, &procedure.plan).into_iter().next() {
-        Some(violation) => Err(ProcedureError::Bug(violation)),
-        None => Ok(PreparedProcedure { survey, procedure }),
-    }
+    procedure_plan::accept_procedure(cluster, &survey, &procedure.plan).map_err(ProcedureError::Bug)?;
+    Ok(PreparedProcedure { survey, procedure })
 }
 
 async fn survey_for_restart(

@@ -103,7 +103,7 @@ impl Run<'_> {
         if request.restart().is_some() {
             self.record_lost_machines(&survey).await?;
         }
-        let mut result = self.execute_plan(&procedure.plan).await;
+        let mut result = self.execute_plan(&survey, &procedure.plan).await;
         if let Some(record) = procedure.record.as_ref().filter(|_| is_restore && result.is_ok()) {
             result = self.end_restore(record).await;
         }
@@ -175,16 +175,18 @@ impl Run<'_> {
         let workers =
             renewal.actions().map(|(name, _)| name).chain(renewal.postponed.keys()).filter(is_worker);
         self.journal.record(workers.map(|name| What::Renew { machine: name.clone() }))?;
-        match self.execute_plan(&renewal.plan).await {
-            Ok(()) | Err(ProcedureError::Failed { .. }) => self.execute_plan(&end.plan).await,
+        match self.execute_plan(&survey, &renewal.plan).await {
+            Ok(()) | Err(ProcedureError::Failed { .. }) => self.execute_plan(&survey, &end.plan).await,
             stopped => stopped,
         }
     }
 
-    async fn execute_plan(&mut self, plan: &Plan) -> Result<(), ProcedureError> {
+    async fn execute_plan(&mut self, survey: &Survey, plan: &Plan) -> Result<(), ProcedureError> {
         if plan.steps.is_empty() {
             return Ok(());
         }
+        let checked = procedure_plan::accept_procedure(&self.world.cluster, survey, plan)
+            .map_err(ProcedureError::Bug)?;
         self.cycle += 1;
         self.observer.on_progress(&Progress::CycleBegan { cycle: self.cycle, plan: Arc::new(plan.clone()) });
         let mut first_failure = None;
@@ -204,7 +206,8 @@ impl Run<'_> {
             deadline: self.world.ports.clock.now() + TIME_LIMIT,
             window: TIME_LIMIT,
         };
-        let outcome = execute(self.world, &mut self.journal, plan, limits, self.stop, &mut observer).await?;
+        let outcome =
+            execute(self.world, &mut self.journal, checked, limits, self.stop, &mut observer).await?;
         if outcome.done == plan.steps.len() {
             Ok(())
         } else {

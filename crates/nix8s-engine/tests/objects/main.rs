@@ -14,6 +14,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
 use nix8s_core::history::History;
 use nix8s_core::input;
+use nix8s_core::plan::CheckedPlan;
 use nix8s_core::plan::Plan;
 use nix8s_core::reconcile;
 use nix8s_core::tool;
@@ -113,7 +114,8 @@ fn in_the_lab() {
         let mut journal = Journal::open(store, ports.clock.clone(), "run".to_owned()).unwrap();
         let window = std::time::Duration::from_secs(300);
         let limits = Limits { covered: Risk::Removes, deadline: now + window, window };
-        execute(&world, &mut journal, &plan, limits, &mut Stop::never(), &mut Ignore).await.unwrap();
+        let plan = CheckedPlan::new(&cluster, &seen, &plan, &world.approval).unwrap();
+        execute(&world, &mut journal, plan, limits, &mut Stop::never(), &mut Ignore).await.unwrap();
     });
 }
 

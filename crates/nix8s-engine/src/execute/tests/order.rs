@@ -8,6 +8,8 @@ use nix8s_core::effect::Effect;
 use nix8s_core::event::What;
 use nix8s_core::model::Distribution;
 use nix8s_core::plan::Plan;
+use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::accept_procedure;
 
 use crate::execute::ExecutionResult;
 use crate::execute::Limits;
@@ -32,7 +34,16 @@ async fn carry_out(
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
     let mut heard = RecordingObserver::default();
-    let carried = execute(world, &mut journal, plan, limits, stop, &mut heard).await.unwrap();
+    let carried = execute(
+        world,
+        &mut journal,
+        accept_procedure(&world.cluster, &Survey::default(), plan).unwrap(),
+        limits,
+        stop,
+        &mut heard,
+    )
+    .await
+    .unwrap();
     (carried, heard.0)
 }
 
@@ -254,9 +265,15 @@ async fn a_step_whose_start_cannot_be_recorded_does_not_run() {
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
     fakes.store.set_faults(Some(Box::new(|_| WriteOutcome::Fails)));
-    let result =
-        execute(&world, &mut journal, &plan, ANYTHING, &mut Stop::never(), &mut RecordingObserver::default())
-            .await;
+    let result = execute(
+        &world,
+        &mut journal,
+        accept_procedure(&world.cluster, &Survey::default(), &plan).unwrap(),
+        ANYTHING,
+        &mut Stop::never(),
+        &mut RecordingObserver::default(),
+    )
+    .await;
     assert!(result.is_err());
     assert!(fakes.exec.ran.lock().unwrap().is_empty());
 }

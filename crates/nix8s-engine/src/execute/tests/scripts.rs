@@ -9,6 +9,8 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::event::What;
 use nix8s_core::model::Script;
 use nix8s_core::model::*;
+use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::accept_procedure;
 
 use crate::execute::ExecutionResult;
 use crate::execute::Limits;
@@ -62,7 +64,16 @@ async fn run(fakes: &Fakes, script: Script, machine: Option<&str>) -> (Execution
     let plan = plan(&[(effect, &[]), (copy, &[0])]);
     let limits =
         Limits { covered: Risk::Erases, deadline: jiff::Timestamp::MAX, window: Duration::from_secs(3600) };
-    let carried = execute(&world, &mut journal, &plan, limits, &mut Stop::never(), &mut heard).await.unwrap();
+    let carried = execute(
+        &world,
+        &mut journal,
+        accept_procedure(&world.cluster, &Survey::default(), &plan).unwrap(),
+        limits,
+        &mut Stop::never(),
+        &mut heard,
+    )
+    .await
+    .unwrap();
     (carried, heard.0)
 }
 
