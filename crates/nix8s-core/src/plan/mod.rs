@@ -8,6 +8,7 @@ mod purpose;
 mod reason;
 pub mod rule;
 mod sentence;
+mod shown;
 mod upkeep_reason;
 pub mod wait;
 
@@ -30,6 +31,7 @@ pub use misfit::MisfitList;
 pub use misfit::Mismatch;
 pub use purpose::Purpose;
 pub use reason::Reason;
+pub use shown::ShownRisks;
 pub use wait::*;
 
 /// The plan for one cluster at one moment.

@@ -10,6 +10,7 @@ use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Plan;
+use nix8s_core::plan::ShownRisks;
 use nix8s_core::plan::Step;
 use nix8s_engine::converge::Answer;
 use nix8s_engine::converge::PlanApprover;
@@ -59,6 +60,8 @@ pub struct PlanConfirmer<'a> {
     pub offered: &'a BTreeSet<MachineName>,
     /// The disks of those machines that the user has confirmed.
     pub confirmed: BTreeSet<OfferedDisk>,
+    /// The risks that were shown so far; `None` if the user has confirmed the whole job by typing the name of the cluster.
+    pub shown: Option<ShownRisks>,
 }
 
 /// Who confirms, depending on `--yes`.
@@ -78,6 +81,7 @@ pub fn detect_terminal_approver() -> Approver {
 impl PlanApprover for PlanConfirmer<'_> {
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer {
         self.print_plan(plan, forecast, systems);
+        self.shown.get_or_insert_default().add_steps(plan.steps.iter().chain(forecast));
         match self.asked {
             Approver::NoTerminal => Answer::No,
             Approver::Policy => Answer::UpTo(Risk::Erases),
@@ -93,10 +97,11 @@ impl PlanApprover for PlanConfirmer<'_> {
         }
     }
 
-    /// Whether the plan erases a disk that the user has not confirmed. A machine may have been unreachable or blocked when the
+    /// Whether the plan takes a risk that was not shown, or erases a disk that the user has not confirmed. A machine may have been unreachable or blocked when the
     /// user was asked, and an installer may give a disk's name to another disk.
     fn must_ask_again(&self, plan: &Plan) -> bool {
-        !self.list_offered_disks(plan.steps.iter()).is_subset(&self.confirmed)
+        self.shown.as_ref().is_some_and(|shown| !plan.steps.iter().all(|step| shown.covers(step)))
+            || !self.list_offered_disks(plan.steps.iter()).is_subset(&self.confirmed)
     }
 }
 
@@ -308,6 +313,7 @@ mod tests {
             asked: Approver::Person,
             offered: &offered,
             confirmed: BTreeSet::new(),
+            shown: None,
         };
         asker.confirmed = asker.list_offered_disks(plan_erasure("cp1", "A").steps.iter());
         let later = [("cp1", "A"), ("cp1", "B"), ("w1", "A")]

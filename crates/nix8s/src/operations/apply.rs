@@ -9,6 +9,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::approval::Task;
 use nix8s_core::model::Cluster;
+use nix8s_core::plan::ShownRisks;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::converge;
 use nix8s_engine::converge::PATIENCE;
@@ -35,6 +36,7 @@ use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::summary;
 use crate::report::summary::Run;
+use crate::report::view::View;
 use crate::report::words;
 
 /// Everything that approves or limits a run.
@@ -46,14 +48,21 @@ pub struct RunApproval {
     pub asked: Approver,
     /// The highest risk that the user has already confirmed.
     pub covered: Option<Risk>,
+    /// The steps that the user saw before confirming. A round with a further risk is shown, and needs a new approval.
+    pub shown: Option<ShownRisks>,
     /// The saved plan that the run must stay within.
     pub saved_plan: Option<Arc<SavedCluster>>,
 }
 
 impl RunApproval {
+    /// Limits the approval to the plan that the user has seen.
+    pub fn limit_to(&mut self, view: View<'_>) {
+        self.shown.get_or_insert_default().add_steps(view.plan.steps.iter().chain(view.forecast));
+    }
+
     /// The approval of a run that the user has already confirmed up to this risk.
     pub fn for_confirmed_risk(approval: Approval, risk: Risk) -> Self {
-        Self { approval, asked: Approver::Policy, covered: Some(risk), saved_plan: None }
+        Self { approval, asked: Approver::Policy, covered: Some(risk), shown: None, saved_plan: None }
     }
 }
 
@@ -62,7 +71,7 @@ pub fn converge_cluster(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
-    RunApproval { approval, asked, covered, saved_plan }: RunApproval,
+    RunApproval { approval, asked, covered, shown, saved_plan }: RunApproval,
 ) -> Result<Report, CliError> {
     let began = Instant::now();
     let offered = approval.offered.clone();
@@ -88,6 +97,7 @@ pub fn converge_cluster(
             asked,
             offered: &offered,
             confirmed: BTreeSet::new(),
+            shown,
         };
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;

@@ -191,7 +191,11 @@ impl Job {
                 approval.offered = erasable;
             }
         }
-        Ok(Self { cluster, state, run: RunApproval { approval, asked, covered: None, saved_plan } })
+        Ok(Self {
+            cluster,
+            state,
+            run: RunApproval { approval, asked, covered: None, shown: None, saved_plan },
+        })
     }
 }
 
@@ -215,6 +219,7 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
         confirmation::confirm_plan(cx.out, asked, risk, confirmation::POLICY_HINT)?;
         run.approval.max_affected = Some(count);
+        run.limit_to(view);
         let report = converge_cluster(cx, &cluster, &state, RunApproval { covered: Some(risk), ..run })?;
         return choose_exit_code(&report, asked, &cluster);
     }
@@ -284,6 +289,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
     confirmation::confirm_plan(cx.out, asked, risk, confirmation::POLICY_HINT)?;
     for (job, planned) in jobs.iter_mut().zip(&plans) {
+        job.run.limit_to(planned.view(&job.cluster));
         job.run.approval.max_affected = planned.over_limit.or(job.run.approval.max_affected);
     }
     Ok(Some(risk))

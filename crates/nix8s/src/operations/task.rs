@@ -128,8 +128,9 @@ pub fn run_task(
         )?;
     }
     record_events(state, planned.plan.at, task.as_str(), events)?;
-    let report =
-        converge_cluster(cx, cluster, state, RunApproval::for_confirmed_risk(approval, Risk::Interrupts))?;
+    let mut run = RunApproval { asked, ..RunApproval::for_confirmed_risk(approval, Risk::Interrupts) };
+    run.limit_to(planned.view(cluster));
+    let report = converge_cluster(cx, cluster, state, run)?;
     let mut exit = choose_exit_code(&report, asked, cluster)?;
     if exit == Exit::Done {
         let history = state_dir::read_history(state)?;

@@ -68,6 +68,7 @@ impl<'o> Order<'o> {
                 asked: Approver::Policy,
                 offered: &BTreeSet::new(),
                 confirmed: BTreeSet::new(),
+                shown: None,
             }
             .print_plan(&approved.procedure.plan, &[], &[]);
         }
