@@ -38,16 +38,19 @@ pub enum Task {
     Shutdown,
     /// `nix8s start`.
     Start,
+    /// The end of a restore, a recovery or a CA rotation: the installed machines join again, and get no new system.
+    Rejoin,
 }
 
 impl Task {
-    /// The name of the command.
+    /// The name of the task in the event log.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Reboot => "reboot",
             Self::Rollback => "rollback",
             Self::Shutdown => "shutdown",
             Self::Start => "start",
+            Self::Rejoin => "rejoin",
         }
     }
 }

@@ -19,6 +19,8 @@ use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
 use crate::effect::StepKey;
 use crate::model::MachineName;
+use crate::observed::MANAGED_ANNOTATION;
+use crate::observed::NodeState;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -105,6 +107,11 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 
     /// Plans steps that each need the previous one. If any of them has to wait, none is started.
     pub fn add_chain(&mut self, risk: Risk, links: Vec<PlannedEffect>) -> bool {
+        if self.cx.approval.task.is_some()
+            && links.iter().any(|(effect, _)| is_left_to_apply(self.cx, effect))
+        {
+            return false;
+        }
         for (effect, _) in &links {
             if let Some(refusal) = find_blocker(self.cx, effect.machine(), effect.kind()) {
                 self.add_refusal(effect.machine(), refusal);
@@ -300,4 +307,16 @@ fn assess_step_risk(effect: &Effect, chain: Risk, is_out: bool) -> Risk {
     let interrupts =
         effect.interrupts() || matches!(effect, Effect::Switch { restarts, .. } if is_out || *restarts);
     if interrupts || chain == Risk::Erases { chain } else { Risk::None }
+}
+
+/// Whether a task must leave this change of the configuration to `apply`. Only a machine that joins needs its files and labels now.
+fn is_left_to_apply(cx: &PlanContext<'_>, effect: &Effect) -> bool {
+    let (Effect::WriteSecretFiles { machine, .. } | Effect::SetMetadata { machine, .. }) = effect else {
+        return false;
+    };
+    match NodeState::look_up(&cx.seen.api, machine) {
+        NodeState::Unknown => true,
+        NodeState::Absent => false,
+        NodeState::Present(node) => node.annotations.contains_key(MANAGED_ANNOTATION),
+    }
 }

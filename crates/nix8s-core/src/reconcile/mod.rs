@@ -77,6 +77,30 @@ pub enum Kind {
     Scripts,
 }
 
+impl Kind {
+    /// Whether the reconciler of this kind runs during a task.
+    fn belongs_to(self, task: Task) -> bool {
+        match self {
+            Self::Power | Self::Systems | Self::Kubeconfig => true,
+            Self::MembershipData
+            | Self::SecretFiles
+            | Self::ControlPlane
+            | Self::Workers
+            | Self::Metadata => task == Task::Rejoin,
+            Self::Secrets
+            | Self::VirtualMachines
+            | Self::Machines
+            | Self::Members
+            | Self::Versions
+            | Self::Backups
+            | Self::Datastores
+            | Self::Platforms
+            | Self::Objects
+            | Self::Scripts => false,
+        }
+    }
+}
+
 /// A reconciler.
 pub struct Reconciler {
     /// The reconciler's name in steps and reports.
@@ -293,10 +317,8 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
         out.set_reconciler("power", None);
         power::plan_shutdown(cx, &mut out);
     } else {
-        let is_needed = |reconciler: &&Reconciler| {
-            cx.approval.task.is_none()
-                || matches!(reconciler.writes, Kind::Power | Kind::Systems | Kind::Kubeconfig)
-        };
+        let is_needed =
+            |reconciler: &&Reconciler| cx.approval.task.is_none_or(|task| reconciler.writes.belongs_to(task));
         for reconciler in RECONCILERS.iter().filter(is_needed) {
             out.set_reconciler(reconciler.name, reconciler.phase);
             (reconciler.plan)(cx, &mut out);

@@ -47,8 +47,8 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             return;
         }
     }
-    // `nix8s start` asks for no approval.
-    if cx.approval.task == Some(Task::Start) {
+    // These tasks show no plan for approval.
+    if matches!(cx.approval.task, Some(Task::Start | Task::Rejoin)) {
         return;
     }
     for (effect, purpose) in silent.iter().filter_map(|view| plan_power_cycle(cx, view, silent.len())) {

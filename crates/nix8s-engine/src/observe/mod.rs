@@ -25,6 +25,7 @@ use futures_util::future::join;
 use futures_util::future::join3;
 use futures_util::stream;
 use jiff::Timestamp;
+use nix8s_core::approval::Task;
 use nix8s_core::backup::BackupTimes;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::created::Created;
@@ -197,11 +198,17 @@ async fn inspect_for_task(world: &World, history: &History, watching: ObserveOpt
         kubeconfig.map_or(Known::Unknown, Known::Known),
         BackupTimes::from_record(read_last_backup(world).as_ref(), at),
     );
+    // A machine does not join without its secret files.
+    let secret_files = match world.approval.task == Some(Task::Rejoin) {
+        true => user_secrets::digest_files(world).await,
+        false => Default::default(),
+    };
     Observed {
         machines,
         api,
         kubeconfig,
         backup,
+        secret_files,
         created: read_created(world),
         ..build_empty_observation(world, history, at)
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
+use nix8s_core::approval::Task;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
@@ -109,7 +110,11 @@ pub fn skip_lost_machines(cluster: &Arc<Cluster>, lost: &BTreeSet<MachineName>) 
     cluster
 }
 
-/// The approval for the run that follows a procedure. It allows interruptions, but no pending removals or erasures.
+/// The approval for the run that follows a procedure. That run joins machines, and deploys no pending change.
 pub fn approve_rejoining() -> Approval {
-    Approval { denied: BTreeSet::from([Risk::Removes, Risk::Erases]), ..Approval::default() }
+    Approval {
+        task: Some(Task::Rejoin),
+        denied: BTreeSet::from([Risk::Removes, Risk::Erases]),
+        ..Approval::default()
+    }
 }

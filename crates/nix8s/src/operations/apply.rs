@@ -109,6 +109,7 @@ pub fn converge_cluster(
         }
         environment.check_safety_rules()?;
         report.map_err(|error| {
+            let command = if task == Some(Task::Rejoin) { "apply" } else { command };
             let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
             CliError::new(
                 ErrorKind::File,

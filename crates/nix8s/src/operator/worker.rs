@@ -224,7 +224,7 @@ impl Worker {
             let is_over = match order.is_leaving() {
                 true => self.release_machines(&work, &order, approval, stop)?,
                 false => {
-                    procedure::serve_request(self, &work, &approval, stop)?;
+                    procedure::serve_request(self, &work, stop)?;
                     stop.level() != Level::Go || self.keep_converged(&work, approval, stop)?
                 }
             };

@@ -1,4 +1,4 @@
-//! Takes a procedure from the user's order through the confirmation to the `apply` that follows.
+//! Takes a procedure from the user's order through the confirmation to the run in which the other machines join again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,6 @@ use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
 use nix8s_core::value::List;
-use nix8s_engine::ending::Ending;
 use nix8s_engine::procedure;
 use nix8s_engine::procedure::PreparedProcedure;
 use nix8s_engine::procedure::ProcedureError;
@@ -95,9 +94,9 @@ impl<'o> Order<'o> {
         ensure_nothing_is_postponed(&done)?;
         cx.out.print_message(&preview::describe_result(cluster, request, &done));
         let Some(state) = state else { return Ok(Exit::Done) };
-        cx.out.print_message("Applying the configuration, which also joins any missing machines.");
+        cx.out.print_message("Waiting until all members have joined and are Ready.");
         let cluster = procedure::skip_lost_machines(cluster, &approved.survey.lost);
-        systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
+
         let report = apply::converge_cluster(
             cx,
             &cluster,
@@ -107,11 +106,16 @@ impl<'o> Order<'o> {
         for name in &approved.survey.lost {
             cx.out.print_message(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));
         }
-        let hint = "This command never removes or erases a machine, even if the policy allows it. Run `nix8s apply` for the remaining steps.";
-        apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| match report.ending {
-            Ending::NeedsApproval { .. } => error.hint(hint),
-            _ => error,
-        })
+        let hint = "This command deploys no pending changes, and installs or removes no machine. Run `nix8s apply` for that.";
+        let exit =
+            apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| error.hint(hint))?;
+        if exit == Exit::Done && cx.out.format == Format::Text {
+            cx.out.print_data(&format!(
+                "{} is running. `nix8s plan` shows any pending changes.\n",
+                cluster.name
+            ));
+        }
+        Ok(exit)
     }
 
     /// Plans the procedure without changing anything, and describes the plan for the user.

@@ -141,7 +141,8 @@ pub struct Task<'a> {
 
 /// The first phase that is blocked by a script, if there is one.
 pub fn find_barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
-    if cx.cluster.bootstrap.scripts.is_empty() || cx.approval.phase.is_some() {
+    // A task runs no scripts of phases, and would wait for them forever.
+    if cx.cluster.bootstrap.scripts.is_empty() || cx.approval.phase.is_some() || cx.approval.task.is_some() {
         return None;
     }
     // Scripts are sorted by the order of their phases.

@@ -22,6 +22,7 @@ use nix8s_engine::procedure::PreparedProcedure;
 use nix8s_engine::procedure::ProcedureError;
 use nix8s_engine::procedure::Request;
 use nix8s_engine::procedure::Restart;
+use nix8s_engine::procedure::approve_rejoining;
 use nix8s_engine::procedure::carry_out_procedure;
 use nix8s_engine::procedure::skip_lost_machines;
 use nix8s_engine::progress::Progress;
@@ -47,15 +48,10 @@ const TICKET: &str = "procedure-request.json";
 const RETRY_HINT: &str = "To try again, change spec.procedure, for example its id.";
 
 /// Advances the cluster's request until it waits for the user or has ended, or until the operator stops.
-pub fn serve_request(
-    worker: &Worker,
-    work: &Work<'_>,
-    approval: &Approval,
-    stop: &mut Stop,
-) -> Result<(), CliError> {
+pub fn serve_request(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> Result<(), CliError> {
     let Wanted::Cluster(resource, _) = &work.order.wanted else { return Ok(()) };
     let request = resource.spec.procedure.as_ref();
-    let runner = Runner { worker, work, approval, request };
+    let runner = Runner { worker, work, request };
     while let Some(mut ticket) = update_ticket(runner.load_ticket()?, request, Timestamp::now()) {
         runner.save_ticket(&ticket)?;
         let is_confirmed = request.is_some_and(|request| ticket.is_confirmed_by(request));
@@ -85,8 +81,7 @@ pub fn serve_request(
 struct Runner<'r> {
     worker: &'r Worker,
     work: &'r Work<'r>,
-    /// The approval of ordinary plans. Confirming a procedure approves no pending update.
-    approval: &'r Approval,
+
     /// The request in the current spec.
     request: Option<&'r ProcedureRequest>,
 }
@@ -255,11 +250,11 @@ impl Runner<'_> {
         let cluster = skip_lost_machines(self.work.cluster, &self.resolve_machines(ticket)?.lost);
         let work = Work { cluster: &cluster, ..*self.work };
         let remark =
-            match self.worker.converge_once(&work, "apply", self.approval.clone(), Risk::Erases, stop) {
+            match self.worker.converge_once(&work, "rejoin", approve_rejoining(), Risk::Interrupts, stop) {
                 Ok(false) => return Ok(()),
                 Ok(true) => "",
                 Err(error) if error.kind == ErrorKind::NotConverged => {
-                    " status.plan shows any remaining work."
+                    " Some machines are not Ready yet: see status.plan."
                 }
                 Err(error) => return Err(error),
             };

@@ -70,7 +70,10 @@ impl Disruption {
 
     /// Whether a command with this task may cause the disruption.
     fn belongs_to(self, task: Task) -> bool {
-        matches!((task, self), (Task::Reboot, Self::Reboot) | (Task::Rollback, Self::System(_)))
+        matches!(
+            (task, self),
+            (Task::Reboot, Self::Reboot) | (Task::Rollback, Self::System(_)) | (Task::Rejoin, Self::Renew)
+        )
     }
 
     /// Whether the disruption works without the desired system.
@@ -256,7 +259,7 @@ fn find_reboot(view: &MachineView<'_>) -> Option<Disruption> {
 /// The upkeep that a machine needs. An update that has drained the machine is finished first, and upkeep that
 /// was given up does not block updates.
 fn find_needed_upkeep(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
-    if view.is_our_cordon() || cx.approval.task.is_some() {
+    if view.is_our_cordon() || cx.approval.task.is_some_and(|task| task != Task::Rejoin) {
         None
     } else if upkeep::plan_unfinished_upgrade(cx, view).is_some() {
         Some(Disruption::Components)
