@@ -3,6 +3,7 @@
 mod api;
 mod build;
 mod certificates;
+mod etcd;
 mod hardware;
 mod machine;
 pub mod node_program;
@@ -173,6 +174,8 @@ pub enum Check {
     Support,
     /// Whether a restore or a recovery is unfinished.
     Procedure,
+    /// The health of the etcd members.
+    Etcd,
     /// The recipients and the destinations of backups.
     Backup,
 }
@@ -195,6 +198,7 @@ impl Check {
             Self::Certificates => "certs",
             Self::Support => "support",
             Self::Procedure => "procedure",
+            Self::Etcd => "etcd",
             Self::Backup => "backup",
         }
     }
@@ -253,7 +257,7 @@ pub fn run_checks(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     for (name, probed) in &facts.machines {
         findings.extend(machine::check_machine(cluster, name, probed));
     }
-    findings.extend(procedure::check_procedure(cluster, facts));
+    findings.extend(procedure::check_procedure(cluster, facts).or_else(|| etcd::check_etcd(cluster, facts)));
     findings.extend(hardware::check_hardware(cluster, facts));
     findings.extend(api::check_api_access(cluster, facts));
     findings.extend(certificates::check_expiry(cluster, facts));

@@ -34,6 +34,20 @@ macro_rules! add_upkeep_reasons {
         "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run `nix8s \
          rollback {cluster} --release`";
 
+    // Goals that a run has not reached, although it has no step left.
+    [NotReady] MemberIsUnhealthy { name: MachineName }
+        "the etcd member on {name} is not healthy: see `nix8s logs {name}`. `nix8s reboot {name}` restarts the member, and `nix8s node \
+         reinstall {name}` replaces its data";
+    [Refused] UntouchedMemberIsUnhealthy { name: MachineName }
+        "the etcd member on {name} is not healthy, and nix8s leaves the machine alone: remove `skip`, or run `nix8s node undrain {name}`";
+    [Refused] UnknownMemberIsUnhealthy { member: String, id: String }
+        "the etcd member {member} is not healthy, and is not in the configuration: add the machine, or run `etcdctl member remove {id}`";
+    [Refused] IsNotRebooted { name: MachineName } "{name} was not rebooted, because it is paused or has other pending work: see `nix8s plan`";
+    [Refused] IsNotRolledBack { name: MachineName }
+        "{name} was not rolled back, because it is paused, skipped or has other pending work: see `nix8s plan`";
+    [Silent] LeavingNodeIsDown { name: MachineName } "{name} is not Ready, and is still to be removed: start it, and run `nix8s apply`";
+    [NeedsApproval] NodeAwaitsApply { name: MachineName } "{name} is not Ready, and has to be repaired or removed by `nix8s apply`";
+
     // Shutdown and start.
     [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run `nix8s start {cluster}`";
     [ShutDown] ShutDownClusterRuns { cluster: String, machines: List }

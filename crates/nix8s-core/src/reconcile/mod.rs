@@ -19,6 +19,7 @@ mod machine;
 mod membership_data;
 mod metadata;
 mod objects;
+mod outcome;
 mod peers;
 mod platform;
 mod power;
@@ -322,6 +323,10 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
         for reconciler in RECONCILERS.iter().filter(is_needed) {
             out.set_reconciler(reconciler.name, reconciler.phase);
             (reconciler.plan)(cx, &mut out);
+        }
+        if !out.has_work() {
+            out.set_reconciler("outcome", None);
+            outcome::report_unmet_goals(cx, &mut out);
         }
     }
     let (mut steps, waits) = out.into_parts();

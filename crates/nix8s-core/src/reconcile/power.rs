@@ -96,6 +96,9 @@ fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in list_installed(cx).filter(|view| view.probe.is_none() && !view.history.is_powered_off) {
         out.add_wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
     }
+    for view in cx.views.values().filter(|view| view.situation == Situation::Skip && view.was_provisioned()) {
+        out.add_wait(Some(view.name), Reason::IsSkippedInDestroy { name: view.name.clone() });
+    }
     // Pods of the first workers must not move to machines that are about to stop. A failed cordon is not worth a delay.
     let needs_cordon = |view: &&MachineView<'_>| {
         view.node.is_seen_as(|node| node.cordon == Cordon::None)

@@ -16,6 +16,7 @@ mod etcd;
 mod faults;
 mod hardware;
 mod objects;
+mod outcome;
 mod peers;
 mod reboots;
 mod recovery;

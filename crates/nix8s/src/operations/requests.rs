@@ -112,6 +112,26 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
     Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
 }
 
+/// Fails unless this computer has a request to reinstall the machine. Such requests are not shared, so another computer may have one.
+pub fn ensure_reinstall_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Result<(), CliError> {
+    let (machine, state) = (&found.machine, &found.cluster.state);
+    let mut history = state_dir::read_history(state)?;
+    if let Some(cluster) =
+        known_clusters::try_load_fleet(cx).and_then(|mut fleet| fleet.clusters.remove(&found.cluster.name))
+    {
+        history = marker::add_pending_requests(&**state, &cluster, &history)
+            .map_err(|error| state_dir::explain_io_error(state, error))?;
+    }
+    if history.machines.get(machine).is_some_and(|known| known.reinstall.is_some()) {
+        return Ok(());
+    }
+    Err(CliError::new(
+        ErrorKind::NotKnownYet,
+        format!("this computer has no request to reinstall {machine}, so nothing was cancelled"),
+    )
+    .hint("A request stays on the computer where `nix8s node reinstall` was run. Cancel the request there."))
+}
+
 /// Whether a machine was removed from its cluster at the user's request.
 pub fn was_removed(found: &RecordedMachine) -> Result<bool, CliError> {
     let history = state_dir::read_history(&found.cluster.state)?;

@@ -46,7 +46,7 @@ pub struct TaskRequest {
     pub machines: Option<BTreeSet<MachineName>>,
     /// The events that are recorded once the user has confirmed the plan.
     pub events: Vec<What>,
-    /// The last line of a successful run.
+    /// The last line of a successful run. A run succeeds only if its last observation shows the goal of the task.
     pub closing_line: String,
 }
 
@@ -105,12 +105,8 @@ pub fn run_task(
 ) -> Result<Exit, CliError> {
     let LockedCluster { cluster, state, .. } = locked;
     let TaskRequest { task, machines: selected, events, closing_line } = request;
-    let approval = Approval {
-        task: Some(task),
-        nodes: selected.clone(),
-        max_affected: Some(u32::MAX),
-        ..Approval::default()
-    };
+    let approval =
+        Approval { task: Some(task), nodes: selected, max_affected: Some(u32::MAX), ..Approval::default() };
     let planned = plan_task(cx, cluster, &approval, &events)?;
     if args.dry_run || !planned.plan.is_empty() {
         print_plans(cx, &[planned.view(cluster)]);
@@ -131,15 +127,10 @@ pub fn run_task(
     let mut run = RunApproval { asked, ..RunApproval::for_confirmed_risk(approval, Risk::Interrupts) };
     run.limit_to(planned.view(cluster));
     let report = converge_cluster(cx, cluster, state, run)?;
-    let mut exit = choose_exit_code(&report, asked, cluster)?;
+    let exit = choose_exit_code(&report, asked, cluster)?;
     if exit == Exit::Done {
         let history = state_dir::read_history(state)?;
         ensure_installed(cluster, &history, "Run `nix8s apply` first.")?;
-        // The plan skips a paused machine with only a note, so a reboot that is still pending must fail the command here.
-        let is_left = |name| history.machines.get(name).is_some_and(|machine| machine.reboot.is_some());
-        if task == Task::Reboot && selected.iter().flatten().any(is_left) {
-            exit = Exit::Failed;
-        }
     }
     if exit == Exit::Done && cx.out.format == Format::Text {
         cx.out.print_data(&format!("{closing_line}\n"));

@@ -127,6 +127,7 @@ fn describe_healthy_machines(machines: &[&MachineName], check: Check, cluster: &
         | Check::Support
         | Check::Backup
         | Check::Procedure
+        | Check::Etcd
         | Check::Certificates => "pass this check",
     };
     let names = names::format_list(machines, Detail::Normal);

@@ -19,6 +19,7 @@ use crate::operations::apply_clusters::Request;
 use crate::operations::apply_clusters::apply_clusters;
 use crate::operations::requests::ensure_configured;
 use crate::operations::requests::ensure_not_removed;
+use crate::operations::requests::ensure_reinstall_is_requested;
 use crate::operations::requests::list_members;
 use crate::operations::requests::print_request;
 use crate::operations::requests::submit_requests;
@@ -184,6 +185,9 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
     let scope = (!undo).then_some(erase.to_erase_scope());
     let machine = ensure_configured(&found)?.clone();
+    if *undo {
+        ensure_reinstall_is_requested(cx, &found)?;
+    }
     submit_requests(cx, &found, "node reinstall", vec![What::Reinstall { machine, scope }])?;
     match scope {
         Some(scope) => {

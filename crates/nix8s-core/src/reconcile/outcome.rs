@@ -1,0 +1,74 @@
+//! Keeps a run from succeeding unless the observation shows its goal. Having nothing left to do does not prove that.
+
+use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
+use super::assessment::view::MachineView;
+use super::builder::PlanBuilder;
+use crate::approval::Task;
+use crate::observed::NodeState;
+use crate::plan::Reason;
+
+/// Adds a wait for each part of the run's goal that is not observed.
+pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let Some(task) = cx.approval.task else { return report_unhealthy_members(cx, out) };
+    for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
+        let reason = match task {
+            Task::Start | Task::Rejoin => explain_stopped_node(view),
+            Task::Rollback => explain_other_system(cx, view),
+            Task::Reboot => {
+                view.history.reboot.as_ref().map(|_| Reason::IsNotRebooted { name: view.name.clone() })
+            }
+            Task::Shutdown => None,
+        };
+        if let Some(reason) = reason {
+            out.add_wait(Some(view.name), reason);
+        }
+    }
+    if matches!(task, Task::Start | Task::Rejoin) && !out.has_work() {
+        report_unhealthy_members(cx, out);
+    }
+}
+
+/// A Node can be Ready while its etcd member is down, and a member can outlive its machine.
+fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    for member in cx.etcd.into_iter().flatten().filter(|member| !member.healthy && !member.name.is_empty()) {
+        let Some(view) = cx.views.values().find(|view| view.name.as_str() == member.name) else {
+            out.add_wait(
+                None,
+                Reason::UnknownMemberIsUnhealthy { member: member.name.clone(), id: member.id.clone() },
+            );
+            continue;
+        };
+        let name = view.name.clone();
+        let reason = match view.situation {
+            Situation::Skip | Situation::Paused => Reason::UntouchedMemberIsUnhealthy { name },
+            _ => Reason::MemberIsUnhealthy { name },
+        };
+        match cx.is_selected(view.name) && cx.approval.phase.is_none() {
+            true => out.add_wait(Some(view.name), reason),
+            false => out.add_note(view.name, reason),
+        }
+    }
+}
+
+fn explain_stopped_node(view: &MachineView<'_>) -> Option<Reason> {
+    let name = view.name.clone();
+    let is_down = match view.node {
+        NodeState::Present(node) => !node.ready,
+        NodeState::Unknown => view.history.joined.is_some(),
+        NodeState::Absent => false,
+    };
+    if !is_down || matches!(view.situation, Situation::Skip | Situation::Paused) {
+        return None;
+    }
+    let may_be_booting =
+        view.situation == Situation::Leave && !view.standing.is_gone() && !view.history.removed;
+    Some(if may_be_booting { Reason::LeavingNodeIsDown { name } } else { Reason::NodeAwaitsApply { name } })
+}
+
+fn explain_other_system(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let held = cx.seen.history.hold.as_ref()?.machines.get(view.name)?;
+    let has_arrived = view.running_system().is_some_and(|running| running.path == held.system.path);
+    let is_out = view.standing.is_gone() && view.is_node_absent();
+    (!has_arrived && !is_out).then(|| Reason::IsNotRolledBack { name: view.name.clone() })
+}
