@@ -17,6 +17,9 @@ macro_rules! add_upkeep_reasons {
     // Control planes that are replaced, or that a restore or a recovery has left behind.
     [VersionSkew] ReturnsBeforeUpgrade { name: MachineName, wanted: Version, minor: Version }
         "{name} cannot join again with {wanted} before the upgrade, and the upgrade needs its vote: set `version: {minor}` until {name} is back";
+    [NotReady] QuorumDidNotReturn { name: MachineName, cluster: String }
+        "etcd has no quorum, and restarting {name} did not help: see `nix8s logs {name}`. If the other members are gone or have lost their \
+         data, run `nix8s recover {cluster}`";
     [Refused] WasLeftBehind { name: MachineName }
         "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run `nix8s node replace {name}`, \
          or remove it with `nix8s node delete --lost {name}`";

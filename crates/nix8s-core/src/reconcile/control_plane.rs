@@ -15,7 +15,6 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Known;
 use crate::observed::KubeconfigSeen;
-use crate::observed::Probe;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -182,10 +181,14 @@ fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
 /// Returns a reason to wait if at least half of the etcd members answer but have lost their data. A member that was cleaned to
 /// join again has no state at all, and does not count.
 fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
-    let has_none = |probe: &Probe| probe.data_lost || (!probe.datastore && probe.distribution_state);
+    let has_none = |view: &&MachineView<'_>| {
+        view.probe.is_some_and(|probe| {
+            let has_new_disk = probe.mark.is_none() && view.has_datastore() == Known::Known(false);
+            has_new_disk || probe.data_lost || (!probe.datastore && probe.distribution_state)
+        })
+    };
     let members = cx.views.values().filter(|view| view.joined_as_control_plane());
-    let (empty, left): (Vec<&MachineView<'_>>, Vec<_>) =
-        members.partition(|view| view.probe.is_some_and(has_none));
+    let (empty, left): (Vec<&MachineView<'_>>, Vec<_>) = members.partition(has_none);
     let has_holder = left.iter().any(|view| view.probe.is_some_and(|probe| probe.datastore));
     (has_holder && empty.len() >= left.len()).then(|| Reason::MajorityHasNoData {
         left: left.len(),

@@ -122,6 +122,16 @@ pub fn plan(
             };
             out.add_wait_until(Some(name), reason, until);
         }
+        Heal::Exhausted
+            if cx.api.is_none()
+                && cx.seen.list_etcd_views_with_quorum().next().is_none()
+                && !cx.is_without_etcd(view) =>
+        {
+            out.add_wait(
+                Some(name),
+                Reason::QuorumDidNotReturn { name: name.clone(), cluster: cx.cluster.name.to_string() },
+            );
+        }
         Heal::Exhausted => {
             out.add_wait(Some(name), Reason::RestartsDidNotHelp { name: name.clone(), why });
         }

@@ -12,7 +12,6 @@ use crate::approval::Risk;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::NodeState;
-use crate::observed::SshReachability;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 use crate::reconcile::assessment::disk::check_required_disks;
@@ -80,7 +79,11 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
     {
         return Some(reason);
     }
-    if view.history.lost && matches!(view.reach, SshReachability::Answered) && !view.is_other_hardware() {
+    // The installation is what was lost, so an installer on the same hardware does not contradict the user.
+    if view.history.lost
+        && view.probe.is_some_and(|probe| probe.os.nixos_release().is_some())
+        && !view.is_other_hardware()
+    {
         return Some(match view.history.replace {
             true => Reason::ReplacedAnswers { name },
             false => Reason::LostAnswers { name },
