@@ -7,6 +7,7 @@ use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_engine::port::Store;
 use nix8s_engine::port::StoreLocation;
+use nix8s_engine::state::snapshot;
 
 use crate::fault::CallFault;
 use crate::shared::Shared;
@@ -51,6 +52,10 @@ impl Store for SimStore {
             return appended;
         }
         for event in events {
+            if let What::Imported { .. } | What::MarkedDelete { .. } | What::LeftBehind { .. } = &event.what {
+                let history = snapshot::read_history(&*self.inner)?.history;
+                self.shared.with_world(|w| w.learn_requests(&history));
+            }
             if let What::Started { effect } = &event.what {
                 self.shared.with_world(|w| w.check_intent(effect));
             }

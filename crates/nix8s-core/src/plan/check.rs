@@ -26,6 +26,7 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::history::MachineHistory;
 use crate::model::Cluster;
+use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::model::Role;
@@ -418,6 +419,7 @@ impl<'a> Check<'a> {
                 .is_some_and(|(probe, wanted)| probe.find_layout_change(wanted, &m.disks).is_some());
             m.role == Role::Worker
                 && !m.skip
+                && self.stays_installed(m)
                 && !keeps_system
                 && named
                 && !given_up
@@ -428,6 +430,18 @@ impl<'a> Check<'a> {
         if let Some(worker) = earlier {
             self.report_violation(Rule::Order, &step.id, format!("{machine} comes before {}", worker.name));
         }
+    }
+
+    /// Whether the machine that answers is the machine that nix8s installed, and is not about to be erased. No other machine is updated.
+    fn stays_installed(&self, machine: &Machine) -> bool {
+        let Some(probe) = self.probe(&machine.name) else { return false };
+        let history = self.seen.history.machines.get(&machine.name);
+        let uuid = history.and_then(|known| known.provisioned.as_ref()?.uuid.as_ref());
+        self.has_mark(&machine.name)
+            && (probe.kubelet || probe.distribution_state)
+            && history.is_none_or(|known| known.reinstall.is_none())
+            && uuid.is_none_or(|uuid| *uuid == probe.hardware.uuid)
+            && machine.mac.is_none_or(|mac| probe.hardware.macs.contains(&mac))
     }
 
     /// Only nodes that nix8s cordoned are uncordoned (rule 14).

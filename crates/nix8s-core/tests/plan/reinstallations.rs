@@ -101,3 +101,13 @@ fn a_run_that_erases_an_etcd_member_begins_with_a_backup_of_its_own() {
     assert_eq!(list_kinds(&world), [EffectKind::BackUp]);
     assert!(world.foreseen().contains(&"install:cp2".to_owned()));
 }
+
+#[test]
+fn a_worker_that_is_not_updated_does_not_break_the_order_of_a_rollout() {
+    let mut world = ready(K3s, &ALL);
+    world.new_kernel();
+    world.copy_all();
+    world.machine("w1").mac = Some("02:00:00:00:00:99".parse().unwrap());
+    assert!(list_kinds(&world).contains(&EffectKind::Switch));
+    assert!(list_reasons(&world).iter().any(|reason| matches!(reason, Reason::IsAnother { .. })));
+}

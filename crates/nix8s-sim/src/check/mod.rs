@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Task;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 
@@ -163,6 +164,20 @@ impl World {
     pub(crate) fn record_violation(&mut self, rule: &'static str, machine: &MachineName, text: String) {
         let now = self.now;
         self.check.record_violation(rule, Some(machine), text, now);
+    }
+
+    /// Tells the checks what the user has requested with earlier commands: removals, lost machines and retries.
+    pub fn learn_requests(&mut self, history: &History) {
+        for (name, known) in &history.machines {
+            self.check.lost.extend((known.lost || known.left_behind).then(|| name.clone()));
+            self.check
+                .leaving
+                .extend((known.delete || known.removed || known.reinstall.is_some()).then(|| name.clone()));
+            if known.bad.is_empty() && self.hosts.get(name).is_some_and(|host| !host.failed.is_empty()) {
+                self.clear_failures(name);
+            }
+            self.check.trouble.extend((!known.failures.is_empty()).then(|| (name.clone(), self.now)));
+        }
     }
 
     /// Whether the user is destroying or shutting down the whole cluster, in which case no quorum, budget or limit applies.

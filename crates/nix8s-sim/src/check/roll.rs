@@ -237,7 +237,7 @@ impl World {
             && host.health.since < settled
             && node.ready
             && node.cordon() != Cordon::Foreign
-            && machine.is_some_and(|m| !m.skip)
+            && machine.is_some_and(|m| !m.skip && m.mac.is_none_or(|mac| host.macs.contains(&mac)))
             && !self.is_leaving(name)
             && host.failed.is_empty()
             && host.held.as_ref() != Some(&wanted.system.path)

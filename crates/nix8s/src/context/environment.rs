@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
-use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::tool::secrets;
 use nix8s_engine::port::Store;
@@ -314,20 +313,9 @@ fn open_simulated_world(
     approval: Approval,
 ) -> std::io::Result<World> {
     simulation.start_run(&approval);
-    // The checks need to know which machines the user has declared lost.
     let history = snapshot::read_history(&*store).map(|read| read.history).unwrap_or_default();
-    let pending =
-        marker::read_pending_events(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
-            What::MarkedDelete { machine, lost: true, .. } => Some(machine),
-            _ => None,
-        });
-    let lost = history
-        .machines
-        .iter()
-        .filter(|(_, history)| history.lost)
-        .map(|(name, _)| name.clone())
-        .chain(pending);
-    simulation.with_world(|world| world.check.lost.extend(lost));
+    let history = marker::add_pending_requests(&*store, cluster, &history)?;
+    simulation.with_world(|world| world.learn_requests(&history));
     World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
 }
 
