@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
+use nix8s_core::plan::Remedy;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_node::error::ErrorKind as NodeKind;
 use nix8s_node::error::NodeError;
@@ -238,6 +239,8 @@ pub struct CliError {
     pub output: Vec<String>,
     /// Advice: full sentences.
     pub hints: Vec<String>,
+    /// The next steps that the hints offer, for programs.
+    pub remedies: Vec<Remedy>,
     /// Problems of the configuration, for programs; users have already seen them.
     pub problems: Vec<Diagnostic>,
 }
@@ -251,6 +254,7 @@ impl CliError {
             source: None,
             output: Vec::new(),
             hints: Vec::new(),
+            remedies: Vec::new(),
             problems: Vec::new(),
         }
     }

@@ -1,75 +1,58 @@
-//! Rewrites messages for the status of the operator's objects: replaces the commands and flags of nix8s with their equivalents for
-//! these objects.
-
-use std::sync::LazyLock;
-
-use regex_lite::Regex;
+//! Renders remedies for the status of the operator's objects, where annotations and fields take the place of commands and flags.
 
 use super::Kind;
 use super::Metadata;
 use super::RETRY_ANNOTATION;
+use super::annotation::find_approval_word;
+use crate::plan::Remedy;
+use crate::plan::Wait;
+use crate::plan::reword_remedies;
 
-/// How a command begins in a message.
-const COMMAND_PREFIX: &str = "`nix8s ";
-
-/// Patterns for advice about flags, each with the equivalent annotation or field.
-const FLAG_REPLACEMENTS: [(&str, &str); 4] = [
-    (r" \(or `--erase all-new`\)", ""),
-    (r"`--erase ([^`:]+):(foreign|all)`", "`nix8s.io/approve=erase-$2/$1`"),
-    (r"`--erase ([^`:]+)`", "`nix8s.io/approve=erase/$1`"),
-    (
-        r"run again with `--accept-host-key [^`]+`(, or set `ssh.hostKey`)?",
-        "set the Machine's `spec.hostKey` to that key",
-    ),
-];
-
-fn replace_flags(message: &str) -> String {
-    static ALL: LazyLock<[(Regex, &str); FLAG_REPLACEMENTS.len()]> = LazyLock::new(|| {
-        FLAG_REPLACEMENTS.map(|(flag, other)| (Regex::new(flag).expect("the tests compile it"), other))
+/// Renders a wait for the status of an object.
+pub fn render_wait(wait: &Wait, kind: Kind, metadata: &Metadata) -> String {
+    let (Metadata { name, namespace, .. }, object) = (metadata, kind.names().kind.to_lowercase());
+    let text = reword_remedies(&wait.text, &wait.remedies, |remedy| {
+        Some(match remedy {
+            Remedy::Retry { .. } => format!(
+                "`kubectl annotate --overwrite -n {namespace} {object} {name} {RETRY_ANNOTATION}=$(date +%s)`"
+            ),
+            Remedy::Erase { machine } | Remedy::EraseNew { machine } => {
+                format!("`nix8s.io/approve=erase/{machine}`")
+            }
+            Remedy::EraseForeign { machine } => format!("`nix8s.io/approve=erase-foreign/{machine}`"),
+            Remedy::EraseAll { machine } => format!("`nix8s.io/approve=erase-all/{machine}`"),
+            Remedy::AcceptChangedKey { .. } | Remedy::AcceptNewKey { .. } => {
+                "set the Machine's `spec.hostKey` to that key".to_owned()
+            }
+            Remedy::AllowErasure { .. }
+            | Remedy::AllowAffected { .. }
+            | Remedy::AllowRoleChange { .. }
+            | Remedy::AllowByPolicy { .. }
+            | Remedy::AllowOutage => format!("approve {}", find_approval_word(wait)?),
+            _ => return None,
+        })
     });
-    ALL.iter().fold(message.to_owned(), |text, (flag, other)| flag.replace_all(&text, *other).into_owned())
+    if kind == Kind::KubernetesCluster { route_commands(&text, metadata) } else { text }
 }
 
-/// Replaces the commands and flags in a message, which are between backticks, with their equivalents for this object.
-pub fn rewrite_for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
-    let object = kind.names().kind.to_lowercase();
-    let replaced = |part: &str| match part.split_once('`') {
-        Some((command, rest)) if command.starts_with("node retry") => {
-            format!(
-                "`kubectl annotate --overwrite -n {namespace} {object} {name} {RETRY_ANNOTATION}=$(date +%s)`{rest}"
-            )
-        }
-        Some(_) if kind == Kind::KubernetesCluster => {
-            format!("`nix8s operator exec -n {namespace} {name} -- {part}")
-        }
-        Some(_) | None => format!("{COMMAND_PREFIX}{part}"),
-    };
-    let message = replace_flags(message);
-    let mut parts = message.split(COMMAND_PREFIX);
-    parts.next().into_iter().map(str::to_owned).chain(parts.map(replaced)).collect()
+/// Makes the commands that a message quotes run through the operator, which has the cluster's state.
+pub fn route_commands(message: &str, Metadata { name, namespace, .. }: &Metadata) -> String {
+    message.replace("`nix8s ", &format!("`nix8s operator exec -n {namespace} {name} -- "))
 }
 
-/// Patterns for advice about `nix8s restore` and `nix8s recover`, each with the equivalent field of `spec.procedure`.
-const REQUEST_FIELDS: [(&str, &str); 8] = [
-    (r"for good: `nix8s (restore|recover) [^`]+`", "for good, list them in `lost`"),
-    (r"`nix8s restore [^ `]+ --from ([^ `]+)[^`]*`", "`action: Restore, backup: $1`"),
-    (r"`nix8s restore [^`]+`", "`action: Restore`"),
-    (r"`nix8s apply` repairs", "The operator repairs"),
-    (r"`--on ([^`]+)`", "`controlPlane: $1`"),
-    (r"`--lost ([^`]+)`", "`lost: [$1]`"),
-    (r"`--lost`", "entry in `lost`"),
-    (r"`--other-cluster`", "`otherCluster: true`"),
-];
-
-/// Rewrites a message about a procedure for a user who has requested the procedure in `spec.procedure`.
-pub fn rewrite_for_request(message: &str, cluster: &Metadata) -> String {
-    static ALL: LazyLock<[(Regex, &str); REQUEST_FIELDS.len()]> = LazyLock::new(|| {
-        REQUEST_FIELDS.map(|(flag, field)| (Regex::new(flag).expect("the tests compile it"), field))
-    });
-    let message = ALL
-        .iter()
-        .fold(message.to_owned(), |text, (flag, field)| flag.replace_all(&text, *field).into_owned());
-    rewrite_for_object(&message, Kind::KubernetesCluster, cluster)
+/// Renders the refusal of a procedure for a user who has requested the procedure in `spec.procedure`.
+pub fn render_refusal(message: &str, remedies: &[Remedy]) -> String {
+    reword_remedies(message, remedies, |remedy| {
+        Some(match remedy {
+            Remedy::Restore { .. } => "`action: Restore`".to_owned(),
+            Remedy::RestartOn { machine } => format!("`controlPlane: {machine}`"),
+            Remedy::LeaveBehind { machine } => format!("`lost: [{machine}]`"),
+            Remedy::LeaveAllBehind { .. } => "list them in `lost`".to_owned(),
+            Remedy::TakePart { machine } => format!("remove {machine} from `lost`"),
+            Remedy::AcceptOtherCluster => "`otherCluster: true`".to_owned(),
+            _ => return None,
+        })
+    })
 }
 
 #[cfg(test)]
@@ -81,8 +64,13 @@ mod tests {
     #[test]
     fn commands_become_those_for_the_object_and_nothing_else_changes() {
         let metadata = Metadata { name: "prod".into(), namespace: "edge".into(), ..Metadata::default() };
-        let message = "nix8s has no `file': run `nix8s node retry w1` or `nix8s recover prod`";
-        insta::assert_snapshot!(rewrite_for_object(message, Kind::KubernetesCluster, &metadata), @"nix8s has no `file': run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)` or `nix8s operator exec -n edge prod -- recover prod`");
+        let render = |reason| render_wait(&Wait::new(None, reason, None), Kind::KubernetesCluster, &metadata);
+        let failed = Reason::ObjectsFailed {
+            set: "web".into(),
+            message: "see `nix8s logs w1`".into(),
+            retry: "w1".into(),
+        };
+        insta::assert_snapshot!(render(failed), @"web: see `nix8s operator exec -n edge prod -- logs w1`. Change the configuration, or fix the cause and run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)`");
     }
 
     #[test]
@@ -96,7 +84,7 @@ mod tests {
             Reason::HostKeyUnknown { name: name(), fingerprint: "SHA256:a".into() },
         ];
         let advised = reasons.map(|reason| {
-            rewrite_for_object(&reason.to_string(), Kind::NixosConfiguration, &Metadata::default())
+            render_wait(&Wait::new(None, reason, None), Kind::NixosConfiguration, &Metadata::default())
         });
         insta::assert_snapshot!(advised.join("\n"), @r"
         w1 runs Debian: erase it with `nix8s.io/approve=erase/w1`
@@ -109,11 +97,11 @@ mod tests {
 
     #[test]
     fn a_refused_request_names_fields_instead_of_flags() {
-        let rewrite = |message| rewrite_for_request(message, &Metadata::default());
-        assert_eq!(rewrite("add `--on cp1` or `--on cp2`"), "add `controlPlane: cp1` or `controlPlane: cp2`");
-        assert_eq!(
-            rewrite("off for good: `nix8s recover prod --lost cp2`."),
-            "off for good, list them in `lost`."
-        );
+        let refusal = crate::procedure_plan::Refusal::Diverged {
+            first: "cp1".parse().unwrap(),
+            other: "cp2".parse().unwrap(),
+        };
+        let (advice, remedies) = refusal.advise(&"prod".parse().unwrap());
+        insta::assert_snapshot!(render_refusal(&advice, &remedies), @"Choose the data to keep: add `controlPlane: cp1` or `controlPlane: cp2`.");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Groups, names and fields are those of the NIO and NICO operators, so that resources made for them keep working.
 
-mod advice;
+pub mod advice;
 pub mod annotation;
 pub mod claim;
 pub mod condition;

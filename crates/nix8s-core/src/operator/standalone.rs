@@ -24,6 +24,7 @@ use super::nixos_configuration::ValueType;
 use super::status;
 use super::status::ClusterObservation;
 use crate::lifecycle::Stage;
+use crate::plan::Wait;
 use crate::syntax::json::merge_into;
 
 /// A placeholder for the Kubernetes version, which every configuration needs. Kubernetes is not installed.
@@ -194,9 +195,8 @@ pub fn build_status(
             Finding::new("Applied", true, "Success", seen.outage.clone().unwrap_or_default())
         }
         (None, Some(plan)) => {
-            let advised = |message: &str| {
-                advice::rewrite_for_object(message, Kind::NixosConfiguration, &configuration.metadata)
-            };
+            let advised =
+                |wait: &Wait| advice::render_wait(wait, Kind::NixosConfiguration, &configuration.metadata);
             let (reason, message) = status::describe_progress(&status::summarize_plan(plan, advised));
             Finding::new("Applied", false, reason, message)
         }

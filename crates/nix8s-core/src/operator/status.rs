@@ -95,8 +95,7 @@ pub fn build_cluster_status(
         (status.control_plane_ready, status.data_plane_ready) = (short(&control), short(&data));
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
     }
-    let advised =
-        |message: &str| advice::rewrite_for_object(message, Kind::KubernetesCluster, &cluster.metadata);
+    let advised = |wait: &Wait| advice::render_wait(wait, Kind::KubernetesCluster, &cluster.metadata);
     status.plan = seen
         .plan
         .as_ref()
@@ -127,7 +126,7 @@ fn count_ready_machines(chosen: &ChosenMachines, stages: &BTreeMap<String, Stage
     Machines { ready: number(ready.len()), total: number(chosen.wanted), ready_machines: ready }
 }
 
-pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> PlanStatus {
+pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&Wait) -> String) -> PlanStatus {
     let cut = |mut lines: Vec<String>| {
         let more = lines.len().saturating_sub(LINES_MAX);
         if more > 0 {
@@ -140,16 +139,10 @@ pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> P
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::find_approval_word).collect();
     approve.sort();
     approve.dedup();
-    // In a wait for approval, the text after the reason is advice for the command line, so the approval word replaces it.
-    let text = |wait: &Wait| match (annotation::find_approval_word(wait), wait.text.split_once(": ")) {
-        (Some(word), Some((why, _))) if wait.cause == Cause::NeedsApproval => {
-            format!("{why}: approve {word}")
-        }
-        _ => advised(&wait.text),
-    };
+
     PlanStatus {
         steps: cut(plan.steps.iter().map(|step| format!("{}: {}", step.id, step.purpose)).collect()),
-        blocked: cut(open.map(text).collect()),
+        blocked: cut(open.map(advised).collect()),
         approve,
     }
 }

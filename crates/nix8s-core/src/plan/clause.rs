@@ -6,6 +6,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::Remedy;
 use super::sentence::sentences;
 use crate::model::List;
 use crate::model::MacAddr;
@@ -23,10 +24,9 @@ sentences! {
 
 sentences! {
     /// What to do if a machine was replaced by another one.
-    Remedy
-    Replace { name: MachineName } "`nix8s node replace {name}`";
-    ChangeMacAndReplace { name: MachineName }
-        "set its new `mac` in the configuration, then `nix8s node replace {name}`";
+    Replacement
+    Replace { name: MachineName } "{}" => Replace { machine: name };
+    ChangeMacAndReplace { name: MachineName } "set its new `mac` in the configuration, then {}" => Replace { machine: name };
     ChangeMac "set its new `mac` in the configuration";
 }
 

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::Remedy;
 use super::sentence::sentences;
 use crate::model::HardwareCheck;
 use crate::model::List;

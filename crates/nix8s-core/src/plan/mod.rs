@@ -6,6 +6,7 @@ mod clause;
 mod misfit;
 mod purpose;
 mod reason;
+mod remedy;
 pub mod rule;
 mod sentence;
 mod shown;
@@ -31,6 +32,9 @@ pub use misfit::MisfitList;
 pub use misfit::Mismatch;
 pub use purpose::Purpose;
 pub use reason::Reason;
+pub use reason::ReasonKind;
+pub use remedy::Remedy;
+pub use remedy::reword_remedies;
 pub use shown::ShownRisks;
 pub use wait::*;
 

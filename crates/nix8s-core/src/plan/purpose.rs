@@ -2,6 +2,7 @@
 
 use super::Age;
 use super::Day;
+use super::Remedy;
 use super::sentence::sentences;
 use crate::model::List;
 use crate::model::MachineName;

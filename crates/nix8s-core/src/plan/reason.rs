@@ -11,6 +11,7 @@ use super::Fault;
 use super::MisfitList;
 use super::Purpose;
 use super::Remedy;
+use super::Replacement;
 use super::Sign;
 use super::Silence;
 use super::TruncatedNames;
@@ -32,15 +33,15 @@ add_upkeep_reasons! {
     [Skipped] IsSkipped { name: MachineName } "{name} is skipped: `skip` is set";
     [Skipped] ScriptIsOnSkipped { script: String, name: MachineName } "{name} is skipped, so the script {script} is not run: `skip` is set";
     [Skipped] IsSkippedInDestroy { name: MachineName } "{name} is skipped and keeps running: `skip` is set";
-    [Tombstone] WasRemoved { name: MachineName } "{name} was removed: `nix8s node undelete {name}` adds it again";
-    [AsAsked] IsPaused { name: MachineName } "{name} is paused until `nix8s node undrain {name}`";
+    [Tombstone] WasRemoved { name: MachineName } "{name} was removed: {} adds it again" => Undelete { machine: name };
+    [AsAsked] IsPaused { name: MachineName } "{name} is paused until {}" => Undrain { machine: name };
     [AsAsked] FormerAuthorityIsTrusted { cluster: String }
-        "{cluster} still trusts its former CAs: when all users have new kubeconfigs, run `nix8s certs rotate {cluster} --finish`";
+        "{cluster} still trusts its former CAs: when all users have new kubeconfigs, run {}" => FinishRotation { cluster: cluster };
     [AsAsked] NeedNotAnswer { name: MachineName } "{name} does not answer, which `provisioning.manual.waitForSsh: false` allows";
     [AsAsked] MayBeForeign { name: MachineName, os: String }
         "{name} runs {os}, which is not checked (`provisioning.manual.validateNixos`)";
     [AsAsked] NothingToErase { name: MachineName }
-        "{name} is already installed and is not erased: to reinstall it, run `nix8s node reinstall {name}`";
+        "{name} is already installed and is not erased: to reinstall it, run {}" => Reinstall { machine: name };
     [NotNamed] HasSomethingToDo { name: MachineName } "{name} has pending changes, but --node does not name it";
     [NotNamed] WouldBeInstalled { name: MachineName } "{name} would be installed, but --node does not name it";
     [NotNamed] WouldBeTakenOver { name: MachineName } "{name} would be adopted, but --node does not name it";
@@ -58,7 +59,7 @@ add_upkeep_reasons! {
     [NotThereYet] NewIsDenied { name: MachineName, reported: String, advice: String } "{name} refuses the login ({reported}): {advice}";
     [Silent] IsDenied { name: MachineName, reported: String, advice: String } "{name} refuses the login ({reported}): {advice}";
     [Silent] IsSilent { name: MachineName, silence: Silence }
-        "{name} {silence}: start it or repair its network; if it is gone for good, run `nix8s node delete --lost {name}`";
+        "{name} {silence}: start it or repair its network; if it is gone for good, run {}" => DeclareLost { machine: name };
     [Silent] WorkerWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
         "{name} answers at {at} instead of {wanted}: set `ip: {at}` again, or add the new address to the machine (`ip address add`) and apply \
          again";
@@ -67,49 +68,50 @@ add_upkeep_reasons! {
     [Silent] FirstStart { name: MachineName }
         "{name}: installed, and booting from its disk. If it does not answer soon, check its console and the boot order of its firmware";
     [Silent] HoldsOnlyCopy { name: MachineName, cluster: String }
-        "{name} does not answer, and has the only copy of the cluster's data: start it again. If it is gone for good, restore a backup (`nix8s \
-         restore {cluster} --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "{name} does not answer, and has the only copy of the cluster's data: start it again. If it is gone for good, restore a backup ({}), or \
+         create an empty cluster ({}, then apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
     [Silent] NoControlPlaneAnswers { name: MachineName, cluster: String }
-        "{name} does not answer, and neither does any other control plane: switch them on, and etcd recovers by itself. If all their disks \
-         are lost, restore a backup (`nix8s restore {cluster} --from newest`)";
+        "{name} does not answer, and neither does any other control plane: switch them on, and etcd recovers by itself. If all their disks are \
+         lost, restore a backup ({})" => Restore { cluster: cluster };
     [Earlier] AwaitsQuorum { name: MachineName }
         "{name} is running, and cannot become Ready until enough control planes are back for etcd's quorum";
     [Silent] HoldsMajority { name: MachineName, left: usize, all: usize, cluster: String }
         "{name} does not answer, and etcd has lost its quorum ({left} of {all} members): start the missing control planes. If they are gone for \
-         good, run `nix8s recover {cluster}` to restart etcd from the remaining members";
+         good, run {} to restart etcd from the remaining members" => Recover { cluster: cluster };
     [Silent] LeavesAndIsSilent { name: MachineName }
-        "{name} is to be removed, and does not answer: start it so that it can be cleaned, or, if it is gone for good, run `nix8s node \
-         delete --lost {name}`";
+        "{name} is to be removed, and does not answer: start it so that it can be cleaned, or, if it is gone for good, run {}"
+        => DeclareLost { machine: name };
     [Silent] IsSilentInDestroy { name: MachineName, cluster: String }
-        "{name} does not answer: start it, or, if it is gone for good, run `nix8s node delete --lost {name}`; then run `nix8s destroy \
-         {cluster}` again";
+        "{name} does not answer: start it, or, if it is gone for good, run {}; then run {} again"
+        => DeclareLost { machine: name }, Destroy { cluster: cluster };
     [WrongKey] HostKeyChanged { name: MachineName, fingerprint: String }
-        "the SSH host key of {name} has changed to {fingerprint}: if you changed it, run again with `--accept-host-key \
-         {name}={fingerprint}`. If not, another machine may be using its address";
+        "the SSH host key of {name} has changed to {fingerprint}: if you changed it, {}. If not, another machine may be using its address"
+        => AcceptChangedKey { machine: name, fingerprint: fingerprint };
     [WrongKey] HostKeyUnknown { name: MachineName, fingerprint: String }
-        "the SSH host key of {name} is not known yet: compare {fingerprint} with the fingerprint on its console, then run again with \
-         `--accept-host-key {name}={fingerprint}`, or set `ssh.hostKey`";
+        "the SSH host key of {name} is not known yet: compare {fingerprint} with the fingerprint on its console, then {}"
+        => AcceptNewKey { machine: name, fingerprint: fingerprint };
     [WrongKey] LeavesWithOtherKey { name: MachineName }
         "{name} is to be removed, and a machine with another SSH host key answers at its address";
     [WrongKey] HostKeyInDestroy { name: MachineName, fingerprint: String, cluster: String }
-        "a machine with an unknown SSH host key ({fingerprint}) answers at the address of {name}: start {name}, or, if it is gone for good, \
-         run `nix8s node delete --lost {name}`; then run `nix8s destroy {cluster}` again";
+        "a machine with an unknown SSH host key ({fingerprint}) answers at the address of {name}: start {name}, or, if it is gone for good, run \
+         {}; then run {} again" => DeclareLost { machine: name }, Destroy { cluster: cluster };
 
     // Virtual machines that nix8s creates.
     [NeedsErase] TerraformDestroys { name: MachineName, address: String }
-        "Terraform would destroy {address}, which belongs to {name}: undo the configuration change, or approve it with `--erase {name}`";
+        "Terraform would destroy {address}, which belongs to {name}: undo the configuration change, or approve it with {}"
+        => Erase { machine: name };
     [NeedsErase] TerraformDestroysMember { name: MachineName, address: String }
-        "Terraform would destroy {address}, and {name} is in the cluster: remove it first, with `nix8s node delete {name}` and `nix8s apply`; then \
-         `nix8s apply --erase {name}`";
+        "Terraform would destroy {address}, and {name} is in the cluster: remove it first, with {} and {}; then `nix8s apply --erase {name}`"
+        => Remove { machine: name }, Apply;
     [Refused] TerraformDestroysOther { address: String, program: &'static str, directory: String }
         "Terraform would destroy the resource {address}, which belongs to no machine: undo that change, or destroy the resource yourself and remove \
          it from the state with `{program} -chdir={directory} state rm '{address}'`";
     [Refused] TerraformLostState { name: MachineName }
-        "{name} would be created again, because Terraform's state is lost or has moved: restore the state. If the machine is gone for good, \
-         `--erase {name}` lets Terraform create a new machine";
+        "{name} would be created again, because Terraform's state is lost or has moved: restore the state. If the machine is gone for good, {} \
+         lets Terraform create a new machine" => Erase { machine: name };
     [Refused] TerraformLostMember { name: MachineName }
         "{name} is a cluster member that Terraform would create again, and neither the machine nor the API server answers: repair the network \
-         or restore Terraform's state. If the machine is gone for good, `--erase {name}` lets Terraform create a new machine";
+         or restore Terraform's state. If the machine is gone for good, {} lets Terraform create a new machine" => Erase { machine: name };
     [Refused] TerraformSaysNoAddress { name: MachineName }
         "{name} got no address from Terraform: the output `machines` needs an address for each machine";
     [Quorum] TerraformChangesSeveral { names: List }
@@ -119,13 +121,13 @@ add_upkeep_reasons! {
          raise `upgrade.maxUnavailable`";
     [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines after the update of {other} has finished";
     [NeedsApproval] TerraformNeedsApproval { names: List }
-        "Terraform would change {names}, which needs approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
+        "Terraform would change {names}, which needs approval: {}" => AllowByPolicy { key: "interrupt" };
     [Unknown] LimaDoesNotAnswer { name: MachineName }
         "{name} cannot be checked, because `limactl list` does not answer: install Lima 2.0 or newer, or run `nix8s doctor` for details";
     [AsAsked] LimaResizesLater { name: MachineName }
         "{name} gets its new CPUs, memory or disk when it is started again: `nix8s lima down`, then `nix8s lima up`";
     [Unknown] LimaLostMachine { name: MachineName }
-        "{name} was installed, but is missing from Lima: if it is gone for good, `--erase {name}` creates a new virtual machine";
+        "{name} was installed, but is missing from Lima: if it is gone for good, {} creates a new virtual machine" => Erase { machine: name };
     [NotOurMachine] LimaHasAnother { name: MachineName }
         "{name} already exists in Lima, but nix8s did not create it: delete it (`limactl delete {name}`), or give the member another `name`";
     [Silent] LimaCallsItBroken { name: MachineName }
@@ -136,23 +138,22 @@ add_upkeep_reasons! {
     // What runs on a machine, and what is on its disks.
     [NeedsErase] DataDiskIsUsed { name: MachineName, path: String }
         "{path} of {name} is configured as a data disk, and contains data that nix8s did not create: remove it from install.disks.data, or \
-         erase it with `--erase {name}:all`";
+         erase it with {}" => EraseAll { machine: name };
     [NeedsErase] SystemDiskIsDataDisk { name: MachineName, path: String, disk: String }
-        "{name} would be installed on {path}, but that is now the data disk {disk}: name the disks in `install` by their /dev/disk/by-id \
-         paths. If the data on all its disks is not needed, erase them with `--erase {name}:all`";
+        "{name} would be installed on {path}, but that is now the data disk {disk}: name the disks in `install` by their /dev/disk/by-id paths. \
+         If the data on all its disks is not needed, erase them with {}" => EraseAll { machine: name };
     [NeedsErase] IsInstalledAs { name: MachineName, os: String, whose: String }
-        "{name} runs {os}, and {whose} is installed on its disk: boot from the disk, or erase it with `--erase {name}`";
+        "{name} runs {os}, and {whose} is installed on its disk: boot from the disk, or erase it with {}" => Erase { machine: name };
     [NeedsErase] WasInstalled { name: MachineName, os: String }
-        "{name} runs {os}, but was installed before: boot from its disk, or erase it with `--erase {name}`";
+        "{name} runs {os}, but was installed before: boot from its disk, or erase it with {}" => Erase { machine: name };
     [NeedsErase] HasOurLayout { name: MachineName }
-        "the disks of {name} hold a nix8s installation of an unknown machine: boot from the disk, or erase it with \
-         `--erase {name}`";
-    [NeedsErase] DisksAreUsed { name: MachineName, content: String } "the disks of {name} contain {content}: erase them with `--erase {name}:foreign`";
-    [NeedsErase] RunsSomethingElse { name: MachineName, os: String }
-        "{name} runs {os}: erase it with `--erase {name}` (or `--erase all-new`)";
+        "the disks of {name} hold a nix8s installation of an unknown machine: boot from the disk, or erase it with {}" => Erase { machine: name };
+    [NeedsErase] DisksAreUsed { name: MachineName, content: String }
+        "the disks of {name} contain {content}: erase them with {}" => EraseForeign { machine: name };
+    [NeedsErase] RunsSomethingElse { name: MachineName, os: String } "{name} runs {os}: erase it with {}" => EraseNew { machine: name };
     [NeedsErase] IsLaidOutOtherwise { name: MachineName, key: String, wanted: String, is: String }
         "`{key}` of {name} is {wanted} in the configuration, but was {is} at installation: undo the change, or erase and reinstall the machine \
-         with `nix8s node reinstall {name}`. Until then, the machine is not updated";
+         with {}. Until then, the machine is not updated" => Reinstall { machine: name };
     [WrongSystem] OtherRelease { name: MachineName, os: String, wanted: String }
         "{name} runs {os}, but NixOS {wanted} is expected: install that release, or change `provisioning.manual.expectedNixosVersion`";
     [WrongSystem] CannotBeTakenOver { name: MachineName, os: String, by: &'static str }
@@ -180,34 +181,34 @@ add_upkeep_reasons! {
     [WrongSystem] JoinsAfterRestart { name: MachineName, system: String }
         "{name} joins once it runs {system}: restart it to boot that system";
     [WrongSystem] LeavesFromInstaller { name: MachineName }
-        "{name} is to be removed, and runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run \
-         `nix8s node delete --lost {name}`";
+        "{name} is to be removed, and runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}"
+        => DeclareLost { machine: name };
     [WrongSystem] MayHideData { name: MachineName, os: String }
-        "{name} runs {os}, and is not erased while the API server does not answer, because its disks may have the cluster's data: boot \
-         from its disk, or give that data up with `nix8s node replace {name}`";
+        "{name} runs {os}, and is not erased while the API server does not answer, because its disks may have the cluster's data: boot from its \
+         disk, or give that data up with {}" => Replace { machine: name };
     [WrongSystem] InstallerInDestroy { name: MachineName, cluster: String }
-        "{name} runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run `nix8s node delete --lost \
-         {name}`; then run `nix8s destroy {cluster}` again";
+        "{name} runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}; then run {} again"
+        => DeclareLost { machine: name }, Destroy { cluster: cluster };
     [NotOurMachine] AddressOfOther { name: MachineName, member: String, at: String }
         "{member} answers at {at}, which the configuration assigns to {name}: give {member} its configured address, or change the addresses \
          of the machines first";
     [NotOurMachine] IsOtherMember { name: MachineName, member: String }
         "{member}, a member of the cluster, answers at the address of {name}: to rename the machine, remove it from the cluster, then reinstall \
-         it with `--erase {name}`";
+         it with {}" => Erase { machine: name };
     [NotOurMachine] IsOfOtherCluster { name: MachineName, os: String, whose: String }
-        "{name} runs {os}, installed as {whose}: erase it with `--erase {name}`";
-    [NotOurMachine] IsAnother { name: MachineName, sign: Sign, remedy: Remedy }
+        "{name} runs {os}, installed as {whose}: erase it with {}" => Erase { machine: name };
+    [NotOurMachine] IsAnother { name: MachineName, sign: Sign, remedy: Replacement }
         "{name} is not the machine that was installed: {sign}. If it was replaced: {remedy}";
     [NotOurMachine] RunsOtherCluster { name: MachineName }
         "{name} has Kubernetes data, but the cluster has no node with that name: set the member's `name` to the machine's node name. If the \
-         data is not needed, `--erase {name}` reinstalls the machine";
+         data is not needed, {} reinstalls the machine" => Erase { machine: name };
     [NotOurMachine] ReplacedAnswers { name: MachineName }
-        "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with `nix8s node undelete {name}`";
+        "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with {}" => Undelete { machine: name };
     [NotOurMachine] LostAnswers { name: MachineName }
-        "{name} was declared lost, but answers: run `nix8s node delete {name}` without --lost";
+        "{name} was declared lost, but answers: run {} without --lost" => Remove { machine: name };
     [NotOurMachine] LostIsReady { name: MachineName }
         "{name} was declared lost, but its node is Ready. Kubernetes needs up to a minute to notice that a machine is off. If the machine is \
-         still running, keep it with `nix8s node undelete {name}`";
+         still running, keep it with {}" => Undelete { machine: name };
     [WrongClock] ClockIsAhead { name: MachineName, minutes: i64 }
         "{name} cannot join: its clock is {minutes} minutes ahead, so certificates and tokens are not valid there. Run `timedatectl` on it \
          to see whether it reaches a time server";
@@ -239,8 +240,8 @@ add_upkeep_reasons! {
     [Unknown] LeavesWhenEtcdIsKnown { name: MachineName }
         "{name} is removed once a control plane can report whether it is an etcd member";
     [NeedsApproval] NoMemberIsLeft { name: MachineName, cluster: String }
-        "{name} is not removed, because {cluster} no longer has any members: add them again, or remove the whole cluster with \
-         `nix8s destroy {cluster}`";
+        "{name} is not removed, because {cluster} no longer has any members: add them again, or remove the whole cluster with {}"
+        => Destroy { cluster: cluster };
     [Unknown] LeavesWhenApiAnswers { name: MachineName } "{name} is removed once the API server answers again";
     [Unknown] ApiIsSilent { holders: List } "the cluster exists (its data is on {holders}), but its API server does not answer";
     [Unknown] NoKubeconfig { holders: List } "the cluster exists (its data is on {holders}), but this computer has no kubeconfig for it";
@@ -248,20 +249,20 @@ add_upkeep_reasons! {
     [Unknown] NotAllWereSeen { silent: List }
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
-        "no control plane has its etcd data any more (machines that still belong to the cluster: {members}): restore a backup (`nix8s restore {cluster} \
-         --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "no control plane has its etcd data any more (machines that still belong to the cluster: {members}): restore a backup ({}), or create \
+         an empty cluster ({}, then apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
     [LostData] DataIsGoneFromBlankMachines { machines: List, cluster: String }
-        "no control plane has its etcd data any more: first let `apply` install {machines}. Then restore a backup (`nix8s restore {cluster} \
-         --from newest`), or create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "no control plane has its etcd data any more: first let `apply` install {machines}. Then restore a backup ({}), or create an empty \
+         cluster ({}, then apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
     [LostData] NoDataIsLeft { cluster: String }
-        "{cluster} existed before, but no control plane has its data any more: restore a backup (`nix8s restore {cluster} --from newest`), or \
-         create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+        "{cluster} existed before, but no control plane has its data any more: restore a backup ({}), or create an empty cluster ({}, then \
+         apply)" => Restore { cluster: cluster }, Destroy { cluster: cluster };
     [Unknown] MembersOfUnknownBeginning { members: List, cluster: String }
         "the cluster exists (Kubernetes runs on {members}), but no configured control plane has its data: add the former control planes to the \
-         configuration again. If they are gone for good, create an empty cluster (`nix8s destroy {cluster}`, then apply)";
+         configuration again. If they are gone for good, create an empty cluster ({}, then apply)" => Destroy { cluster: cluster };
     [Unknown] IsHalfDestroyed { cluster: String, left: List }
-        "{cluster} was removed from all machines except {left}: run `nix8s destroy {cluster}` to finish. To create a new cluster instead, run \
-         `nix8s reset {cluster}`, and apply the configuration";
+        "{cluster} was removed from all machines except {left}: run {} to finish. To create a new cluster instead, run `nix8s reset {cluster}`, \
+         and apply the configuration" => Destroy { cluster: cluster };
     [Unknown] DataIsInFile { name: MachineName, only: MachineName }
         "{name} waits: {only} has the cluster's data in a file (SQLite), which works with one control plane only. Start k3s once with \
          `--cluster-init` to move the data to etcd";
@@ -280,8 +281,8 @@ add_upkeep_reasons! {
     [Earlier] JoinsAfterUpgrade { name: MachineName, wanted: Version, lowest: Version }
         "{name} would be newer ({wanted}) than a control plane ({lowest}): it joins after the upgrade";
     [VersionSkew] JoinsBeforeUpgrade { name: MachineName, wanted: Version, leaving: MachineName, lowest: Version, minor: Version }
-        "{name} would be newer ({wanted}) than {leaving} ({lowest}), which is being removed and not upgraded: set the version to {minor} \
-         until {name} has joined";
+        "{name} would be newer ({wanted}) than {leaving} ({lowest}), which is being removed and not upgraded: {} until {name} has joined"
+        => SetVersion { version: minor };
     [Earlier] JoinsAfterItsUpgrade { name: MachineName, version: Version, newest: Version }
         "{name} would be older ({version}) than a node ({newest}): it joins once its newer system is built";
     [Earlier] MayJoinAhead { name: MachineName, wanted: Version, lowest: Version }
@@ -310,7 +311,8 @@ add_upkeep_reasons! {
         "{name} waits until {other} has passed its health checks with renewed certificates";
     [Halted] SecretFailsElsewhere { name: MachineName, other: MachineName } "{name} is not restarted, because the changed secret file fails on {other}";
     [Earlier] ComesAfterChecks { name: MachineName, other: MachineName } "{name} waits until {other} has passed its health checks";
-    [Earlier] OtherComesBack { name: MachineName, other: MachineName } "{name} waits until {other} is back in the cluster, which `nix8s apply` takes care of";
+    [Earlier] OtherComesBack { name: MachineName, other: MachineName }
+        "{name} waits until {other} is back in the cluster, which {} takes care of" => Apply;
     [Earlier] OneControlPlane { name: MachineName, other: MachineName }
         "{name} waits for {other}: control planes change one at a time";
     [Earlier] RestartsAfter { name: MachineName, other: MachineName }
@@ -321,9 +323,9 @@ add_upkeep_reasons! {
     [Earlier] RestartedComesBack { name: MachineName, other: MachineName }
         "{name} waits until {other} is back in etcd after its restart";
     [Earlier] LearnerComesFirst { name: MachineName, learner: String }
-        "{name} waits until {learner} is a voting etcd member. If that never happens, remove the learner with `nix8s node delete {learner}`";
+        "{name} waits until {learner} is a voting etcd member. If that never happens, remove the learner with {}" => Remove { machine: learner };
     [Earlier] LeavesWhenReplaced { name: MachineName, next: MachineName }
-        "{name} is removed once its replacement {next} has joined; `nix8s node delete {name}` removes it now";
+        "{name} is removed once its replacement {next} has joined; {} removes it now" => Remove { machine: name };
     [Earlier] PlatformComesLast { platform: String } "{platform} is installed once the available machines have joined";
     [Earlier] PackagesAreNotReady { platform: String, why: String }
         "{platform} is upgraded once all of its packages are ready: {why}";
@@ -339,7 +341,7 @@ add_upkeep_reasons! {
     [Unavailable] OthersAreDown { name: MachineName, others: TruncatedNames, max: u32 }
         "{name} waits for {others}: at most {max} may be down at once";
     [Unavailable] OthersAreDownOrPaused { name: MachineName, others: TruncatedNames, max: u32, paused: MachineName }
-        "{name} waits for {others}: at most {max} may be down at once. {paused} is paused until `nix8s node undrain {paused}`";
+        "{name} waits for {others}: at most {max} may be down at once. {paused} is paused until {}" => Undrain { machine: paused };
     [Unavailable] HasLastCopyOfVolume { name: MachineName, volume: String, other: String }
         "{name} has the last up-to-date copy of the volume {volume}, and waits until the copy on {other} has caught up";
     [Unavailable] CopyIsSyncing { name: MachineName, volume: String, other: String }
@@ -348,59 +350,43 @@ add_upkeep_reasons! {
         "{name} is updated once it has caught up on the volume {volume}";
     [Pause] IsPausing "pausing between two machines";
 
-    // etcd's quorum.
-    [Quorum] MembersAreIll { name: MachineName, ill: List }
-        "{name} joins once every etcd member is healthy and can vote; still waiting for {ill}";
-    [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
-    [Quorum] BreaksMajority { name: MachineName, healthy: usize, voters: usize, needed: usize }
-        "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
-    [Quorum] VoteIsNeeded { name: MachineName, healthy: usize, voters: usize }
-        "{name} is not restarted: etcd needs its vote ({healthy} of {voters} members are healthy)";
-    [Unfinished] ProcedureIsUnfinished { procedure: &'static str, cluster: String, command: String }
-        "a {procedure} of {cluster} is unfinished. If no other nix8s is working on it, finish it with `{command}`";
-    [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
-        "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: run `nix8s recover {cluster}` to restart etcd \
-         from the remaining members";
-    [LostData] MajorityIsLost { left: usize, all: usize, gone: List, cluster: String, flags: String, holder: MachineName }
-        "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: run `nix8s recover {cluster}{flags}` to restart \
-         etcd from the data of {holder}";
-
     // Work that needs approval.
     [NeedsApproval] WorkNeedsApproval { name: MachineName }
-        "{name} has pending changes, which need approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
+        "{name} has pending changes, which need approval: {}" => AllowByPolicy { key: "interrupt" };
     [NeedsApproval] InterruptionNeedsApproval { name: MachineName }
-        "{name} would be interrupted, which needs approval: set `policy.interrupt: true`, or run `nix8s apply` on a terminal without --yes";
+        "{name} would be interrupted, which needs approval: {}" => AllowByPolicy { key: "interrupt" };
     [NeedsApproval] RemovalNeedsApproval { name: MachineName }
-        "{name} would be removed, which needs approval: set `policy.remove: true`, or run `nix8s apply` on a terminal without --yes";
+        "{name} would be removed, which needs approval: {}" => AllowByPolicy { key: "remove" };
     [NeedsApproval] MayBeRunning { name: MachineName }
         "{name} may be a running member that this computer cannot reach: if the cluster is new, `--erase all-new` lets your script create it";
     [NeedsApproval] ErasingNeedsApproval { name: MachineName }
-        "{name} would be erased, which needs your approval: `--erase {name}`, or `nix8s apply` on a terminal without --yes";
+        "{name} would be erased, which needs your approval: {}" => AllowErasure { machine: name };
     [NeedsApproval] TooManyAreAffected { count: u32, max: u32 }
-        "{count} machines would be interrupted or removed, but the policy allows {max}: name machines with --node, or approve all with \
-         `--max-affected {count}`";
+        "{count} machines would be interrupted or removed, but the policy allows {max}: {}" => AllowAffected { count: count };
     [NeedsApproval] ApplyWillAsk { count: u32 }
         "{count} machines would be interrupted or removed, more than the policy allows: `apply` asks for approval on a terminal, and needs \
          `--max-affected {count}` with --yes";
     [NeedsApproval] TooManyAreCleaned { name: MachineName, count: usize, max: usize }
-        "{name} has leftover Kubernetes files; cleaning it too would affect {count} machines, but the policy allows {max}: name machines with \
-         --node, or approve all with `--max-affected {count}`";
+        "{name} has leftover Kubernetes files; cleaning it too would affect {count} machines, but the policy allows {max}: {}"
+        => AllowAffected { count: count };
     [NeedsApproval] GetsAnotherRole { name: MachineName, is: Role, wanted: Role }
-        "{name} is a {is}, but is configured as a {wanted}: add `--node {name}` to approve removing it and joining it again";
+        "{name} is a {is}, but is configured as a {wanted}: {}" => AllowRoleChange { machine: name };
     [NeedsApproval] OutageOfMembers { name: MachineName, voters: usize }
-        "the API would be down while {name} changes, because the cluster has {voters} etcd member(s): set `policy.interrupt: true`, or add \
-         control planes";
+        "the API would be down while {name} changes, because the cluster has {voters} etcd member(s): {}" => AllowOutage;
     [NeedsApproval] OutageOfOnlyCopy { name: MachineName }
-        "the API would be down while {name} changes, because no other control plane has the cluster's data: set `policy.interrupt: true`, or \
-         add control planes";
+        "the API would be down while {name} changes, because no other control plane has the cluster's data: {}" => AllowOutage;
     [NeedsApproval] IsOnlyCopy { name: MachineName, cluster: String }
-        "{name} has the only copy of the cluster's data: `nix8s destroy {cluster}` removes the whole cluster";
+        "{name} has the only copy of the cluster's data: add another control plane first, or keep the machine with {}. {} removes the whole \
+         cluster" => Undelete { machine: name }, Destroy { cluster: cluster };
+    [NeedsApproval] OnlyCopyIsNotErased { name: MachineName }
+        "{name} has the only copy of the cluster's data, and is reinstalled only after another control plane has joined: add a control plane, \
+         or cancel the request with {}" => CancelReinstall { machine: name };
     [NeedsApproval] HasOnlyCopyOfVolume { name: MachineName, volume: String }
         "{name} would be removed, and has the only copy of the volume {volume}: move the volume to another machine (`linstor node evacuate \
          {name}`), or delete it";
     [NeedsApproval] EveryMemberLeaves { name: MachineName, cluster: String }
-        "{name} and every other etcd member would be removed, and the cluster's data with them: keep a control plane (add it to the \
-         configuration again, or `nix8s node undelete` it), or remove the whole cluster with `nix8s destroy {cluster}`";
+        "{name} and every other etcd member would be removed, and the cluster's data with them: {}, keep this machine with {}, or remove \
+         the whole cluster with {}" => KeepConfigured, Undelete { machine: name }, Destroy { cluster: cluster };
 
     // Failures.
     [BackOff] IsTriedAgain { step: EffectKind, subject: String, message: String, attempt: u32, most: u32 }
@@ -412,15 +398,15 @@ add_upkeep_reasons! {
     [BackOff] ObjectsAreTriedAgain { set: String, message: String, attempt: u32, most: u32 }
         "{set} failed (attempt {attempt} of {most}) and will be retried: {message}";
     [GivenUp] ObjectsFailed { set: String, message: String, retry: String }
-        "{set}: {message}. Change the configuration, or fix the cause and run `nix8s node retry {retry}`";
+        "{set}: {message}. Change the configuration, or fix the cause and run {}" => Retry { machine: retry };
     [GivenUp] FailedForGood { step: EffectKind, subject: String, message: String, retry: String }
-        "{step} failed on {subject}: {message}. Fix the cause, then run `nix8s node retry {retry}`";
+        "{step} failed on {subject}: {message}. Fix the cause, then run {}" => Retry { machine: retry };
     [GivenUp] FailedOften { step: EffectKind, subject: String, message: String, attempts: u32, retry: String }
-        "{step} failed {attempts} times on {subject}. Last error: {message}. Fix the cause, then run `nix8s node retry {retry}`";
+        "{step} failed {attempts} times on {subject}. Last error: {message}. Fix the cause, then run {}" => Retry { machine: retry };
     [GivenUp] ScriptFailed { script: String, when: String, name: MachineName, message: String }
-        "the script {script} ({when}) failed for {name}: {message}. Change the script, or fix the cause and run `nix8s node retry {name}`";
+        "the script {script} ({when}) failed for {name}: {message}. Change the script, or fix the cause and run {}" => Retry { machine: name };
     [GivenUp] ScriptOfClusterFailed { script: String, when: String, message: String, retry: String }
-        "the script {script} ({when}) failed: {message}. Change the script, or fix the cause and run `nix8s node retry {retry}`";
+        "the script {script} ({when}) failed: {message}. Change the script, or fix the cause and run {}" => Retry { machine: retry };
     [NotReady] RestartsDidNotHelp { name: MachineName, why: Purpose }
         "restarting {name} several times did not help ({why}): see `nix8s logs {name}`";
     [DiskFull] DiskIsFull { name: MachineName, path: String }
@@ -432,14 +418,14 @@ add_upkeep_reasons! {
         "{name} is not Ready because no pod network is installed: set `network.cni`, or install a CNI plugin with kubectl for the pod CIDR \
          {pods}";
     [FailedSystem] FailedBeforeJoining { name: MachineName, why: String }
-        "the configured system failed on {name} before it could join: {why}. Change the configuration, or run `nix8s node retry {name}`";
+        "the configured system failed on {name} before it could join: {why}. Change the configuration, or run {}" => Retry { machine: name };
     [FailedSystem] FailedBefore { name: MachineName, why: String }
-        "the configured system failed on {name}: {why}. Change the configuration, or run `nix8s node retry {name}`";
+        "the configured system failed on {name}: {why}. Change the configuration, or run {}" => Retry { machine: name };
     [FailedSystem] NothingToRollBackTo { name: MachineName, why: String }
-        "{name} runs a system that failed its health checks ({why}), and has no previous system. Change the configuration, or run `nix8s \
-         node retry {name}`";
+        "{name} runs a system that failed its health checks ({why}), and has no previous system. Change the configuration, or run {}"
+        => Retry { machine: name };
     [Halted] RolloutStops { first: MachineName, on: TruncatedNames, fault: Fault }
-        "the rollout stopped: the new system failed on {on} ({fault}). Change the configuration, or run `nix8s node retry {first}`";
+        "the rollout stopped: the new system failed on {on} ({fault}). Change the configuration, or run {}" => Retry { machine: first };
 
     [ChangedElsewhere] ChangedElsewhere { host: String }
         "nix8s on {host} is changing this cluster. This run continues when the other run has ended";
@@ -451,7 +437,7 @@ add_upkeep_reasons! {
     [Refused] KindIsNotProvided { set: String, name: String, api: String }
         "{set} needs the kind {name} of {api}, which neither the cluster nor the configuration provides: add the chart or manifest with that CRD";
     [NeedsApproval] ObjectsNeedApproval { set: String, effect: &'static str, key: &'static str }
-        "{set} would {effect}, which needs approval: set `policy.{key}: true`, or run `nix8s apply` on a terminal without --yes";
+        "{set} would {effect}, which needs approval: {}" => AllowByPolicy { key: key };
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
     [NoSystem] CannotBeEvaluated { error: String } "the configuration cannot be evaluated: {error}";
     [OtherCluster] FoundationDiffers { cluster: String, key: &'static str, wanted: String, is: String }
@@ -466,12 +452,12 @@ add_upkeep_reasons! {
         "`secrets.encryptionAtRest` of {cluster} is {wanted} in the configuration, but {is} on its servers. During a rolling restart, the \
          servers could not read each other's Secrets: set {is} again, or change it by hand (https://docs.k3s.io/cli/secrets-encrypt)";
     [OtherCluster] ControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
-        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run `nix8s node delete {name}` and \
-         `nix8s apply`, give the machine its new address, change `ip`, and run `nix8s node undelete {name}` and `nix8s apply`";
+        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, run {} and {}, give the \
+         machine its new address, change `ip`, and run {} and {}" => Remove { machine: name }, Apply, Undelete { machine: name }, Apply;
     [OtherCluster] OnlyControlPlaneMoves { name: MachineName, is: IpAddr, wanted: IpAddr }
-        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, add another control plane first. \
-         Then run `nix8s node delete {name}` and `nix8s apply`, give the machine its new address, change `ip`, and run `nix8s node undelete \
-         {name}` and `nix8s apply`";
+        "{name} has the address {is} in etcd, but {wanted} in the configuration: set `ip: {is}` again. To change it, add another control plane \
+         first. Then run {} and {}, give the machine its new address, change `ip`, and run {} and {}"
+        => Remove { machine: name }, Apply, Undelete { machine: name }, Apply;
     [OtherCluster] IsEndpoint { name: MachineName }
         "{name} is not removed: all machines reach the API at its address, which kubeadm cannot change. In a cluster created with `ha.vip`, \
          every control plane can be removed";
@@ -480,13 +466,12 @@ add_upkeep_reasons! {
          {runs}, or set \
          `cozystack.autoBootstrap: false`";
     [VersionSkew] ClusterGoesBack { runs: Version, wanted: Version, minor: Version }
-        "the cluster runs {runs}, and {wanted} is configured: Kubernetes cannot be downgraded to an earlier minor release. Set \
-         the version to {minor}, or restore a backup from before the upgrade with `nix8s restore`";
+        "the cluster runs {runs}, and {wanted} is configured: Kubernetes cannot be downgraded to an earlier minor release, so {}, or restore a \
+         backup from before the upgrade with `nix8s restore`" => SetVersion { version: minor };
     [VersionSkew] MachineGoesBack { name: MachineName, runs: Version, wanted: Version }
         "{name} runs {runs} and cannot be downgraded to {wanted}";
     [VersionSkew] VersionNeedsSwitch { name: MachineName, action: &'static str }
-        "{name} needs a switch to change its Kubernetes version, but the action {action} was requested: run `nix8s node rebuild {name} --action \
-         switch`";
+        "{name} needs a switch to change its Kubernetes version, but the action {action} was requested: run {}" => Activate { machine: name };
     [VersionSkew] EtcdOfKubeadmIsOld { name: MachineName, other: MachineName, runs: String }
         "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
          First update etcd to 3.5.26 or later on one control plane at a time (`image` in /etc/kubernetes/manifests/etcd.yaml)";

@@ -1,61 +1,80 @@
-//! The rows of [`super::Reason`] about reboots, shutdowns and other routine maintenance.
+//! The rows of [`super::Reason`] about a running cluster's upkeep: reboots, rollbacks, shutdowns and the members of etcd.
 
 /// Defines the enum from the given rows and from the rows below.
 macro_rules! add_upkeep_reasons {
     ($($rows:tt)*) => { sentences! { $($rows)*
 
     // Reboots.
-    [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: `nix8s reboot {name}`";
-    [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by the service or by the next `nix8s apply`";
+    [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: {}" => Reboot { machine: name };
+    [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by the service or by the next {}" => Apply;
     [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
     [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
-        "{name} is testing {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
+        "{name} is testing {system}, and boots {back} at its next restart: {} keeps the new system" => Activate { machine: name };
     [AsAsked] TestIsOver { name: MachineName, system: String }
-        "{name} rolled back from {system}, which it was testing. To install that system, run `nix8s node rebuild {name}` or change the \
-         configuration";
+        "{name} rolled back from {system}, which it was testing. To install that system, run {} or change the configuration"
+        => Rebuild { machine: name };
+
+    // etcd's quorum.
+    [Quorum] MembersAreIll { name: MachineName, ill: List }
+        "{name} joins once every etcd member is healthy and can vote; still waiting for {ill}";
+    [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
+    [Quorum] BreaksMajority { name: MachineName, healthy: usize, voters: usize, needed: usize }
+        "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
+    [Quorum] VoteIsNeeded { name: MachineName, healthy: usize, voters: usize }
+        "{name} is not restarted: etcd needs its vote ({healthy} of {voters} members are healthy)";
+    [Unfinished] ProcedureIsUnfinished { procedure: &'static str, cluster: String, command: String }
+        "a {procedure} of {cluster} is unfinished. If no other nix8s is working on it, finish it with {}" => FinishProcedure { command: command };
+    [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
+        "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: run {} to restart etcd from the remaining \
+         members" => Recover { cluster: cluster };
+    [LostData] MajorityIsLost { left: usize, all: usize, gone: List, cluster: String, flags: String, holder: MachineName }
+        "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: run {} to restart etcd from the data of \
+         {holder}" => RecoverWithout { cluster: cluster, flags: flags };
 
     // Control planes that are replaced, or that a restore or a recovery has left behind.
     [VersionSkew] ReturnsBeforeUpgrade { name: MachineName, wanted: Version, minor: Version }
-        "{name} cannot join again with {wanted} before the upgrade, and the upgrade needs its vote: set `version: {minor}` until {name} is back";
+        "{name} cannot join again with {wanted} before the upgrade, and the upgrade needs its vote: {} until {name} is back"
+        => SetVersion { version: minor };
     [NotReady] QuorumDidNotReturn { name: MachineName, cluster: String }
         "etcd has no quorum, and restarting {name} did not help: see `nix8s logs {name}`. If the other members are gone or have lost their \
-         data, run `nix8s recover {cluster}`";
+         data, run {}" => Recover { cluster: cluster };
     [Refused] WasLeftBehind { name: MachineName }
-        "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run `nix8s node replace {name}`, \
-         or remove it with `nix8s node delete --lost {name}`";
+        "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run {}, or remove it with {}"
+        => Replace { machine: name }, DeclareLost { machine: name };
     [Refused] RunsFormerCluster { name: MachineName }
-        "{name} was declared lost, and runs the former etcd as a second cluster: switch the machine off, give it a new disk, and run \
-         `nix8s node replace {name}`";
+        "{name} was declared lost, and runs the former etcd as a second cluster: switch the machine off, give it a new disk, and run {}"
+        => Replace { machine: name };
 
     // Rollbacks.
     [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
-        "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run `nix8s rollback {cluster} --release`";
+        "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run {}"
+        => ReleaseHold { cluster: cluster };
     [Refused] WouldGetRolledBackSystem { name: MachineName, cluster: String }
-        "{name} is not installed, because it would get the system that was rolled back: correct the configuration, or run `nix8s rollback \
-         {cluster} --release`";
+        "{name} is not installed, because it would get the system that was rolled back: correct the configuration, or run {}"
+        => ReleaseHold { cluster: cluster };
     [Refused] HeldSystemIsGone { name: MachineName, cluster: String }
-        "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run `nix8s \
-         rollback {cluster} --release`";
+        "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run {}"
+        => ReleaseHold { cluster: cluster };
 
     // Goals that a run has not reached, although it has no step left.
     [NotReady] MemberIsUnhealthy { name: MachineName }
-        "the etcd member on {name} is not healthy: see `nix8s logs {name}`. `nix8s reboot {name}` restarts the member, and `nix8s node \
-         reinstall {name}` replaces its data";
+        "the etcd member on {name} is not healthy: see `nix8s logs {name}`. {} restarts the member, and {} replaces its data"
+        => Reboot { machine: name }, Reinstall { machine: name };
     [Refused] UntouchedMemberIsUnhealthy { name: MachineName }
-        "the etcd member on {name} is not healthy, and nix8s leaves the machine alone: remove `skip`, or run `nix8s node undrain {name}`";
+        "the etcd member on {name} is not healthy, and nix8s leaves the machine alone: remove `skip`, or run {}" => Undrain { machine: name };
     [Refused] UnknownMemberIsUnhealthy { member: String, id: String }
         "the etcd member {member} is not healthy, and is not in the configuration: add the machine, or run `etcdctl member remove {id}`";
-    [Refused] IsNotRebooted { name: MachineName } "{name} was not rebooted, because it is paused or has other pending work: see `nix8s plan`";
+    [Refused] IsNotRebooted { name: MachineName } "{name} was not rebooted, because it is paused, or has other work that {} has to do first" => Apply;
     [Refused] IsNotRolledBack { name: MachineName }
-        "{name} was not rolled back, because it is paused, skipped or has other pending work: see `nix8s plan`";
-    [Silent] LeavingNodeIsDown { name: MachineName } "{name} is not Ready, and is still to be removed: start it, and run `nix8s apply`";
-    [NeedsApproval] NodeAwaitsApply { name: MachineName } "{name} is not Ready, and has to be repaired or removed by `nix8s apply`";
+        "{name} was not rolled back, because it is paused or skipped, or has other work that {} has to do first" => Apply;
+    [Silent] LeavingNodeIsDown { name: MachineName } "{name} is not Ready, and is still to be removed: start it, and run {}" => Apply;
+    [NeedsApproval] NodeAwaitsApply { name: MachineName } "{name} is not Ready, and has to be repaired or removed by {}" => Apply;
 
     // Shutdown and start.
-    [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run `nix8s start {cluster}`";
+    [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run {}" => Start { cluster: cluster };
     [ShutDown] ShutDownClusterRuns { cluster: String, machines: List }
-        "{cluster} is recorded as shut down, but these machines are running: {machines}. Run `nix8s start {cluster}` to use the cluster, \
-         or `nix8s shutdown {cluster}` to switch the machines off";
+        "{cluster} is recorded as shut down, but these machines are running: {machines}. Run {} to use the cluster, or {} to switch the \
+         machines off" => Start { cluster: cluster }, ShutDown { cluster: cluster };
     [ShutDown] IsSilentInShutdown { name: MachineName }
         "{name} may still be running, because nix8s could not log in: switch the machine off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
@@ -65,10 +84,10 @@ macro_rules! add_upkeep_reasons {
 
     // Maintenance windows and encrypted disks.
     [Window] AwaitsWindow { name: MachineName, start: String }
-        "{name} waits for the maintenance window at {start}. To start now, run `nix8s apply`";
+        "{name} waits for the maintenance window at {start}. To start now, run {}" => Apply;
     [NeedsApproval] NeedsConsole { name: MachineName }
-        "{name} must be rebooted, and someone must then type the disk passphrase at its console: run `nix8s apply` when you are there, or \
-         set `install.encryption.unlock`";
+        "{name} must be rebooted, and someone must then type the disk passphrase at its console: run {} when you are there, or set \
+         `install.encryption.unlock`" => Apply;
     [Silent] IsLocked { name: MachineName } "{name} waits for the key of its encrypted disk";
     [Silent] WasPowerCycled { name: MachineName }
         "{name} was power-cycled, and does not answer yet. nix8s does not cut the power again: check the console if the machine stays silent";

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use crate::authority::OldCaStillNeeded;
 use crate::model::ClusterName;
 use crate::model::MachineName;
+use crate::plan::Remedy;
 use crate::procedure::ProcedureRecord;
 use crate::value::List;
 
@@ -79,45 +80,71 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The next step for the user.
-    pub fn advise(&self, cluster: &ClusterName) -> String {
+    /// The next step for the user, and the remedies in that text.
+    pub fn advise(&self, cluster: &ClusterName) -> (String, Vec<Remedy>) {
+        let mut remedies = Vec::new();
+        let text = self.format_advice(cluster.to_string(), |remedy| {
+            remedies.push(remedy.clone());
+            remedy
+        });
+        (text, remedies)
+    }
+
+    fn format_advice(&self, cluster: String, mut offer: impl FnMut(Remedy) -> Remedy) -> String {
+        let on = |machine: &MachineName| Remedy::RestartOn { machine: machine.to_string() };
+        let lost = |machine: &MachineName| Remedy::DeclareLost { machine: machine.to_string() };
         match self {
             Self::NoControlPlane { .. } | Self::QuestionFailed { .. } => "Nothing was changed. Fix the cause, and run the same command again.".to_owned(),
-            Self::MayStillRun { command, .. } => format!("Start these machines again; or, if they are switched off for good: `{command}`."),
-            Self::Unavailable { .. } | Self::Unhealthy(_) => "Nothing was changed. Repair or remove the machine first: see `nix8s doctor`. If an unfinished rotation \
-                blocks the repair, run the same command with `--cancel`.".to_owned(),
-            Self::LostButAnswers(_) => "To let the machine join again, leave out its `--lost`. Otherwise, switch the machine off.".to_owned(),
-            Self::LeftOut(machines) => {
-                let commands = List::new(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
-                format!("If this checkout is outdated, update it. Otherwise, remove these machines with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
-            }
-            Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
+            Self::MayStillRun { command, .. } => format!(
+                "Start these machines again; or, if they are switched off for good, {}.", offer(Remedy::LeaveAllBehind { command: command.clone() })
+            ),
+            Self::Unavailable { .. } | Self::Unhealthy(_) => format!(
+                "Nothing was changed. Repair or remove the machine first: see `nix8s doctor`. If an unfinished rotation blocks the repair, \
+                 run the same command with {}.", offer(Remedy::Cancel)
+            ),
+            Self::LostButAnswers(machine) => format!(
+                "To let the machine join again, {}. Otherwise, switch the machine off.", offer(Remedy::TakePart { machine: machine.to_string() })
+            ),
+            Self::LeftOut(machines) => format!(
+                "If this checkout is outdated, update it. Otherwise, remove these machines with {}, or {}. \
+                 If they are switched off for good: {}.", offer(Remedy::Apply), offer(Remedy::KeepConfigured), List::new(machines.iter().map(|name| offer(lost(name))))
+            ),
+            Self::Unfinished(record) => format!("Finish it first, with {}.", offer(Remedy::FinishProcedure { command: record.finishing_command() })),
             Self::HasOwnAuthority => "Rotate the CA by hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/".to_owned(),
             Self::HasOwnKubernetes => "Follow the procedure of your distribution. `age -d -i KEY FILE | tar xz` unpacks the etcd snapshot of a backup.".to_owned(),
             Self::PlanChanged => "Nothing was changed. Run the same command again to see the new plan.".to_owned(),
-            Self::EndpointIsElsewhere { on, first, .. } => format!(
-                "Add `--on {first}`. If that machine is gone for good, give {on} this address too (`ip address add`) until you have replaced it."
+            Self::EndpointIsElsewhere { on: other, first, .. } => format!(
+                "Add {}. If that machine is gone for good, give {other} this address too (`ip address add`) until you have replaced it.", offer(on(first))
             ),
-            Self::HasQuorum(_) | Self::CertificatesExpired(_) => format!("`nix8s apply` repairs everything else; `nix8s restore {cluster} --from newest` restores a backup."),
-            Self::NoData(_) => format!("`nix8s restore {cluster} --from newest` restores a backup."),
-            Self::Diverged { first, other } => format!("Choose the data to keep: add `--on {first}` or `--on {other}`."),
-            Self::NotInstalled { machine, is_apply_blocked: true } => format!("Add `--lost {machine}`, and install the machine with `nix8s apply` afterwards."),
-            Self::NotInstalled { machine, is_apply_blocked: false } => format!("Install the machine with `nix8s apply`. If its disk is new, run `nix8s node replace {machine}` first. If the installation creates an empty cluster, this command replaces that cluster."),
+            Self::HasQuorum(_) | Self::CertificatesExpired(_) => {
+                format!("{} repairs everything else; {} restores a backup.", offer(Remedy::Apply), offer(Remedy::Restore { cluster }))
+            }
+            Self::NoData(_) => format!("{} restores a backup.", offer(Remedy::Restore { cluster })),
+            Self::Diverged { first, other } => format!("Choose the data to keep: add {} or {}.", offer(on(first)), offer(on(other))),
+            Self::NotInstalled { machine, is_apply_blocked: true } => format!(
+                "Add {}, and install the machine with `nix8s apply` afterwards.", offer(Remedy::LeaveBehind { machine: machine.to_string() })
+            ),
+            Self::NotInstalled { machine, is_apply_blocked: false } => format!(
+                "Install the machine with {}. If its disk is new, run {} first. If the installation creates an empty cluster, this command \
+                 replaces that cluster. To restore without the machine, add {}.",
+                offer(Remedy::Apply), offer(Remedy::Replace { machine: machine.to_string() }), offer(Remedy::LeaveBehind { machine: machine.to_string() })
+            ),
             Self::UnfitBackup { .. } => "`nix8s backup list` shows the other backups.".to_owned(),
             Self::OtherCluster(_) => format!(
-                "`nix8s backup list` shows the other backups. If you recreated {cluster} to replace that cluster, add `--other-cluster`."
+                "`nix8s backup list` shows the other backups. If you recreated {cluster} to replace that cluster, add {}.", offer(Remedy::AcceptOtherCluster)
             ),
-            Self::AlreadyRestored { on, .. } => format!(
-                "Run `nix8s apply` to join the control planes. To restore the backup again, and lose all changes since the restore, add `--on {on}`."
+            Self::AlreadyRestored { on: first, .. } => format!(
+                "Run {} to join the control planes. To restore the backup again, and lose all changes since the restore, add {}.",
+                offer(Remedy::Apply), offer(on(first))
             ),
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
-            Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),
+            Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
-            Self::NoCluster => "`nix8s apply` installs the cluster.".to_owned(),
+            Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),
             Self::StillNeeded(_) => format!(
-                "`nix8s certs rotate {cluster}` updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good."
+                "{} updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good.", offer(Remedy::Rotate { cluster })
             ),
-            Self::HalfSwitched => format!("Finish the rotation with `nix8s certs rotate {cluster}`, or restore a backup."),
+            Self::HalfSwitched => format!("Finish the rotation with {}, or restore a backup.", offer(Remedy::Rotate { cluster })),
             Self::SecretsAreOutdated => "Get the secrets file from the computer that began the delivery, for example with `git pull`.".to_owned(),
         }
     }

@@ -119,6 +119,7 @@ fn the_json_of_a_wait_has_a_sentence_and_the_numbers_in_it() {
         serde_json::json!({
             "machine": "cp2",
             "cause": "quorum",
+            "kind": "breaks-majority",
             "text": "cp2 waits: without it, 1 of 3 etcd members would be healthy, and quorum needs 2",
             "until": null,
             "reason": { "kind": "breaks-majority", "name": "cp2", "healthy": 1, "voters": 3, "needed": 2 },

@@ -190,7 +190,15 @@ async fn exports_that_cannot_be_written_are_reported_and_stop_nothing() {
 
 fn wait(cause: Cause, until: Option<i64>) -> Wait {
     let until = until.map(|second| Timestamp::from_second(second).unwrap());
-    Wait { machine: None, cause, text: String::new(), until, reason: None }
+    Wait {
+        machine: None,
+        cause,
+        text: String::new(),
+        until,
+        reason: None,
+        kind: Default::default(),
+        remedies: Vec::new(),
+    }
 }
 
 #[test]

@@ -54,7 +54,7 @@ impl OpenWaits {
                 open.push(same);
                 continue;
             }
-            let Wait { machine, cause, text, until: _, reason: _ } = wait;
+            let Wait { machine, cause, text, .. } = wait;
             let (machine, cause) = (machine.clone(), *cause);
             began.push(What::WaitBegan { machine: machine.clone(), cause, text: text.clone() });
             open.push(OpenWait { machine, kind, cause, since: now });
@@ -81,6 +81,8 @@ mod tests {
             text: text.to_owned(),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         }
     }
 

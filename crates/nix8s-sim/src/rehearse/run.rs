@@ -228,6 +228,8 @@ fn classify_end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run)
             text: format!("the plan was refused: {risk:?}"),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         }]),
         Ending::Outdated { .. } => unreachable!("a rehearsal follows no saved plan"),
         Ending::Bug { violations } => {

@@ -44,5 +44,9 @@ fn refuse_unfinished(
 pub fn explain_refusal(cluster: &ClusterName, refusal: &Refusal) -> CliError {
     let kind =
         if refusal.is_machine_failure() { ErrorKind::MachineFailed } else { ErrorKind::MachineRefused };
-    CliError::new(kind, refusal.to_string()).with_output(refusal.list_causes()).hint(refusal.advise(cluster))
+    let (advice, remedies) = refusal.advise(cluster);
+    CliError {
+        remedies,
+        ..CliError::new(kind, refusal.to_string()).with_output(refusal.list_causes()).hint(advice)
+    }
 }

@@ -243,6 +243,8 @@ mod tests {
                 text: String::new(),
                 until: None,
                 reason: None,
+                kind: Default::default(),
+                remedies: Vec::new(),
             };
             let rehearsal =
                 rehearsal(vec![End::Converged, End::Waits(causes.iter().map(make_wait).collect())]);

@@ -20,6 +20,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
+use nix8s_core::operator::advice;
 use nix8s_core::operator::annotation;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
@@ -96,7 +97,8 @@ pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Formats an error, with its program output and its hints, as one line for a status.
 fn format_in_one_line(error: &CliError) -> String {
-    error.output.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
+    let lines = [&[error.to_string()], &error.output[..], &error.hints[..]].concat();
+    advice::render_refusal(&lines.join("; "), &error.remedies)
 }
 
 /// The state of a keeper's thread, including the data that it shares with the `Keeper` handle.

@@ -7,6 +7,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
+use nix8s_core::plan::Remedy;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
@@ -220,7 +221,7 @@ impl<'o> Order<'o> {
                     self.cluster.managed_control_planes().count() > record.lost.len() + 1
                 };
                 match record {
-                    Some(record) if record.rotates.is_some() => error.hint(
+                    Some(record) if record.rotates.is_some() => CliError { remedies: vec![Remedy::Cancel], ..error }.hint(
                         "If the fix needs another nix8s command, first cancel the rotation or delivery: repeat its command with `--cancel`.",
                     ),
                     Some(record) if record.on == machine && has_other_choice(record) => error.hint(format!(

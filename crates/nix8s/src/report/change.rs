@@ -120,6 +120,8 @@ mod tests {
             text: "prod-w1 is tried again".to_owned(),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         });
         insta::assert_snapshot!(render_lines(&[before], &[after], Paint::PLAIN).join("\n"));
     }

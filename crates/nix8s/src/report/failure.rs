@@ -43,6 +43,7 @@ pub fn print_error_json(out: &Output, error: &CliError) {
             message: error.to_string(),
             output: &error.output,
             hints: &error.hints,
+            remedies: &error.remedies,
             problems: &error.problems,
         },
     });

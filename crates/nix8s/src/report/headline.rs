@@ -37,7 +37,7 @@ pub fn render_headline(view: View<'_>, detail: Detail, paint: Paint) -> String {
         more => format!(" and about {} to follow", format_thousands(more)),
     };
     let outcome = describe_outcome(&all);
-    let risk = describe_risk(&all, &outcome, paint);
+    let risk = describe_risk(&all, paint);
     let outcome = format_sentence_list(&outcome);
     let steps = pluralise(view.select_shown_steps(detail).len(), "step");
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
@@ -130,9 +130,9 @@ fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&Machi
         .collect()
 }
 
-/// Describes the risks in a sentence, and leaves out the phrases that `outcome` already contains. A plan without risks gets
+/// Describes the risks in a sentence, and leaves out the removals that the outcome already names. A plan without risks gets
 /// no sentence.
-fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
+fn describe_risk(steps: &[&Step], paint: Paint) -> String {
     let mut worst: BTreeMap<&MachineName, Risk> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.risk > Risk::None) {
         if let Some(machine) = step.effect.machine() {
@@ -145,7 +145,10 @@ fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     for (risk, verb) in
         [(Risk::Erases, "erases"), (Risk::Removes, "removes"), (Risk::Interrupts, "interrupts")]
     {
-        if of(risk) > 0 {
+        // The outcome also counts the machines that are replaced, or only forgotten.
+        let is_in_outcome =
+            risk == Risk::Removes && steps.iter().any(|step| step.effect.kind() == EffectKind::Forget);
+        if of(risk) > 0 && !is_in_outcome {
             words.push(format!("{verb} {}", pluralise(of(risk), "machine")));
         }
     }
@@ -155,19 +158,16 @@ fn describe_risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     }) {
         words.push("removes workloads".to_owned());
     }
-    if words.is_empty() && steps.iter().any(|step| step.risk > Risk::None) {
+    if words.is_empty() && worst.is_empty() && steps.iter().any(|step| step.risk > Risk::None) {
         return format!(" {}", paint.yellow("Some pods are restarted or stopped."));
     }
-    if words.is_empty() && steps.iter().any(|step| step.effect.kind() == EffectKind::Restart) {
+    if words.is_empty()
+        && worst.is_empty()
+        && steps.iter().any(|step| step.effect.kind() == EffectKind::Restart)
+    {
         return " Pods keep running.".to_owned();
     }
-    // The outcome also counts the machines that are replaced, or only forgotten.
-    let names_removal = |text: &String| {
-        (text.starts_with("removes ") || text.starts_with("replaces ")) && text.contains(" machine")
-    };
-    words.retain(|word| {
-        !(outcome.contains(word) || (names_removal(word) && outcome.iter().any(names_removal)))
-    });
+
     if words.is_empty() {
         return String::new();
     }

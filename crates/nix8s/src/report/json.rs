@@ -11,6 +11,7 @@ use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::Failure;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
+use nix8s_core::plan::Remedy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::syntax::Diagnostic;
@@ -119,6 +120,10 @@ pub struct ErrorDetails<'a> {
     #[serde(rename = "said")]
     pub output: &'a [String],
     pub hints: &'a [String],
+    /// The next steps that the hints offer. `kind` names each step, and determines its other fields.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    #[schemars(with = "Vec<serde_json::Value>")]
+    pub remedies: &'a [Remedy],
     pub problems: &'a [Diagnostic],
 }
 

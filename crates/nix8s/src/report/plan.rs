@@ -366,6 +366,8 @@ mod tests {
             text: "no answer from 10.0.0.3 yet: boot it into an installer".to_owned(),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         };
         let plan = plan(&cluster, steps, vec![silent]);
         insta::assert_snapshot!(shown(&cluster, &plan, &joins(&cluster, "cp1"), Detail::Normal), @r"
@@ -469,6 +471,8 @@ mod tests {
             text: format!("{name} does not answer"),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         });
         let plan = plan(&cluster, joins(&cluster, "cp1"), waits.collect());
         let forecast: Vec<Step> = cluster.machines.keys().flat_map(sample::build_rollout_steps).collect();

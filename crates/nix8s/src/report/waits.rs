@@ -211,6 +211,8 @@ mod tests {
             text: text.to_owned(),
             until: None,
             reason: None,
+            kind: Default::default(),
+            remedies: Vec::new(),
         }
     }
 

@@ -36,6 +36,8 @@ fn planned_with(causes: &[Cause]) -> Progress {
         text: "because".to_owned(),
         until: None,
         reason: None,
+        kind: Default::default(),
+        remedies: Vec::new(),
     };
     let waits = causes.iter().map(wait).collect();
     let plan = Plan { cluster: "prod".parse().unwrap(), at: at(0), steps: Vec::new(), waits };

@@ -35,7 +35,7 @@ pub fn describe_request(
     if let Some(before) = before.filter(|before| before.id == status.id && before.phase == status.phase) {
         status.since = before.since;
     }
-    status.message = advice::rewrite_for_request(&status.message, &cluster.metadata);
+    status.message = advice::route_commands(&status.message, &cluster.metadata);
     if status.confirmation.is_some()
         && request.is_some_and(|request| request.confirm.is_some() && request.confirm != status.confirmation)
     {
@@ -66,7 +66,7 @@ pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterObservation) 
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureRunning", message);
     }
     if let Some(wait) = find_unfinished_wait(seen) {
-        let message = advice::rewrite_for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
+        let message = advice::render_wait(wait, Kind::KubernetesCluster, &cluster.metadata);
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureInterrupted", message);
     }
     let before = cluster.status.conditions.iter().find(|condition| condition.kind == PROCEDURE_UNFINISHED);

@@ -23,7 +23,7 @@ use crate::observed::Known;
 use crate::observed::Os;
 use crate::observed::SshReachability;
 use crate::plan::Reason;
-use crate::plan::Remedy;
+use crate::plan::Replacement;
 use crate::plan::Sign;
 use crate::plan::Silence;
 use crate::roster::Standing;
@@ -277,9 +277,9 @@ fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reaso
         (None, None, None) => Sign::NoMark { os },
     };
     let remedy = match (view.was_provisioned(), other_card) {
-        (true, None) => Remedy::Replace { name: name.clone() },
-        (true, Some(_)) => Remedy::ChangeMacAndReplace { name: name.clone() },
-        (false, _) => Remedy::ChangeMac,
+        (true, None) => Replacement::Replace { name: name.clone() },
+        (true, Some(_)) => Replacement::ChangeMacAndReplace { name: name.clone() },
+        (false, _) => Replacement::ChangeMac,
     };
     Reason::IsAnother { name, sign, remedy }
 }

@@ -12,6 +12,7 @@ use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Reason;
+use nix8s_core::plan::ReasonKind;
 use nix8s_core::plan::Wait;
 use nix8s_core::procedure::Credentials;
 use nix8s_core::procedure::ProcedureAction;
@@ -100,13 +101,18 @@ impl Overview {
                     None,
                 );
                 let is_outdated = |wait: &Wait| {
-                    wait.text == request.text
+                    wait.kind == request.kind
                         || batch.is_none() && wait.cause.resolved_by() == ResolvedBy::Time
                 };
                 self.waits.retain(|wait| wait.machine != request.machine || !is_outdated(wait));
                 self.waits.extend(batch.is_some().then_some(request));
             }
-            What::HoldEnded => self.waits.retain(|wait| !wait.text.ends_with("--release`")),
+            What::HoldEnded => self.waits.retain(|wait| {
+                !matches!(
+                    wait.kind,
+                    ReasonKind::IsHeld | ReasonKind::HeldSystemIsGone | ReasonKind::WouldGetRolledBackSystem
+                )
+            }),
             What::MarkedDelete { machine, .. } => self.set_leaves(machine, true),
             What::Undeleted { machine } => self.set_leaves(machine, false),
             What::Ready { machine } => self.set_stage(machine, Stage::Ready, event.at),
@@ -157,7 +163,7 @@ impl Overview {
                 self.distribution != Distribution::K0s
             }
             (Some(Credentials::Authorities(Goal::NewAlone)), ProcedureStage::Committed) => false,
-            _ => self.waits.iter().any(|wait| wait.text == reminder.text),
+            _ => self.waits.iter().any(|wait| wait.kind == reminder.kind),
         };
         let unfinished = (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record));
         self.waits = unfinished.into_iter().chain(is_trusted.then_some(reminder)).collect();

@@ -36,6 +36,8 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
         text: String::new(),
         until: None,
         reason: None,
+        kind: Default::default(),
+        remedies: Vec::new(),
     };
     let mut overview = Overview {
         git: None,

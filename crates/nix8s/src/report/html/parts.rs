@@ -11,8 +11,10 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
+use nix8s_core::plan::Remedy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
+use nix8s_core::plan::reword_remedies;
 use nix8s_core::value::format_age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
@@ -54,7 +56,8 @@ pub fn render_waits(overview: &Overview) -> Markup {
         ResolvedBy::Time | ResolvedBy::Outside => ("", "nix8s checks again by itself."),
         ResolvedBy::Info => ("", ""),
     };
-    let mut groups = grouped::describe_groups(&overview.waits);
+    let waits: Vec<Wait> = overview.waits.iter().map(spell_out_commands).collect();
+    let mut groups = grouped::describe_groups(&waits);
     groups.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
         @if !groups.is_empty() { h2 { "Waiting for" } }
@@ -325,4 +328,20 @@ pub fn render_steps(run: &Run, most: usize) -> Markup {
             }
         }
     }
+}
+
+/// The reader of a page has run no command to which a flag could be added.
+fn spell_out_commands(wait: &Wait) -> Wait {
+    let text = reword_remedies(&wait.text, &wait.remedies, |remedy| {
+        let command = format!("`nix8s apply {}`", remedy.format_apply_flag()?);
+        let is_clause = !matches!(
+            remedy,
+            Remedy::Erase { .. }
+                | Remedy::EraseForeign { .. }
+                | Remedy::EraseAll { .. }
+                | Remedy::EraseNew { .. }
+        );
+        Some(if is_clause { format!("run {command}") } else { command })
+    });
+    Wait { text, ..wait.clone() }
 }

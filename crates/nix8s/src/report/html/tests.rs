@@ -65,6 +65,8 @@ fn shown(message: &str) -> String {
         text: message.to_owned(),
         until: None,
         reason: None,
+        kind: Default::default(),
+        remedies: Vec::new(),
     });
     overview.machines.get_mut(&"prod-w2".parse().unwrap()).unwrap().errors.push(ErrorOverview {
         step: EffectKind::Cordon,

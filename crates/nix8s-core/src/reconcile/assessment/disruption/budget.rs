@@ -214,6 +214,9 @@ fn check_quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> 
 /// never removed.
 fn check_only_copy(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Option<Reason> {
     match kind == Disruption::Leave {
+        true if cx.views[&name].situation == Situation::LeaveToErase => {
+            Some(Reason::OnlyCopyIsNotErased { name })
+        }
         true => Some(Reason::IsOnlyCopy { name, cluster: cx.cluster.name.to_string() }),
         false => check_api_outage(cx, &name, Reason::OutageOfOnlyCopy { name: name.clone() }),
     }
