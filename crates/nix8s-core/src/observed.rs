@@ -6,6 +6,7 @@ mod etcd;
 mod layout;
 mod managed;
 mod node_state;
+mod reach;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -44,6 +45,8 @@ pub use managed::MANAGED_ANNOTATION;
 pub use managed::ManagedMetadata;
 pub use managed::PAUSED_ANNOTATION;
 pub use node_state::NodeState;
+pub use reach::SshReachability;
+pub use reach::SudoDenial;
 pub use volume::CopyState;
 pub use volume::Volume;
 
@@ -136,38 +139,6 @@ pub struct ObservedMachine {
     pub reach: SshReachability,
     /// The machine's probe. Present only if `reach` is [`SshReachability::Answered`].
     pub probe: Option<Probe>,
-}
-
-/// How a machine answered over SSH.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum SshReachability {
-    /// No connection was attempted, or the address is unknown.
-    Unknown,
-    /// The connection was refused.
-    Refused,
-    /// The machine's initrd answers, and waits for the key of an encrypted disk.
-    Locked,
-    /// There was no answer.
-    TimedOut,
-    /// The host key differs from the expected key, so this may not be the machine that nix8s manages.
-    WrongKey {
-        /// The fingerprint of the key that the machine presents.
-        fingerprint: String,
-    },
-    /// nix8s does not know which host key to expect.
-    UnknownKey {
-        /// The fingerprint of the key that the machine presents.
-        fingerprint: String,
-    },
-    /// The machine refuses the login.
-    Denied {
-        /// The error message of ssh.
-        #[serde(rename = "said")]
-        message: String,
-    },
-    /// The machine accepted the connection and ran the probe.
-    Answered,
 }
 
 /// The platforms for which Nix on this computer can build, for example `x86_64-linux`: natively, by emulation, or

@@ -186,9 +186,11 @@ fn a_machine_that_does_not_answer_is_a_finding() {
             problems_with_reach(SshReachability::WrongKey { fingerprint: fingerprint() }),
             problems_with_reach(SshReachability::UnknownKey { fingerprint: fingerprint() }),
             problems_with_reach(SshReachability::Denied {
+                sudo: None,
                 message: "Permission denied (publickey).".to_owned()
             }),
             problems_with_reach(SshReachability::Denied {
+                sudo: Some(nix8s_core::observed::SudoDenial::NoPassword),
                 message: "sudo: a password is required".to_owned()
             }),
             problems_with_reach(SshReachability::Unknown),

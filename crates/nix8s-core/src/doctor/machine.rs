@@ -124,11 +124,11 @@ fn examine_ssh(name: &MachineName, machine: Option<&Machine>, probed: &ProbeResu
                 "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
             ),
         ),
-        SshReachability::Denied { message } => {
+        SshReachability::Denied { message, sudo } => {
             if let Some(advice) = find_connection_hint(message) {
                 return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
             }
-            let advice = if message.contains("sudo") {
+            let advice = if sudo.is_some() {
                 format!("Give {user} passwordless sudo (`NOPASSWD`), or set another `ssh.user`.")
             } else {
                 format!(

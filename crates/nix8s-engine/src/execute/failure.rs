@@ -54,8 +54,8 @@ pub fn from_exec_error(doing: &str, error: &ExecError) -> Failure {
             permanent(message),
             "compare the fingerprint with the host key on the machine's console, then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
-        ExecError::Denied { message: ssh_message } => {
-            with_hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message))
+        ExecError::Denied { message: ssh_message, sudo } => {
+            with_hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message, *sudo))
         }
         ExecError::Refused
         | ExecError::TimedOut

@@ -50,7 +50,7 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (ObservedM
         Err(ExecError::TimedOut | ExecError::Lost) => SshReachability::TimedOut,
         Err(ExecError::WrongKey { fingerprint }) => SshReachability::WrongKey { fingerprint },
         Err(ExecError::UnknownKey { fingerprint }) => SshReachability::UnknownKey { fingerprint },
-        Err(ExecError::Denied { message }) => SshReachability::Denied { message },
+        Err(ExecError::Denied { message, sudo }) => SshReachability::Denied { message, sudo },
     };
     nothing(reach, None)
 }

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use nix8s_core::observed::SudoDenial;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::ssh::ConnectionFailureCause;
@@ -64,6 +65,8 @@ pub enum ExecError {
     Denied {
         /// The message of ssh.
         message: String,
+        /// Set if the login has worked, and sudo has denied the command.
+        sudo: Option<SudoDenial>,
     },
     /// The connection failed, so nothing ran.
     #[error("the connection failed: {message}")]
@@ -95,7 +98,7 @@ impl ExecError {
             Self::WrongKey { .. } => ConnectionFailureCause::WrongKey.advice(),
             Self::UnknownKey { .. } => ConnectionFailureCause::UnknownKey.advice(),
             Self::NotConnected { .. } | Self::Lost => ConnectionFailureCause::Closed.advice(),
-            Self::Denied { message } => choose_denied_hint(message),
+            Self::Denied { message, sudo } => choose_denied_hint(message, *sudo),
             Self::Missing { .. } => "`nix8s doctor` lists the required programs",
         };
         format!("{self}: {advice}")

@@ -9,6 +9,7 @@ use std::sync::PoisonError;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
+use nix8s_core::observed::SudoDenial;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
@@ -110,15 +111,16 @@ impl Login {
     /// # Errors
     /// When sudo needs a password, and no password was given or the machine has refused it.
     pub fn sudo_password(&self, name: &MachineName, ssh: &Ssh) -> Result<Option<&str>, ExecError> {
-        let denied = |message: &str| Err(ExecError::Denied { message: message.to_owned() });
+        let denied =
+            |message: &str, why| Err(ExecError::Denied { message: message.to_owned(), sudo: Some(why) });
         match ssh.sudo {
             Sudo::None | Sudo::Passwordless => Ok(None),
             Sudo::Password if self.refused.lock().unwrap_or_else(PoisonError::into_inner).contains(name) => {
-                denied(SUDO_REFUSES)
+                denied(SUDO_REFUSES, SudoDenial::WrongPassword)
             }
             Sudo::Password => match &self.given.password {
                 Some(password) => Ok(Some(password.expose())),
-                None => denied(SUDO_ASKS),
+                None => denied(SUDO_ASKS, SudoDenial::NoPassword),
             },
         }
     }

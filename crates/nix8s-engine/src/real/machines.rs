@@ -16,6 +16,7 @@ use futures_util::future::BoxFuture;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
+use nix8s_core::observed::SudoDenial;
 use nix8s_core::secret::delivery;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Connection;
@@ -118,9 +119,9 @@ impl Machines {
         loop {
             let remote = remote::wrap_command(command, program, ssh.sudo, password);
             let outcome = self.run_over_ssh(&target, command, &remote, &mut stop).await?;
-            if let Err(ExecError::Denied { message }) = &outcome
+            if let Err(ExecError::Denied { sudo, .. }) = &outcome
                 && !is_tried
-                && !message.starts_with(SUDO_REFUSES)
+                && *sudo != Some(SudoDenial::WrongPassword)
                 && self.ensure_agent_socket().await.is_some()
             {
                 // Switches between the deploy key and the user's own keys. If that works, later commands start with the same
@@ -285,7 +286,7 @@ impl Machines {
                 let fingerprint = self.fetch_fingerprint(target).await.unwrap_or_else(|| "a key".to_owned());
                 Err(ExecError::UnknownKey { fingerprint })
             }
-            Err(ExecError::Denied { message }) => {
+            Err(ExecError::Denied { message, sudo }) => {
                 let password = self.passwords.record_refusal(target.name, target.ssh, &message);
                 let key = self
                     .login
@@ -294,7 +295,7 @@ impl Machines {
                     .map(|why| format!("the deploy key could not be used: {why}"));
                 let locked = self.find_locked_key(target.ssh, &message).await;
                 let all: Vec<String> = [Some(message), locked, key, password].into_iter().flatten().collect();
-                Err(ExecError::Denied { message: all.join("; ") })
+                Err(ExecError::Denied { message: all.join("; "), sudo })
             }
             Err(error) => Err(error),
         })
@@ -314,11 +315,17 @@ impl Machines {
             _ if left.status == 255 => ExecError::Lost,
             Sudo::Password => {
                 self.login.record_refusal(target.name);
-                ExecError::Denied { message: format!("{SUDO_REFUSES}: {stderr}") }
+                ExecError::Denied {
+                    message: format!("{SUDO_REFUSES}: {stderr}"),
+                    sudo: Some(SudoDenial::WrongPassword),
+                }
             }
-            Sudo::Passwordless => ExecError::Denied { message: format!("{SUDO_ASKS}: {stderr}") },
+            Sudo::Passwordless => ExecError::Denied {
+                message: format!("{SUDO_ASKS}: {stderr}"),
+                sudo: Some(SudoDenial::NoPassword),
+            },
             // The login shell refused to run the command.
-            Sudo::None => ExecError::Denied { message: stderr },
+            Sudo::None => ExecError::Denied { message: stderr, sudo: None },
         }
     }
 }

@@ -76,7 +76,7 @@ pub fn build_machine_status(
             );
             finding(Truth::False, "UnknownHostKey", &message)
         }
-        SshReachability::Denied { message } => finding(Truth::False, "LoginDenied", message),
+        SshReachability::Denied { message, .. } => finding(Truth::False, "LoginDenied", message),
         SshReachability::Refused
         | SshReachability::Locked
         | SshReachability::TimedOut

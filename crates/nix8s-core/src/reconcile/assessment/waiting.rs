@@ -85,8 +85,8 @@ fn explain_host_key(view: &MachineView<'_>) -> Option<Reason> {
 
 /// The ssh error and a hint for the user, if a machine refuses the login.
 pub fn find_login_error(view: &MachineView<'_>) -> Option<(String, String)> {
-    let SshReachability::Denied { message } = view.reach else { return None };
-    Some((message.clone(), crate::tool::ssh::choose_denied_hint(message).to_owned()))
+    let SshReachability::Denied { message, sudo } = view.reach else { return None };
+    Some((message.clone(), crate::tool::ssh::choose_denied_hint(message, *sudo).to_owned()))
 }
 
 fn explain_silence(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {

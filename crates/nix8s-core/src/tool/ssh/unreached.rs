@@ -1,5 +1,6 @@
 //! Finds out why ssh could not connect to a machine, from its messages.
 
+use crate::observed::SudoDenial;
 use crate::tool::Output;
 use crate::tool::last_lines;
 
@@ -181,10 +182,10 @@ pub const SUDO_ASKS: &str = "sudo wants a password";
 pub const SUDO_REFUSES: &str = "sudo did not accept the password";
 
 /// The hint for a machine that refuses the login with this message.
-pub fn choose_denied_hint(message: &str) -> &'static str {
-    if message.starts_with(SUDO_ASKS) {
+pub fn choose_denied_hint(message: &str, sudo: Option<SudoDenial>) -> &'static str {
+    if sudo == Some(SudoDenial::NoPassword) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
-    } else if message.starts_with(SUDO_REFUSES) {
+    } else if sudo == Some(SudoDenial::WrongPassword) {
         "run again with the correct password; nix8s does not retry a password, to avoid locking the account"
     } else {
         find_connection_hint(message).unwrap_or_else(|| ConnectionFailureCause::Denied.advice())
@@ -359,14 +360,15 @@ mod tests {
     #[test]
     fn advice_is_about_the_host_that_refused_the_login() {
         assert!(
-            choose_denied_hint("its jump host: Permission denied (publickey).").contains("the jump host")
+            choose_denied_hint("its jump host: Permission denied (publickey).", None)
+                .contains("the jump host")
         );
         assert!(
-            choose_denied_hint("channel 0: open failed: administratively prohibited: x")
+            choose_denied_hint("channel 0: open failed: administratively prohibited: x", None)
                 .contains("AllowTcpForwarding")
         );
         assert_eq!(
-            choose_denied_hint("root@10.0.0.9: Permission denied (publickey)."),
+            choose_denied_hint("root@10.0.0.9: Permission denied (publickey).", None),
             ConnectionFailureCause::Denied.advice()
         );
     }
@@ -385,9 +387,9 @@ mod tests {
             assert_eq!(why, ConnectionFailureCause::Denied, "{stderr}");
             assert!(message.contains("./id") && message.ends_with(DENIED), "{message}");
             assert!(
-                choose_denied_hint(&message).contains(advice),
+                choose_denied_hint(&message, None).contains(advice),
                 "{message}: {}",
-                choose_denied_hint(&message)
+                choose_denied_hint(&message, None)
             );
         }
     }

@@ -306,7 +306,7 @@ fn convert_connection_error(why: ConnectionFailureCause, message: String, output
         ConnectionFailureCause::NoAddress => ExecError::NoAddress,
         ConnectionFailureCause::WrongKey => ExecError::WrongKey { fingerprint: fingerprint() },
         ConnectionFailureCause::UnknownKey => ExecError::UnknownKey { fingerprint: String::new() },
-        ConnectionFailureCause::Denied => ExecError::Denied { message },
+        ConnectionFailureCause::Denied => ExecError::Denied { message, sudo: None },
         ConnectionFailureCause::Closed
         | ConnectionFailureCause::ClosedUnseen
         | ConnectionFailureCause::Other => ExecError::NotConnected { message },

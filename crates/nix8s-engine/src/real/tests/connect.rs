@@ -217,7 +217,7 @@ async fn obstacles_at_a_jump_host_have_their_own_errors() {
     let machines = machine.machines();
     let hello = |ssh: &Ssh| on(ssh, &["echo", "hello"]);
     let denied = |outcome| match outcome {
-        Err(ExecError::Denied { message }) => message,
+        Err(ExecError::Denied { message, .. }) => message,
         outcome => panic!("{outcome:?}"),
     };
     let ssh = behind(&closed, &machine);

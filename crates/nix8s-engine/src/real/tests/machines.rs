@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
+use nix8s_core::observed::SudoDenial;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::Command;
@@ -105,7 +106,7 @@ async fn every_obstacle_has_its_own_error() {
     std::fs::write(server.at("id.pub"), "").unwrap();
     let denied = machines.run(&on(&ssh, &["true"])).await.unwrap_err();
     assert!(
-        matches!(&denied, ExecError::Denied { message } if message.contains("Permission denied")),
+        matches!(&denied, ExecError::Denied { message, .. } if message.contains("Permission denied")),
         "{denied:?}"
     );
     let _ = server.sshd.0.kill();
@@ -203,11 +204,17 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     let hello = on(&ssh, &["cat"]).with_stdin("hello");
 
     let denied = machines(None).run(&hello).await.unwrap_err();
-    assert_eq!(denied, ExecError::Denied { message: SUDO_ASKS.to_owned() });
+    assert_eq!(
+        denied,
+        ExecError::Denied { message: SUDO_ASKS.to_owned(), sudo: Some(SudoDenial::NoPassword) }
+    );
     assert_eq!(calls(), "", "there is no password, so sudo does not run");
     let without = on(&Ssh { sudo: Sudo::Passwordless, ..ssh.clone() }, &["true"]);
     let denied = machines(None).run(&without).await.unwrap_err();
-    assert!(matches!(&denied, ExecError::Denied { message } if message.starts_with(SUDO_ASKS)), "{denied:?}");
+    assert!(
+        matches!(&denied, ExecError::Denied { message, .. } if message.starts_with(SUDO_ASKS)),
+        "{denied:?}"
+    );
 
     let right = machines(Some("hunter2"));
     for _ in 0..2 {
@@ -219,7 +226,7 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     for _ in 0..3 {
         let denied = wrong.run(&hello).await.unwrap_err();
         assert!(
-            matches!(&denied, ExecError::Denied { message } if message.starts_with(SUDO_REFUSES)),
+            matches!(&denied, ExecError::Denied { message, .. } if message.starts_with(SUDO_REFUSES)),
             "{denied:?}"
         );
     }
@@ -321,11 +328,11 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let lock = Command::local(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", &id], Duration::from_secs(60));
     assert_eq!(machines.run(&lock).await.unwrap().status, 0);
 
-    let Err(ExecError::Denied { message }) = machines.run(&on(&ssh, &["true"])).await else {
+    let Err(ExecError::Denied { message, .. }) = machines.run(&on(&ssh, &["true"])).await else {
         panic!("the key is not in the user's agent");
     };
     assert!(
-        message.contains("has a passphrase") && choose_denied_hint(&message).contains("ssh-add"),
+        message.contains("has a passphrase") && choose_denied_hint(&message, None).contains("ssh-add"),
         "{message}"
     );
 
