@@ -178,3 +178,17 @@ pub fn boot_installer(world: &mut World, name: &MachineName) {
         host.os = Running::Installer;
     }
 }
+
+/// Lets the first two disks of a machine come up under each other's names. Their by-id paths stay.
+pub fn swap_disk_names(world: &mut World, name: &MachineName) {
+    if let Some([first, second, ..]) = world.host_mut(name).map(|host| &mut host.disks[..]) {
+        std::mem::swap(&mut first.paths[0], &mut second.paths[0]);
+    }
+}
+
+/// Crashes the etcd of a control plane, whose Node stays Ready.
+pub fn crash_etcd(world: &mut World, name: &MachineName) {
+    if let Some(host) = world.host_mut(name) {
+        host.kube.has_etcd_crashed = host.kube.datastore.is_some();
+    }
+}

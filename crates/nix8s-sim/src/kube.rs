@@ -13,6 +13,7 @@ use nix8s_core::observed::PAUSED_ANNOTATION;
 use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;
+use nix8s_engine::port::LeaseOutcome;
 use nix8s_engine::port::Objects;
 use nix8s_engine::port::Pod;
 
@@ -73,6 +74,9 @@ impl SimKube {
 impl Kube for SimKube {
     async fn inspect(&self) -> Result<ObservedApi, KubeError> {
         self.call("look", "", (0, 1), |w| {
+            if w.misses_observation() {
+                return Err(KubeError::Unreachable);
+            }
             w.schedule_pods();
             let nodes: std::collections::BTreeMap<_, _> =
                 w.nodes.iter().map(|(name, node)| (name.clone(), node.to_node_seen())).collect();
@@ -85,6 +89,19 @@ impl Kube for SimKube {
             Ok(ObservedApi { nodes, platforms, kubeadm, endpoint, ..ObservedApi::default() })
         })
         .await
+    }
+
+    // The Lease takes no time and draws no random numbers, so that its renewals do not change the course of a seed.
+    async fn acquire_lease(&self, me: &str, outlived: Option<&str>) -> Result<LeaseOutcome, KubeError> {
+        self.shared
+            .with_world(|w| w.is_api_reachable().then(|| w.acquire_lease(me, outlived)))
+            .ok_or(KubeError::Unreachable)
+    }
+
+    async fn release_lease(&self, me: &str) -> Result<(), KubeError> {
+        self.shared
+            .with_world(|w| w.is_api_reachable().then(|| w.release_lease(me)))
+            .ok_or(KubeError::Unreachable)
     }
 
     async fn get_node(&self, node: &MachineName) -> Result<Option<ObservedNode>, KubeError> {

@@ -97,6 +97,11 @@ pub fn open_simulation(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io
         .ok()
         .and_then(|n| n.parse().ok())
         .map_or(Death::Never, Death::Kill);
+    world.step_fault = std::env::var(fault::step::VARIABLE)
+        .ok()
+        .map(|text| text.parse())
+        .transpose()
+        .map_err(io::Error::other)?;
     let clock = SimClock::new(world.now, options.pace);
     Ok(Simulation { shared: Arc::new(Shared::new(clock, world, faults, Some(journal), death)) })
 }

@@ -74,6 +74,11 @@ impl Shared {
         let result = f(&mut world);
         world.record_interruptions();
         if let Some(journal) = &self.journal {
+            if world.common.violation.is_none()
+                && let Some(first) = world.check.violations.first()
+            {
+                world.common_mut().violation = Some(format!("{}: {}", first.rule, first.text));
+            }
             lock_ignoring_poison(journal).write_changes(&mut world);
         } else {
             world.take_changed();

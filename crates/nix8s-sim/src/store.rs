@@ -10,6 +10,8 @@ use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::snapshot;
 
 use crate::fault::CallFault;
+use crate::fault::step::StepFaultKind;
+use crate::shared::Death;
 use crate::shared::Shared;
 
 /// Any store, with added faults.
@@ -46,6 +48,12 @@ impl Store for SimStore {
 
     fn append(&self, events: &[Event]) -> io::Result<()> {
         let before = self.inner.log_end();
+        match self.shared.with_world(|w| events.iter().find_map(|event| w.count_step(&event.what))) {
+            // The write below has one kill point before it, and one after it.
+            Some(StepFaultKind::KillAfter) => self.shared.revive(Death::Kill(1)),
+            Some(StepFaultKind::KillBefore) => self.shared.revive(Death::Kill(2)),
+            Some(StepFaultKind::MissApi | StepFaultKind::Silence) | None => {}
+        }
         let appended = self.write_with_faults(|| self.inner.append(events));
         // A write that was reported as failed may have succeeded: then the next run reads it.
         if appended.is_err() && self.inner.log_end() == before {

@@ -6,6 +6,7 @@ mod copies;
 pub mod disk;
 mod hardware;
 mod intent;
+mod outcome;
 mod procedure;
 pub mod quorum;
 pub mod roll;
@@ -172,11 +173,19 @@ impl World {
             self.check.lost.extend((known.lost || known.left_behind).then(|| name.clone()));
             self.check
                 .leaving
-                .extend((known.delete || known.removed || known.reinstall.is_some()).then(|| name.clone()));
+                .extend(((known.delete && !known.replace) || known.removed).then(|| name.clone()));
+            if (known.lost || known.left_behind)
+                && let Some(host) = self.host_mut(name)
+            {
+                host.kube.is_given_up = true;
+            }
             if known.bad.is_empty() && self.hosts.get(name).is_some_and(|host| !host.failed.is_empty()) {
                 self.clear_failures(name);
             }
-            self.check.trouble.extend((!known.failures.is_empty()).then(|| (name.clone(), self.now)));
+            self.check.trouble.extend(
+                (!known.failures.is_empty() || known.reinstall.is_some() || known.replace)
+                    .then(|| (name.clone(), self.now)),
+            );
         }
     }
 

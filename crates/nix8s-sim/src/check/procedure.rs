@@ -72,7 +72,13 @@ impl World {
     pub(crate) fn check_delivered(&mut self, secret: &Secret) {
         let current = self.versions_of(secret).now;
         let lacks_it = |name: &MachineName| !self.read_secret_files(name, secret).contains(&current);
-        if let Some(name) = self.list_holders(secret).into_iter().find(lacks_it) {
+        // A member that this checkout lacks has received nothing.
+        let left_out = || {
+            self.find_member(|host| {
+                !self.fleet.machines.contains_key(&host.name) && secret.machine().is_none()
+            })
+        };
+        if let Some(name) = self.list_holders(secret).into_iter().find(lacks_it).or_else(left_out) {
             self.record_violation("r22", &name, format!("it has only the deleted value of {secret}"));
         }
     }

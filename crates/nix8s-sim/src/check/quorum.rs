@@ -18,6 +18,7 @@ impl World {
             return;
         }
         if all < 3 {
+            self.check_outage_is_unavoidable(name, what);
             if self.check.approval.as_ref().is_some_and(|p| !p.allows(Risk::Interrupts)) {
                 self.record_violation("r4", name, format!("{what} takes the API away without approval"));
             }

@@ -209,6 +209,7 @@ fn erase_disks(
     paths.dedup();
     world.check_phase_start("provisioning", name);
     world.check_erase(name, &paths);
+    world.check_writes_survive(name);
     world.check_system_fits(name);
     let host = world.host_mut(name).ok_or_else(describe_lost_connection)?;
     for disk in &mut host.disks {

@@ -429,6 +429,7 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
         world.check_taken_down(name);
     } else {
         world.check_has_left_etcd(name, "it was cleaned");
+        world.check_writes_survive(name);
         world.check_pods_left(name, "cleaned");
         world.check_control_plane_down(name, "cleaning");
         world.check_copies(name, "cleaning");

@@ -90,6 +90,7 @@ fn answer_ipmi(world: &mut World, name: &MachineName, request: &[&str]) -> Outpu
 fn switch_on(world: &mut World, name: &MachineName) -> Output {
     if !world.hosts[name].power {
         world.reboot(name);
+        world.check_former_etcd_stays_down(name);
     }
     succeed_with("")
 }

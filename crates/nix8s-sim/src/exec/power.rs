@@ -37,6 +37,7 @@ fn reboot(world: &mut World, name: &MachineName, boot: &str) -> Output {
         return succeed_with(HAS_REBOOTED);
     }
     world.check_pods_left(name, "rebooted");
+    world.check_drained_before_reboot(name);
     world.check_worker_down(name, "a reboot");
     world.check_copies(name, "a reboot");
     world.check_control_plane_down(name, "a reboot");

@@ -134,6 +134,9 @@ fn begin_switch(
     let parts = |p: &StorePath| world.systems.get(p).map(|k| k.system.parts.kubernetes.clone());
     let restarts = world.hosts.get(name).and_then(|m| m.running()).and_then(parts) != parts(path);
     world.check_switch(name, path, reboots || restarts);
+    if reboots {
+        world.check_drained_before_reboot(name);
+    }
     world.start_switch(name, path, nonce, reboot, action);
     succeed_with(if reboots { REBOOT_MESSAGE } else { "" })
 }
@@ -174,6 +177,7 @@ fn switch_without_rollback(
         }
     }
     if reboots {
+        world.check_drained_before_reboot(name);
         world.reboot(name);
     } else {
         world.activate(name, path);

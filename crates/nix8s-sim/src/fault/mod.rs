@@ -1,5 +1,6 @@
 //! Decides what fails and when: a function of the seed, limited in time so that the cluster can converge.
 
+pub mod step;
 pub mod world;
 
 use std::collections::BTreeMap;

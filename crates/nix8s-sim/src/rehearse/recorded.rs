@@ -160,6 +160,8 @@ impl WorldBuilder<'_> {
         // It is assumed that the cluster was created with the current configuration.
         let (endpoint, encrypts) = (None, self.cluster.secrets.encryption_at_rest);
         self.world.common_mut().etcd = Some(Etcd {
+            departed: BTreeSet::new(),
+            former_voters: BTreeSet::new(),
             id,
             members,
             learners: BTreeSet::new(),

@@ -48,6 +48,12 @@ pub struct Etcd {
     /// k3s: the version of the server token with which the data is encrypted.
     #[serde(default)]
     pub token: u32,
+    /// The machines that have ever left.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub departed: BTreeSet<MachineName>,
+    /// The voters before the last restore or recovery. A majority of them that runs with its old data is a second cluster.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_voters: BTreeSet<MachineName>,
 }
 
 impl Etcd {
@@ -63,6 +69,7 @@ impl World {
         self.common.etcd.as_ref().is_some_and(|etcd| {
             etcd.voters().any(|name| *name == host.name)
                 && host.kube.datastore == Some(etcd.id)
+                && !host.kube.has_etcd_crashed
                 && host.is_healthy(self.now)
         })
     }
@@ -145,6 +152,8 @@ impl World {
             encrypts: self.fleet.secrets.encryption_at_rest,
             authority: Authority::default(),
             token: self.read_token_file(name),
+            departed: BTreeSet::new(),
+            former_voters: BTreeSet::new(),
         });
         self.common_mut().platforms.clear();
         self.common_mut().objects.clear();
@@ -201,6 +210,7 @@ impl World {
     pub fn remove_member(&mut self, name: &MachineName) {
         if let Some(etcd) = &mut self.common_mut().etcd {
             etcd.members.remove(name);
+            etcd.departed.insert(name.clone());
             etcd.learners.remove(name);
         }
     }
@@ -209,6 +219,9 @@ impl World {
     pub fn make_only_member(&mut self, name: &MachineName) {
         let id = self.generate_member_id();
         if let Some(etcd) = &mut self.common_mut().etcd {
+            if etcd.members.len() > 1 {
+                etcd.former_voters = etcd.voters().cloned().collect();
+            }
             etcd.members = BTreeMap::from([(name.clone(), id)]);
             etcd.learners.clear();
         }

@@ -200,6 +200,12 @@ pub struct KubeState {
     /// Whether a token file has changed since k3s has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_older_tokens: bool,
+    /// Whether etcd has crashed while the kubelet goes on. A restart repairs that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_etcd_crashed: bool,
+    /// Whether the user has declared the machine lost, and its etcd data with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_given_up: bool,
 }
 
 /// The cluster that a machine's certificates and kubelet files belong to.

@@ -34,6 +34,7 @@ impl World {
         };
         let Some(host) = self.host_mut(name) else { return };
         host.kube.active = false;
+        host.kube.has_etcd_crashed = false;
         host.kube.start += 1;
         let start = host.kube.start;
         self.refresh(name);

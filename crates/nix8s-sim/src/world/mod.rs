@@ -8,6 +8,7 @@ pub mod equipment;
 pub mod etcd;
 pub mod host;
 pub mod kubernetes;
+pub mod lease;
 pub mod node;
 pub mod pod;
 pub mod power;
@@ -36,6 +37,7 @@ use system::BuiltSystem;
 
 use crate::check::Check;
 use crate::explore::tape::Tape;
+use crate::fault::step::StepFault;
 use crate::random::Random;
 use crate::watch::Watch;
 
@@ -77,6 +79,8 @@ pub struct World {
     pub tape: Option<Arc<Tape>>,
     /// Whether a configured machine has the address of a member that is being removed.
     pub awaits_name: bool,
+    /// The fault that waits for its step.
+    pub step_fault: Option<StepFault>,
     changed: BTreeSet<Key>,
     addresses: BTreeMap<String, MachineName>,
     evaluated: BTreeMap<String, Arc<str>>,
@@ -142,6 +146,12 @@ pub struct Common {
     /// The secrets that were rotated, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rotated: BTreeMap<String, secret::Versions>,
+    /// The Lease of nix8s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<lease::Lease>,
+    /// The first violation of a safety rule. It is stored, because the process that caused it may be killed before it can report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub violation: Option<String>,
 }
 
 /// The key of a record in the journal.
@@ -184,6 +194,7 @@ impl World {
             common: Common { faults_until: now, ..Common::default() },
             dues: BTreeMap::new(),
             awaits_name: false,
+            step_fault: None,
             changed: BTreeSet::new(),
             addresses: BTreeMap::new(),
             evaluated: BTreeMap::new(),

@@ -1,0 +1,88 @@
+//! One fault at one step of a command, as `NIX8S_SIM_AT_STEP=KIND:NUMBER` asks for. Steps count from 1; 0 is the start of the command.
+
+use nix8s_core::event::What;
+use nix8s_core::model::MachineName;
+
+use crate::world::Ms;
+use crate::world::SECOND;
+use crate::world::World;
+
+/// The variable that orders a fault.
+pub const VARIABLE: &str = "NIX8S_SIM_AT_STEP";
+
+/// The kinds of faults, by their names in [`VARIABLE`].
+pub const KINDS: [(&str, StepFaultKind); 4] = [
+    ("kill-before", StepFaultKind::KillBefore),
+    ("kill-after", StepFaultKind::KillAfter),
+    ("miss-api", StepFaultKind::MissApi),
+    ("silence", StepFaultKind::Silence),
+];
+
+/// How long a machine is silent: longer than a step waits for a login, and than the pause before the next observation.
+const SILENCE: Ms = 150 * SECOND;
+
+/// What happens at the step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepFaultKind {
+    /// nix8s is killed when it has recorded the start of the step.
+    KillBefore,
+    /// nix8s is killed when the step has taken effect, and its result is not recorded yet.
+    KillAfter,
+    /// The next observation does not reach the API server, although the cluster is healthy.
+    MissApi,
+    /// This computer cannot reach the machine of the step for a while.
+    Silence,
+}
+
+/// A fault that has not happened yet.
+#[derive(Debug, Clone, Copy)]
+pub struct StepFault {
+    kind: StepFaultKind,
+    steps_left: u32,
+}
+
+impl std::str::FromStr for StepFault {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parsed = text.split_once(':').and_then(|(name, number)| {
+            Some(Self {
+                kind: KINDS.iter().find(|(known, _)| *known == name)?.1,
+                steps_left: number.parse().ok()?,
+            })
+        });
+        parsed.ok_or_else(|| {
+            format!("{VARIABLE} is {text:?}, but must be a kind and a number, such as miss-api:3")
+        })
+    }
+}
+
+impl World {
+    /// Counts an event that is about to be recorded. Returns the fault that is due with this event.
+    pub(crate) fn count_step(&mut self, what: &What) -> Option<StepFaultKind> {
+        let fault = self.step_fault.as_mut()?;
+        let machine = match (what, fault.kind == StepFaultKind::KillAfter) {
+            (What::RunStarted { .. }, _) if fault.steps_left == 0 => None,
+            (What::Started { effect }, false)
+            | (What::Done { effect, .. } | What::Failed { effect, .. }, true) => effect.machine(),
+            _ => return None,
+        };
+        fault.steps_left = fault.steps_left.saturating_sub(1);
+        let kind = self
+            .step_fault
+            .take_if(|fault| fault.steps_left == 0 && fault.kind != StepFaultKind::MissApi)?
+            .kind;
+        if kind == StepFaultKind::Silence {
+            let name: MachineName = machine.unwrap_or(&self.fleet.ha.first_server).clone();
+            self.disconnect(&name, SILENCE, 0);
+        }
+        Some(kind)
+    }
+
+    /// Whether the observation that asks the API server now is the one to fail.
+    pub(crate) fn misses_observation(&mut self) -> bool {
+        self.step_fault
+            .take_if(|fault| fault.steps_left == 0 && fault.kind == StepFaultKind::MissApi)
+            .is_some()
+    }
+}
