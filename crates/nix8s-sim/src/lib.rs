@@ -65,6 +65,9 @@ pub struct Options {
     pub not_before: Option<jiff::Timestamp>,
 }
 
+/// The variable with the number of the kill point at which the process kills itself.
+pub const KILL_VARIABLE: &str = "NIX8S_SIM_KILL_AT";
+
 /// The start time of every new world: 2026-01-05 08:00 UTC, a Monday.
 pub const BEGINNING: Ms = 1_767_600_000_000;
 
@@ -93,10 +96,8 @@ pub fn open_simulation(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io
     let faults = Faults::new(options.faults, random::mix_bits(world.seed ^ world.next_id()));
     let journal = Journal::create(dir, &world)?;
     world.take_changed();
-    let death = std::env::var("NIX8S_SIM_KILL_AT")
-        .ok()
-        .and_then(|n| n.parse().ok())
-        .map_or(Death::Never, Death::Kill);
+    let death =
+        std::env::var(KILL_VARIABLE).ok().and_then(|n| n.parse().ok()).map_or(Death::Never, Death::Kill);
     world.step_fault = std::env::var(fault::step::VARIABLE)
         .ok()
         .map(|text| text.parse())

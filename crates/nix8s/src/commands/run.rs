@@ -72,7 +72,9 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
 
 /// Refuses flags that do not work with a loop.
 fn refuse_unsupported_flags(cx: &Cx<'_>) -> Result<(), CliError> {
-    if cx.global.simulate && cx.global.pace.is_none() {
+    // A test that kills the service at a given point needs no pace, and is then repeatable.
+    if cx.global.simulate && cx.global.pace.is_none() && std::env::var_os(nix8s_sim::KILL_VARIABLE).is_none()
+    {
         return Err(CliError::new(
             ErrorKind::Usage,
             "`run --simulate` needs --pace, or simulated time would jump ahead endlessly",

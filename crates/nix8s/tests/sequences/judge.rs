@@ -1,0 +1,229 @@
+//! Compares what a command has done and claimed with what the user has asked for. The simulation itself watches the writes, the
+//! quorum, the data disks and the drains; this file knows the commands, which the simulation does not see.
+
+use std::collections::BTreeSet;
+
+use nix8s_core::model::MachineName;
+use nix8s_core::observed::Cordon;
+use nix8s_sim::world::SECOND;
+use nix8s_sim::world::World;
+use nix8s_sim::world::host::Host;
+use serde_json::Value;
+
+use crate::action::APPLY;
+use crate::config::Config;
+use crate::play::Problem;
+use crate::play::name_machine;
+use crate::site::Answer;
+use crate::site::Site;
+
+/// One command, with the world before and after it.
+pub struct Change<'c> {
+    pub line: &'c str,
+    pub config: &'c Config,
+    pub site: &'c Site,
+    pub answer: &'c Answer,
+    pub before: &'c World,
+    pub after: &'c World,
+}
+
+/// What the user has asked for so far, as the user remembers it.
+#[derive(Default)]
+pub struct Intent {
+    /// The machines that `node reinstall` has named, each with whether that was on the second computer.
+    reinstalled: BTreeSet<(MachineName, bool)>,
+    /// The machines that `node delete` has named.
+    deleted: BTreeSet<MachineName>,
+    /// The deleted machines that a successful `apply` has removed since.
+    removed: BTreeSet<MachineName>,
+    /// The machines that `--lost` has named.
+    pub lost: BTreeSet<MachineName>,
+    /// The configuration, as long as no other one was approved.
+    deployed: Option<Config>,
+    /// Whether the user has rolled `deployed` back.
+    is_held: bool,
+}
+
+fn require(holds: bool, problem: &str) -> Result<(), Problem> {
+    if holds { Ok(()) } else { Err(problem.to_owned()) }
+}
+
+impl Intent {
+    pub fn new(config: &Config) -> Self {
+        Self { deployed: Some(config.clone()), ..Self::default() }
+    }
+
+    pub fn judge(&mut self, change: &Change<'_>) -> Result<(), Problem> {
+        change.after.common.violation.clone().map_or(Ok(()), Err)?;
+        require(!change.answer.has_crashed, "nix8s has crashed")?;
+        require(!change.answer.stderr.contains("bug in nix8s"), "the planner and its check disagree")?;
+        self.note_request(change)?;
+        self.judge_machines(change)?;
+        judge_cluster(change)?;
+        if change.answer.code == Some(0) { judge_success(change) } else { Ok(()) }
+    }
+
+    fn note_request(&mut self, change: &Change<'_>) -> Result<(), Problem> {
+        let (words, has_succeeded) = (Vec::from_iter(change.line.split(' ')), change.answer.code == Some(0));
+        self.lost
+            .extend(words.windows(2).filter(|pair| pair[0] == "--lost").map(|pair| name_machine(pair[1])));
+        self.deployed.take_if(|deployed| change.is_approved_apply() && deployed != change.config);
+        match words[..] {
+            ["node", "reinstall", member] => {
+                _ = self.reinstalled.insert((name_machine(member), change.site.elsewhere));
+            }
+            ["node", "reinstall", member, "--undo"] if has_succeeded => {
+                require(
+                    self.reinstalled.remove(&(name_machine(member), change.site.elsewhere)),
+                    "false success: nothing was cancelled",
+                )?;
+            }
+            ["node", "delete", .., member] if has_succeeded => _ = self.deleted.insert(name_machine(member)),
+            ["node", "undelete" | "replace", _] | ["reset", ..] => {
+                (self.deleted, self.removed) = Default::default();
+            }
+            ["destroy", ..] => (self.deleted, self.removed, self.deployed) = Default::default(),
+            ["rollback", "--yes"] => self.is_held |= has_succeeded,
+            ["rollback", "--release"] => self.is_held = false,
+            ["apply", "--yes"] if has_succeeded => {
+                let is_removed = |name: &&MachineName| {
+                    change.config.members.contains(&name.as_str()[2..]) && !change.after.is_member(name)
+                };
+                self.removed = self.deleted.iter().filter(is_removed).cloned().collect();
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn judge_machines(&self, change: &Change<'_>) -> Result<(), Problem> {
+        let read_nonce = |host: &Host| host.switch.as_ref().map(|switch| switch.nonce.clone());
+        for (name, before) in &change.before.hosts {
+            let Some(after) = change.after.hosts.get(name) else { continue };
+            let is_erased = before.disks != after.disks;
+            let is_named = change.line.contains("--erase")
+                || self.reinstalled.contains(&(name.clone(), change.site.elsewhere));
+            require(
+                !is_erased || change.is_approved_apply(),
+                "a machine was installed without an approved apply",
+            )?;
+            require(!is_erased || !before.lived || is_named, "a machine was erased without a request")?;
+            if after.switch.is_some() && read_nonce(before) != read_nonce(after) {
+                let read_version =
+                    |world: &World, host: &Host| world.systems.get(host.running()?)?.system.version.clone();
+                let target = after
+                    .switch
+                    .as_ref()
+                    .and_then(|switch| change.after.systems[&switch.to].system.version.clone());
+                let is_way_back =
+                    change.line.starts_with("restore") && target <= read_version(change.before, before);
+                require(
+                    change.is_approved_apply() || change.line.starts_with("rollback") || is_way_back,
+                    "a system was deployed without approval",
+                )?;
+            }
+            if self.is_held
+                && self.deployed.is_some()
+                && change.is_approved_apply()
+                && change.config.members.contains(&name.as_str()[2..])
+                && change.before.is_member(name)
+            {
+                let read_default =
+                    |host: &Host| host.installed.as_ref().map(|installed| installed.default.clone());
+                require(
+                    read_default(before) == read_default(after),
+                    "a system that was rolled back was deployed again",
+                )?;
+            }
+            let is_back =
+                self.removed.contains(name) && before.kube.state.is_none() && after.kube.state.is_some();
+            require(!is_back || change.is_approved_apply(), "a removed machine takes part again")?;
+        }
+        Ok(())
+    }
+}
+
+impl Change<'_> {
+    fn is_approved_apply(&self) -> bool {
+        self.line.starts_with(APPLY) || self.line == "run"
+    }
+
+    fn is_skipped(&self, name: &MachineName) -> bool {
+        self.config.skipped.contains(&name.as_str()[2..])
+    }
+}
+
+fn judge_cluster(change: &Change<'_>) -> Result<(), Problem> {
+    let Change { line, config, before, after, .. } = change;
+    if let Some((old, new)) =
+        before.common.etcd.as_ref().zip(after.common.etcd.as_ref()).filter(|(old, new)| old.id == new.id)
+    {
+        let has_removed = old.voters().any(|name| new.members.get(name) != old.members.get(name));
+        let has_backup = after
+            .common
+            .backups
+            .last()
+            .is_some_and(|backup| backup.manifest.at.as_millisecond() >= before.now);
+        require(
+            !has_removed || has_backup || !change.is_approved_apply(),
+            "an etcd member was removed without a backup",
+        )?;
+    }
+    let is_cordoned =
+        |world: &World, name| world.nodes.get(name).is_some_and(|node| node.cordon() != Cordon::None);
+    let has_cordoned = after.nodes.keys().any(|name| is_cordoned(after, name) && !is_cordoned(before, name));
+    require(
+        !(*line == "run" && config.window && has_cordoned),
+        "a node was drained outside the maintenance window",
+    )
+}
+
+fn judge_success(change: &Change<'_>) -> Result<(), Problem> {
+    let Change { line, after, .. } = change;
+    // A fault may begin after the last observation, or too recently for Kubernetes to notice.
+    let is_down = |name: &MachineName| {
+        after
+            .hosts
+            .get(name)
+            .is_some_and(|host| !host.health.well && host.health.since < after.now - 120 * SECOND)
+    };
+    if [APPLY, "start"].contains(line) {
+        let is_managed = |name: &MachineName| {
+            change.config.members.contains(&name.as_str()[2..]) && !change.is_skipped(name)
+        };
+        let mut nodes =
+            after.nodes.iter().filter(|(name, node)| is_managed(name) && !node.to_node_seen().is_paused());
+        require(nodes.all(|(name, _)| !is_down(name)), "false success: a node is down")?;
+        let mut voters = after.common.etcd.iter().flat_map(|etcd| etcd.voters());
+        require(
+            voters.all(|name| !is_down(name) && !after.hosts[name].kube.has_etcd_crashed),
+            "false success: an etcd member is down",
+        )?;
+    }
+    if *line == "shutdown --yes" {
+        let mut running =
+            after.hosts.values().filter(|host| host.kube.active && host.is_reachable(after.now));
+        require(
+            running.all(|host| change.is_skipped(&host.name)),
+            "false success: a member is still running",
+        )?;
+    }
+    if *line == "rollback --yes" {
+        let list: Value =
+            serde_json::from_str(&change.site.run("rollback --list", change.config, None).stdout).unwrap();
+        let held = list["runs"].as_array().unwrap().iter().find(|run| run["held"] == true);
+        for name in after
+            .nodes
+            .keys()
+            .filter(|name| change.config.members.contains(&name.as_str()[2..]) && !change.is_skipped(name))
+        {
+            let (wanted, runs) =
+                (held.and_then(|run| run["systems"][name.as_str()].as_str()), after.hosts[name].running());
+            require(
+                wanted.is_none() || wanted == runs.map(|path| path.as_str()),
+                "false success: a node runs another system",
+            )?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,66 @@
+//! Explores sequences of commands with the real binary on simulated machines. docs/development/simulation.md says how to use it.
+
+#![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
+
+mod action;
+mod config;
+mod judge;
+mod play;
+mod search;
+mod sequence;
+mod settle;
+mod site;
+
+use nix8s_sim::random::Random;
+
+use crate::play::Play;
+use crate::search::assert_all_pass;
+use crate::sequence::Sequence;
+use crate::site::Site;
+
+fn read_number(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |text| text.parse().expect("a number"))
+}
+
+/// Takes a seeded slice of this size, or all sequences in a seeded order if `NIX8S_EXHAUSTIVE` is set.
+fn take_slice(mut all: Vec<Sequence>, size: usize) -> Vec<Sequence> {
+    let mut random = Random::new(read_number("NIX8S_FIRST_SEED", 0), "slice");
+    all.sort_by_cached_key(|_| random.next_bits());
+    if std::env::var_os("NIX8S_EXHAUSTIVE").is_none() {
+        all.truncate(size);
+    }
+    all
+}
+
+#[test]
+fn random_sequences_do_no_harm() {
+    let first = read_number("NIX8S_FIRST_SEED", 0);
+    assert_all_pass(&Vec::from_iter(
+        (first..first + read_number("NIX8S_SEQUENCES", 25)).map(sequence::draw_sequence),
+    ));
+}
+
+#[test]
+fn pairs_of_actions_do_no_harm() {
+    assert_all_pass(&take_slice(sequence::list_pairs(), 25));
+}
+
+#[test]
+fn a_fault_at_any_step_does_no_harm() {
+    let site = &mut Site::new();
+    let mut all = Vec::new();
+    for single in take_slice(sequence::list_single_actions(), 8) {
+        let mut play = Play::new(site, &single);
+        play.make_moves(&single).unwrap_or_else(|problem| panic!("{problem}: {single:?}"));
+        all.extend(sequence::list_step_faults(&single, play.steps));
+    }
+    assert_all_pass(&take_slice(all, 25));
+}
+
+/// Each line of `found.jsonl` once showed a bug. `NIX8S_SEQUENCE` replaces that file, and prints the output of every command.
+#[test]
+fn earlier_findings_stay_fixed() {
+    let lines = std::env::var("NIX8S_SEQUENCE").unwrap_or_else(|_| include_str!("found.jsonl").to_owned());
+    let sequences = lines.lines().map(|line| serde_json::from_str(line).unwrap());
+    assert_all_pass(&Vec::from_iter(sequences));
+}

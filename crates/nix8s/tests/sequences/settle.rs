@@ -1,0 +1,145 @@
+//! Ends a sequence as a careful user would: repairs the hardware, and follows the remedies until the cluster is healthy.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use nix8s_core::effect::ResolvedBy;
+use nix8s_core::plan::Remedy;
+use nix8s_sim::alter;
+use nix8s_sim::world::host::Running;
+
+use crate::action::APPLY;
+use crate::play::Play;
+use crate::play::Problem;
+use crate::play::name_machine;
+use crate::site::Answer;
+
+/// A remedy that is offered a third time leads in a circle.
+const TRIES_MAX: u32 = 2;
+
+impl Play<'_> {
+    pub fn settle(&mut self) -> Result<(), Problem> {
+        self.log.push("The hardware is repaired, and the remedies are followed.".to_owned());
+        self.repair_hardware()?;
+        let mut tries: BTreeMap<String, u32> = BTreeMap::new();
+        loop {
+            let answer = self.run(APPLY)?;
+            if answer.code == Some(0) {
+                return if self.world.has_quorum() {
+                    Ok(())
+                } else {
+                    Err("false success: there is no cluster".to_owned())
+                };
+            }
+            // After a rollback or a failed step, `apply` has no wait and asks to be run again.
+            let may_repeat = answer.waits.is_empty() && tries.insert(APPLY.to_owned(), 1).is_none();
+            if !self.undo_mistakes() && !self.follow_remedy(APPLY, &answer, &mut tries)? && !may_repeat {
+                let open = answer.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
+                let kinds: BTreeSet<String> = open.map(|wait| format!("{:?}", wait.kind)).collect();
+                return Err(format!("no remedy leads out of {}", Vec::from_iter(kinds).join(", ")));
+            }
+        }
+    }
+
+    fn repair_hardware(&mut self) -> Result<(), Problem> {
+        self.config.skipped.clear();
+        for (name, host) in self.world.hosts.clone() {
+            if host.operator_cut.max(host.peers_cut) > self.world.now {
+                self.alter_world(alter::reconnect_machine, &name);
+            }
+            if !host.power && self.intent.lost.contains(&name) {
+                self.run(&format!("simulate new-disk {name}"))?;
+            } else if !host.power || (host.os == Running::Installer && host.installed.is_some()) {
+                self.alter_world(alter::power_on, &name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Corrects a wrong network card or wrong disk names, once `apply` has had the chance to stumble over them.
+    fn undo_mistakes(&mut self) -> bool {
+        let w1 = name_machine("w1");
+        let is_swapped =
+            self.world.hosts[&w1].disks.iter().any(|disk| disk.data && disk.paths[0] == "/dev/sda");
+        if is_swapped {
+            self.alter_world(alter::swap_disk_names, &w1);
+        }
+        std::mem::take(&mut self.config.other_card) || is_swapped
+    }
+
+    /// Follows the remedies of an answer until one of them works. Returns whether anything was left to try.
+    fn follow_remedy(
+        &mut self,
+        line: &str,
+        answer: &Answer,
+        tries: &mut BTreeMap<String, u32>,
+    ) -> Result<bool, Problem> {
+        let open = answer.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
+        let remedies = open.flat_map(|wait| &wait.remedies).chain(&answer.remedies);
+        let mut commands: Vec<String> =
+            remedies.filter_map(|remedy| self.choose_command(line, remedy)).collect();
+        commands.sort_by_key(|command| (command.starts_with("destroy"), tries.get(command).copied()));
+        let Some(command) = commands.into_iter().find(|command| tries.get(command) < Some(&TRIES_MAX)) else {
+            return Ok(false);
+        };
+        *tries.entry(command.clone()).or_default() += 1;
+        if let Some(version) = command.strip_prefix("edit version ") {
+            self.log.push(command.clone());
+            self.config.version = version.to_owned();
+            return Ok(true);
+        }
+        let answer = self.run(&command)?;
+        if !answer.remedies.is_empty() {
+            self.follow_remedy(&command, &answer, tries)?;
+        }
+        Ok(true)
+    }
+
+    /// The command for a remedy that `line` has offered; `None` if the remedy would give up data or a machine that is still there.
+    fn choose_command(&self, line: &str, remedy: &Remedy) -> Option<String> {
+        let world = &self.world;
+        let has_data = world
+            .common
+            .etcd
+            .iter()
+            .flat_map(|etcd| etcd.voters())
+            .any(|name| world.find_log_end(name).is_some());
+        let is_there = |machine: &str| {
+            world.hosts.get(&name_machine(machine)).is_some_and(|host| host.power && host.installed.is_some())
+        };
+        let text = remedy.to_string().replace(['`', '\''], "");
+        let command = match remedy {
+            Remedy::Restore { .. } if has_data => return None,
+            Remedy::Destroy { .. }
+                if has_data && !self.log.iter().any(|line| line.starts_with("$ nix8s destroy")) =>
+            {
+                return None;
+            }
+            Remedy::DeclareLost { machine } | Remedy::Replace { machine } if is_there(machine) => {
+                return None;
+            }
+            Remedy::Apply
+            | Remedy::ShutDown { .. }
+            | Remedy::EraseAll { .. }
+            | Remedy::AllowByPolicy { .. }
+            | Remedy::AllowOutage => return None,
+            Remedy::SetVersion { version } => return Some(format!("edit version {version}")),
+            Remedy::RestartOn { .. }
+            | Remedy::LeaveBehind { .. }
+            | Remedy::AcceptOtherCluster
+            | Remedy::Cancel => {
+                return (!line.contains(&text)).then(|| format!("{line} {text}"));
+            }
+            Remedy::TakePart { machine } => return Some(line.replace(&format!(" --lost {machine}"), "")),
+            _ => match remedy.format_apply_flag() {
+                Some(flag) => return Some(format!("{APPLY} {flag}")),
+                None => text.split_once("nix8s ").expect("all other remedies are commands").1,
+            },
+        };
+        Some(match command.split(' ').next() {
+            Some("restore" | "recover" | "certs" | "destroy") => format!("{command} --confirm c"),
+            Some("secrets" | "reboot") => format!("{command} --yes"),
+            _ => command.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,148 @@
+//! A project with the state directories of two computers and one simulated world, on which the real binary runs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::path::PathBuf;
+use std::process::Command;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::plan::Remedy;
+use nix8s_core::plan::Wait;
+use nix8s_sim::journal;
+use nix8s_sim::journal::Journal;
+use nix8s_sim::world::World;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::action::APPLY;
+use crate::config::Config;
+use crate::sequence::Fault;
+use crate::sequence::Shape;
+
+/// `nix8s run` never ends by itself, so it is killed at this kill point. That is enough for a rollout over three machines.
+const SERVICE_LIFETIME: u64 = 900;
+
+pub struct Site {
+    root: tempfile::TempDir,
+    /// Whether the commands run on the second computer.
+    pub elsewhere: bool,
+    /// The files of each shape after its installation.
+    installed: BTreeMap<Shape, Vec<(PathBuf, Vec<u8>)>>,
+}
+
+/// What a command has answered.
+pub struct Answer {
+    /// `None` if the command was killed.
+    pub code: Option<i32>,
+    pub has_crashed: bool,
+    pub stdout: String,
+    pub stderr: String,
+    pub waits: Vec<Wait>,
+    /// The remedies of the error.
+    pub remedies: Vec<Remedy>,
+}
+
+impl Site {
+    pub fn new() -> Self {
+        // nix8s syncs every event to the disk, which would take most of the time.
+        let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        Self { root, elsewhere: false, installed: BTreeMap::new() }
+    }
+
+    /// Begins again with a cluster that has a backup, and an earlier run to roll back to. Returns its configuration.
+    pub fn install(&mut self, shape: Shape) -> Config {
+        fs::remove_dir_all(self.root.path()).unwrap();
+        fs::create_dir(self.root.path()).unwrap();
+        self.elsewhere = false;
+        let (first, mut config) = (Config::new(shape), Config::new(shape));
+        config.edit(&["kernel"]);
+        if let Some(files) = self.installed.get(&shape) {
+            for (path, content) in files {
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(path, content).unwrap();
+            }
+            return config;
+        }
+        for (command, config) in [(APPLY, &first), ("backup now", &first), (APPLY, &config)] {
+            let answer = self.run(command, config, None);
+            assert_eq!(answer.code, Some(0), "{}", answer.stderr);
+        }
+        self.installed.insert(shape, read_files(self.root.path()));
+        config
+    }
+
+    /// Continues on the first or on the second computer. The simulated world is a file in the state directory, so it moves along.
+    pub fn move_to(&mut self, elsewhere: bool) {
+        let before = self.find_state().join(journal::FILE);
+        self.elsewhere = elsewhere;
+        fs::create_dir_all(self.find_state()).unwrap();
+        fs::rename(before, self.find_state().join(journal::FILE)).unwrap();
+    }
+
+    pub fn run(&self, line: &str, config: &Config, fault: Option<&Fault>) -> Answer {
+        fs::write(self.root.path().join("nix8s.json"), config.render()).unwrap();
+        let mut command =
+            Command::new(std::env::var_os("NIX8S_BINARY").unwrap_or(env!("CARGO_BIN_EXE_nix8s").into()));
+        command.current_dir(self.root.path()).env_clear().env("HOME", self.root.path()).stdin(Stdio::null());
+        command.envs(std::env::var("NIX8S_MUTANT").map(|mutant| ("NIX8S_MUTANT", mutant)));
+        command
+            .args(line.split(' '))
+            .args(["--simulate", "-o", "json", "--state-dir"])
+            .arg(self.find_state().parent().unwrap());
+        if line == "run" {
+            command.env(nix8s_sim::KILL_VARIABLE, SERVICE_LIFETIME.to_string());
+        }
+        match fault {
+            Some(Fault::AtStep(kind, step)) => {
+                command.env(nix8s_sim::fault::step::VARIABLE, format!("{kind}:{step}"))
+            }
+            Some(Fault::Kill(at)) => command.env(nix8s_sim::KILL_VARIABLE, at.to_string()),
+            Some(Fault::Many) => command.args(["--faults", "many"]),
+            None => &mut command,
+        };
+        parse_answer(&command.output().unwrap())
+    }
+
+    pub fn read_world(&self) -> World {
+        Journal::read(&self.find_state(), &Arc::new(Cluster::with_defaults("c", BTreeMap::new())))
+            .unwrap()
+            .unwrap()
+    }
+
+    pub fn write_world(&self, world: &World) {
+        Journal::create(&self.find_state(), world).unwrap();
+    }
+
+    fn find_state(&self) -> PathBuf {
+        self.root.path().join(if self.elsewhere { "second/c.sim" } else { "first/c.sim" })
+    }
+}
+
+fn parse_answer(output: &std::process::Output) -> Answer {
+    let [stdout, stderr] =
+        [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    let last: Vec<Value> =
+        stdout.lines().rev().take(2).filter_map(|line| serde_json::from_str(line).ok()).collect();
+    let list = |pointer| last.iter().filter_map(move |line| line.pointer(pointer)?.as_array()).flatten();
+    let signal = std::os::unix::process::ExitStatusExt::signal(&output.status);
+    Answer {
+        code: output.status.code(),
+        has_crashed: output.status.code() == Some(101) || signal.is_some_and(|signal| signal != 9),
+        waits: list("/waits").map(|wait| Wait::deserialize(wait).unwrap()).collect(),
+        remedies: list("/error/remedies").map(|remedy| Remedy::deserialize(remedy).unwrap()).collect(),
+        stdout,
+        stderr,
+    }
+}
+
+fn read_files(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| {
+            if path.is_dir() { read_files(&path) } else { vec![(path.clone(), fs::read(path).unwrap())] }
+        })
+        .collect()
+}
