@@ -192,3 +192,11 @@ pub fn crash_etcd(world: &mut World, name: &MachineName) {
         host.kube.has_etcd_crashed = host.kube.datastore.is_some();
     }
 }
+
+/// Ends the faults of a machine that time alone would end: a full disk, a wrong clock, and a cut network.
+pub fn repair_machine(world: &mut World, name: &MachineName) {
+    if let Some(host) = world.host_mut(name) {
+        (host.full, host.skewed) = (0, 0);
+    }
+    world.reconnect(name);
+}

@@ -142,7 +142,8 @@ impl Refusal {
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),
             Self::StillNeeded(_) => format!(
-                "{} updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good.", offer(Remedy::Rotate { cluster })
+                "{} updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good. If an \
+                 unfinished rotation blocks the repair, run the same command with {}.", offer(Remedy::Rotate { cluster }), offer(Remedy::Cancel)
             ),
             Self::HalfSwitched => format!("Finish the rotation with {}, or restore a backup.", offer(Remedy::Rotate { cluster })),
             Self::SecretsAreOutdated => "Get the secrets file from the computer that began the delivery, for example with `git pull`.".to_owned(),

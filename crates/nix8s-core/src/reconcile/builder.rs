@@ -78,9 +78,14 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.steps.iter().filter(|s| s.effect.kind() == kind).count()
     }
 
+    /// Whether the plan so far has any step.
+    pub fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
     /// Whether the plan so far has a step, or a wait that keeps the run from succeeding.
     pub fn has_work(&self) -> bool {
-        !self.steps.is_empty() || self.waits.iter().any(|wait| wait.cause.resolved_by() != ResolvedBy::Info)
+        self.has_steps() || self.waits.iter().any(|wait| wait.cause.resolved_by() != ResolvedBy::Info)
     }
 
     /// Whether a step of this kind is planned for this machine.

@@ -235,6 +235,9 @@ fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(view) = cx.find_view(first) else { return };
     let ready = view.is_provisioned(cx.cluster)
         && matches!(view.situation, Situation::Unknown | Situation::Join | Situation::Orphan);
+    if view.situation == Situation::Away {
+        return out.add_wait(None, Reason::FirstWasRemoved { name: first.clone() });
+    }
     if !ready {
         return out.add_wait(None, Reason::FirstIsNotInstalled { name: first.clone() });
     }
@@ -251,11 +254,19 @@ fn plan_initialisation(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.add_step(Risk::None, Effect::Init { machine: first.clone() }, Purpose::NoDatastore);
 }
 
-/// The previously elected first server, as long as it is configured as a control plane; else the configured first server.
+/// The previously elected first server, as long as it is configured as a control plane; else the configured first server. A machine
+/// that was removed is chosen only if no other control plane is left.
 fn choose_first_server<'a>(cx: &Machines<'a>) -> &'a MachineName {
-    let stored = cx.first_server();
-    let still = cx.cluster.machines.get(stored).is_some_and(|m| m.role == Role::ControlPlane);
-    if still { stored } else { &cx.cluster.ha.first_server }
+    let stays = |name: &&MachineName| {
+        cx.find_view(name)
+            .is_some_and(|view| view.is_configured_as_control_plane() && !view.standing.is_gone())
+    };
+    let others = cx.cluster.managed_control_planes().map(|machine| &machine.name);
+    [cx.first_server(), &cx.cluster.ha.first_server]
+        .into_iter()
+        .chain(others)
+        .find(stays)
+        .unwrap_or(&cx.cluster.ha.first_server)
 }
 
 fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {

@@ -324,10 +324,8 @@ fn run_reconcilers(cx: &PlanContext<'_>) -> Plan {
             out.set_reconciler(reconciler.name, reconciler.phase);
             (reconciler.plan)(cx, &mut out);
         }
-        if !out.has_work() {
-            out.set_reconciler("outcome", None);
-            outcome::report_unmet_goals(cx, &mut out);
-        }
+        out.set_reconciler("outcome", None);
+        outcome::report_unmet_goals(cx, &mut out);
     }
     let (mut steps, waits) = out.into_parts();
     peers::assign_peers(cx, &mut steps);

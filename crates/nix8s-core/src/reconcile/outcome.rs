@@ -10,7 +10,12 @@ use crate::plan::Reason;
 
 /// Adds a wait for each part of the run's goal that is not observed.
 pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let Some(task) = cx.approval.task else { return report_unhealthy_members(cx, out) };
+    if out.has_steps() {
+        return;
+    }
+    let Some(task) = cx.approval.task.filter(|_| !out.has_work()) else {
+        return report_unhealthy_members(cx, out);
+    };
     for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
         let reason = match task {
             Task::Start | Task::Rejoin => explain_stopped_node(view),
@@ -24,13 +29,18 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
             out.add_wait(Some(view.name), reason);
         }
     }
-    if matches!(task, Task::Start | Task::Rejoin) && !out.has_work() {
+    if matches!(task, Task::Start | Task::Rejoin) {
         report_unhealthy_members(cx, out);
     }
 }
 
 /// A Node can be Ready while its etcd member is down, and a member can outlive its machine.
 fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let is_blocked = out.has_work();
+    // Without a quorum every member is unhealthy, which other waits explain.
+    if is_blocked && cx.api.is_none() {
+        return;
+    }
     for member in cx.etcd.into_iter().flatten().filter(|member| !member.healthy && !member.name.is_empty()) {
         let Some(view) = cx.views.values().find(|view| view.name.as_str() == member.name) else {
             out.add_wait(
@@ -39,6 +49,18 @@ fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>)
             );
             continue;
         };
+        // A machine that is down or on its way has a wait of its own.
+        let looks_well = matches!(
+            view.situation,
+            Situation::Same
+                | Situation::Update
+                | Situation::LeaveToErase
+                | Situation::Skip
+                | Situation::Paused
+        ) && !member.learner;
+        if is_blocked && !looks_well {
+            continue;
+        }
         let name = view.name.clone();
         let reason = match view.situation {
             Situation::Skip | Situation::Paused => Reason::UntouchedMemberIsUnhealthy { name },

@@ -41,7 +41,7 @@ impl World {
             wrong.push(("r2", "an installation that had been in use was erased without approval".to_owned()));
         }
         for disk in host.disks.iter().filter(|d| d.paths.iter().any(|p| paths.contains(p))) {
-            if disk.data && scope != Some(EraseScope::All) {
+            if disk.data && disk.content != Content::Empty && scope != Some(EraseScope::All) {
                 wrong.push(("r15", format!("data disk {} was erased", disk.serial)));
             }
             if matches!(disk.content, Content::Foreign(_)) && !foreign_allowed {

@@ -71,7 +71,11 @@ impl World {
     /// Checks rule 22 when the previous value of a secret is deleted.
     pub(crate) fn check_delivered(&mut self, secret: &Secret) {
         let current = self.versions_of(secret).now;
-        let lacks_it = |name: &MachineName| !self.read_secret_files(name, secret).contains(&current);
+        let is_gone = |name: &MachineName| {
+            self.check.lost.contains(name) || (self.is_leaving(name) && !self.is_member(name))
+        };
+        let lacks_it =
+            |name: &MachineName| !is_gone(name) && !self.read_secret_files(name, secret).contains(&current);
         // A member that this checkout lacks has received nothing.
         let left_out = || {
             self.find_member(|host| {

@@ -77,7 +77,8 @@ impl World {
         self.check_budget_of_failures(name, to);
         self.check_versions(name, &host, to);
         self.check_same_version_order(name, &host, to);
-        if interrupts {
+        // The Nodes and pods of a destroyed cluster stay in the world until the next cluster is initialised.
+        if interrupts && host.kube.state.is_some() {
             self.check_pods_left(name, "switched");
             let cordoned = self.nodes.get(name).is_some_and(|n| n.cordon() != Cordon::None);
             if !cordoned {
@@ -180,7 +181,7 @@ impl World {
         let begun = |node: &crate::world::node::Node| {
             node.cordon() == Cordon::Managed && node.unschedulable.is_some_and(|at| at < self.check.observed)
         };
-        if self.nodes.get(name).is_none_or(begun) {
+        if self.nodes.get(name).is_none_or(begun) || host.kube.state.is_none() {
             return;
         }
         let from = host.running().and_then(|p| self.systems.get(p)).and_then(|k| k.system.version.clone());

@@ -1,6 +1,6 @@
 //! Everything that can happen in a sequence: the commands that change something, edits of the configuration, and accidents.
 
-/// One thing that a user does, or that happens to a machine. Its parts are separated by `; `, and `NODE` stands for a member.
+/// One thing that a user does, or that happens to a machine. Its parts are separated by `; `, and `NODE` is a member.
 /// A part is a command of nix8s, unless it begins with `edit` or `accident`.
 pub type Action = &'static str;
 
@@ -21,7 +21,7 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (1, "edit card"),
     (2, "edit add-worker; apply --yes"),
     (1, "edit no-reboots; edit kernel; apply --yes; edit no-reboots"),
-    // Nobody approves this `apply`.
+    // This `apply` gets no approval.
     (2, "edit kernel; apply; edit undo"),
     (1, "edit kernel; plan --out saved.plan"),
     (1, "apply --yes --plan saved.plan"),

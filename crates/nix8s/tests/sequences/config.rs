@@ -62,8 +62,10 @@ impl Config {
             "version": self.version,
             "distribution": if self.kubeadm { "kubeadm" } else { "k3s" },
             "ha": { "vip": "10.1.0.10" },
+            // Polling would take most of the time.
+            "gates": { "soak": "1s" },
             "backup": { "to": ["backups"] },
-            "upgrade": { "reboot": if self.no_reboots { "never" } else { "auto" } },
+            "upgrade": { "reboot": if self.no_reboots { "never" } else { "auto" }, "pause": "0s" },
             "members": members,
         });
         if self.kubeadm {
@@ -87,6 +89,7 @@ impl Config {
         let document = json!({
             "nixpkgs": "nixos-26.11",
             "acknowledgedWarnings": ["N8S-0104"],
+            "reconciler": { "interval": "3m" },
             "policy": { "remove": true, "maxAffected": 20 },
             "nodes": { "machine": machine },
             "clusters": { "c": cluster },

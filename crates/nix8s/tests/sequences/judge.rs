@@ -84,7 +84,7 @@ impl Intent {
             }
             ["destroy", ..] => (self.deleted, self.removed, self.deployed) = Default::default(),
             ["rollback", "--yes"] => self.is_held |= has_succeeded,
-            ["rollback", "--release"] => self.is_held = false,
+            ["rollback", .., "--release"] => self.is_held = false,
             ["apply", "--yes"] if has_succeeded => {
                 let is_removed = |name: &&MachineName| {
                     change.config.members.contains(&name.as_str()[2..]) && !change.after.is_member(name)

@@ -65,6 +65,7 @@ pub fn draw_sequence(seed: u64) -> Sequence {
     let members = &["w1", "w2", "cp1", "cp2", "cp3"][..2 + usize::from(shape.control_planes)];
     // Faults lie where two actions meet, so most actions concern the same machine.
     let favourite = random.pick(members).unwrap();
+    let mut has_edited = false;
     let moves = (0..random.between(2, 4)).map(|_| {
         let member = if random.chance(500) { favourite } else { random.pick(members).unwrap() };
         let mut action = random.pick(&weighted).unwrap().replace("NODE", member);
@@ -80,7 +81,9 @@ pub fn draw_sequence(seed: u64) -> Sequence {
             9 => Some(Fault::Many),
             _ => None,
         };
-        Move { action, elsewhere: random.chance(250), outdated: random.chance(150), fault }
+        let outdated = has_edited && random.chance(350);
+        has_edited |= action.starts_with("edit");
+        Move { action, elsewhere: random.chance(250), outdated, fault }
     });
     Sequence(shape, moves.collect())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use nix8s_core::effect::ResolvedBy;
+use nix8s_core::plan::ReasonKind;
 use nix8s_core::plan::Remedy;
 use nix8s_sim::alter;
 use nix8s_sim::world::host::Running;
@@ -14,7 +15,7 @@ use crate::play::Problem;
 use crate::play::name_machine;
 use crate::site::Answer;
 
-/// A remedy that is offered a third time leads in a circle.
+/// A remedy that is offered a third time, with no new remedy in between, leads in a circle.
 const TRIES_MAX: u32 = 2;
 
 impl Play<'_> {
@@ -44,8 +45,8 @@ impl Play<'_> {
     fn repair_hardware(&mut self) -> Result<(), Problem> {
         self.config.skipped.clear();
         for (name, host) in self.world.hosts.clone() {
-            if host.operator_cut.max(host.peers_cut) > self.world.now {
-                self.alter_world(alter::reconnect_machine, &name);
+            if host.operator_cut.max(host.peers_cut).max(host.full).max(host.skewed) > self.world.now {
+                self.alter_world(alter::repair_machine, &name);
             }
             if !host.power && self.intent.lost.contains(&name) {
                 self.run(&format!("simulate new-disk {name}"))?;
@@ -74,7 +75,11 @@ impl Play<'_> {
         answer: &Answer,
         tries: &mut BTreeMap<String, u32>,
     ) -> Result<bool, Problem> {
-        let open = answer.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
+        // A paused machine is no problem in itself, but other machines may wait for it.
+        let open = answer
+            .waits
+            .iter()
+            .filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info || wait.kind == ReasonKind::IsPaused);
         let remedies = open.flat_map(|wait| &wait.remedies).chain(&answer.remedies);
         let mut commands: Vec<String> =
             remedies.filter_map(|remedy| self.choose_command(line, remedy)).collect();
@@ -82,14 +87,28 @@ impl Play<'_> {
         let Some(command) = commands.into_iter().find(|command| tries.get(command) < Some(&TRIES_MAX)) else {
             return Ok(false);
         };
+        // A remedy that was never tried before may clear the way for the earlier ones.
+        if !tries.contains_key(&command) {
+            tries.values_mut().for_each(|count| *count = 1);
+        }
         *tries.entry(command.clone()).or_default() += 1;
         if let Some(version) = command.strip_prefix("edit version ") {
             self.log.push(command.clone());
             self.config.version = version.to_owned();
             return Ok(true);
         }
+        if command == "edit members" {
+            self.config.members.extend(
+                self.world
+                    .hosts
+                    .keys()
+                    .map(|name| name.as_str()[2..].to_owned())
+                    .filter(|member| member != "w9"),
+            );
+            return Ok(true);
+        }
         let answer = self.run(&command)?;
-        if !answer.remedies.is_empty() {
+        if answer.code != Some(0) {
             self.follow_remedy(&command, &answer, tries)?;
         }
         Ok(true)
@@ -123,6 +142,7 @@ impl Play<'_> {
             | Remedy::EraseAll { .. }
             | Remedy::AllowByPolicy { .. }
             | Remedy::AllowOutage => return None,
+            Remedy::KeepConfigured => return Some("edit members".to_owned()),
             Remedy::SetVersion { version } => return Some(format!("edit version {version}")),
             Remedy::RestartOn { .. }
             | Remedy::LeaveBehind { .. }
