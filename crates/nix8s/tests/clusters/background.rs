@@ -45,8 +45,14 @@ impl<'lab> Apply<'lab> {
     /// Waits until its output contains these words.
     #[track_caller]
     pub fn wait_for(&mut self, words: &str) {
+        self.wait_until(words, |output| output.contains(words));
+    }
+
+    /// Waits until its output shows what `words` describes.
+    #[track_caller]
+    pub fn wait_until(&mut self, words: &str, is_shown: impl Fn(&str) -> bool) {
         let begun = Instant::now();
-        while !self.output().contains(words) {
+        while !is_shown(&self.output()) {
             let ended = self.running.try_wait().unwrap();
             assert!(ended.is_none() && begun.elapsed() < PATIENCE, "no {words:?} in {}", self.output());
             std::thread::sleep(Duration::from_millis(10));

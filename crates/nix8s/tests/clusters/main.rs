@@ -36,6 +36,7 @@ mod plan_speed;
 mod protected;
 mod real;
 mod recovery;
+mod reinstall;
 mod removal;
 mod saved_plan;
 mod site;

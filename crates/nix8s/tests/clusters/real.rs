@@ -1,5 +1,6 @@
 //! Shared by the tests of clusters: nix8s in the project's directory, kubectl, and the definition of a healthy cluster.
 
+use std::path::PathBuf;
 use std::process::Child;
 use std::process::Command;
 use std::process::Output;
@@ -20,10 +21,24 @@ pub const WELL: &str = r#"[.items[] | select(.spec.unschedulable | not) | select
 
 /// nix8s in the project's directory, run by the operator.
 pub fn command(lab: &Lab, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
+    let mut command = Command::new(choose_binary(lab));
     command.args(args).current_dir(lab.home().join("flake"));
     command.envs([("AWS_ACCESS_KEY_ID", Bucket::KEY), ("AWS_SECRET_ACCESS_KEY", Bucket::SECRET)]);
     lab.operator(&command)
+}
+
+/// The installed binary that `NIX8S_BINARY` names, copied to where the lab can see it, or else this build.
+fn choose_binary(lab: &Lab) -> PathBuf {
+    let Some(given) = std::env::var_os("NIX8S_BINARY").map(PathBuf::from) else {
+        return env!("CARGO_BIN_EXE_nix8s").into();
+    };
+    let directory = lab.home().join("installed");
+    if std::fs::create_dir(&directory).is_ok() {
+        for name in ["nix8s", "nix8s-node"] {
+            std::fs::copy(given.with_file_name(name), directory.join(name)).unwrap();
+        }
+    }
+    directory.join("nix8s")
 }
 
 /// All output of a program.
