@@ -1,7 +1,7 @@
 # What one does with this repository. `make help` lists it.
 
 .DEFAULT_GOAL := help
-.PHONY: help needs needs-lab install build static dist demo lab test test-hosts test-clusters test-operator test-features test-machine test-rest lint docs bench mutate
+.PHONY: help needs needs-lab install build static dist demo lab test test-hosts test-clusters test-operator test-features test-machine test-rest lint docs bench mutate explore
 .NOTPARALLEL:
 
 CARGO ?= cargo
@@ -104,5 +104,10 @@ bench: needs ## measure time, memory and size of what is published, next to thei
 	$(CARGO) build --profile published --locked --package nix8s --package nix8s-boot --bins --examples
 	$(CARGO) xtask bench
 
-mutate: needs ## take each rule out of the planner and show that this is noticed
+mutate: needs ## take each rule out of the planner, and earlier fixes out of the binary, and show that this is noticed
 	$(CARGO) xtask mutate
+	$(CARGO) xtask mutate-fixes
+
+explore: build ## try all pairs of commands, a fault at every step, and SEQUENCES=20000 random sequences on simulated machines
+	NIX8S_BINARY="$$(scripts/target-directory.sh)/release/nix8s" NIX8S_EXHAUSTIVE=1 NIX8S_SEQUENCES=$(or $(SEQUENCES),20000) \
+	  $(CARGO) test --workspace --locked --test sequences -- --test-threads=1 --nocapture

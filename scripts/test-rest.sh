@@ -19,7 +19,7 @@ run_part() {
   planner)
     NIX8S_SEEDS=200 run_tests --test converge
     NIX8S_KILLS=500 run_tests --test cli kill::
-    "$CARGO" xtask mutate || status=1
+    make mutate explore || status=1
     ;;
   nixos)
     run_tests --test nix

@@ -17,6 +17,7 @@ Usage: cargo xtask CHORE
   tidy                 what the compiler and clippy do not check: dependencies, files, lists, links, words
   book                 docs as a book, with mdBook if it is installed
   mutate               take each [P] rule out of the planner and show that the simulated world notices
+  mutate-fixes [NAME]  take earlier fixes out of the binary and show that sequences of commands find each bug
   explore [OPTION]...  long seed runs in the simulated world; what is found is reduced (explore --help)
   fuzz [OPTION]...     made-up documents, event logs and state files, for as long as you like (fuzz --help)
   bench [GROUP]...     time, memory and size of the release binary, next to their limits (make bench)
@@ -30,6 +31,7 @@ fn main() -> ExitCode {
         ["tidy"] => tidy::run(),
         ["book"] => book::run(),
         ["mutate"] => mutate::run(),
+        ["mutate-fixes", names @ ..] => mutate::remove_each_fix(names),
         ["explore", arguments @ ..] => explore::run(arguments),
         ["fuzz", arguments @ ..] => fuzz::run(arguments),
         ["bench", groups @ ..] => bench::run(groups),

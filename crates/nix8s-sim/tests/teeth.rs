@@ -29,6 +29,9 @@ const FIRST_SEEDS: &[(u8, u64)] =
 /// The rules that only procedures can break.
 const PROCEDURE_RULES: &[u8] = &[20, 21, 22];
 
+/// Only commands such as `node reinstall` can break this rule. `cargo xtask mutate-fixes` takes it out of the binary instead.
+const COMMAND_RULE: u8 = 23;
+
 /// How a disabled rule was noticed.
 struct Noticed {
     seed: u64,
@@ -40,7 +43,7 @@ fn the_absence_of_each_rule_is_noticed() {
     let most = std::env::var("NIX8S_SEEDS").map_or(SEEDS_MAX, |text| text.parse().expect("a number"));
     let only = std::env::var("NIX8S_RULE").ok();
     let mut unnoticed = Vec::new();
-    for row in RULES.iter().filter(|row| row.held.contains(&EnforcedBy::Plan)) {
+    for row in RULES.iter().filter(|row| row.held.contains(&EnforcedBy::Plan) && row.number != COMMAND_RULE) {
         if only.as_ref().is_some_and(|only| *only != row.number.to_string()) {
             continue;
         }
