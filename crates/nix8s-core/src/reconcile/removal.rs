@@ -127,8 +127,7 @@ fn list_removal_steps(
     let machine = || name.clone();
     let mut links: Vec<PlannedEffect> = Vec::new();
     let gone = view.history.lost;
-    // A machine in an installer, for example after its system disk was replaced, has no Kubernetes to restart.
-    let runs_installer = view.probe.is_some_and(|probe| probe.os == Os::Installer);
+
     // A restore brings back the Node of a machine that was cleaned after the backup. No pod runs there.
     let is_cleaned =
         view.history.removed && view.probe.is_some_and(|probe| !probe.kubelet && !probe.distribution_state);
@@ -142,16 +141,17 @@ fn list_removal_steps(
             return None;
         }
     };
+    // A removal that was interrupted after its drain may have stopped Kubernetes for good, and no restart would bring it back.
+    let has_left_etcd =
+        view.is_control_plane_node() && cx.etcd.is_some() && cx.find_etcd_member(name).is_none();
+    let can_restart = view.holds_kubernetes() && !has_left_etcd;
     if let Some(node) = node
         && !gone
         && !is_cleaned
     {
         if node.ready {
             links.extend(super::rollout::plan_drain(cx, view, why.clone()));
-        } else if !runs_installer
-            && !cx.seen.has_lost_data(name)
-            && !restarts::has_reached_restart_limit(view)
-        {
+        } else if can_restart && !cx.seen.has_lost_data(name) && !restarts::has_reached_restart_limit(view) {
             // Without a working kubelet, the node's pods cannot be evicted within their disruption budgets.
             let since = view.history.not_ready_since.unwrap_or(cx.now);
             super::heal::plan(cx, view, since, Purpose::NotReadyAndLeaves, out);

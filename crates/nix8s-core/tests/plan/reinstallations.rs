@@ -111,3 +111,14 @@ fn a_worker_that_is_not_updated_does_not_break_the_order_of_a_rollout() {
     assert!(list_kinds(&world).contains(&EffectKind::Switch));
     assert!(list_reasons(&world).iter().any(|reason| matches!(reason, Reason::IsAnother { .. })));
 }
+
+#[test]
+fn a_member_that_has_left_etcd_is_cleaned_without_waiting_for_its_node() {
+    let mut world = request_reinstallation(&["cp2"]);
+    for machine in ["cp1", "cp3"] {
+        world.probe(machine).etcd.as_mut().unwrap().retain(|member| member.name != "cp2");
+    }
+    world.probe("cp2").etcd = None;
+    (world.node("cp2").ready, world.node("cp2").cordon) = (false, Cordon::Managed);
+    assert_eq!(list_kinds(&world), [EffectKind::Clean, EffectKind::DeleteNode]);
+}
