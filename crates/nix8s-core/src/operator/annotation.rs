@@ -172,7 +172,9 @@ pub fn find_approval_word(wait: &Wait) -> Option<String> {
         | Reason::WasInstalled { name, .. }
         | Reason::HasOurLayout { name }
         | Reason::RunsSomethingElse { name, .. } => format!("erase/{name}"),
-        Reason::DisksAreUsed { name, .. } => format!("erase-foreign/{name}"),
+        Reason::DisksAreUsed { name, .. } | Reason::MayHideUnrecordedData { name } => {
+            format!("erase-foreign/{name}")
+        }
         Reason::DataDiskIsUsed { name, .. } => format!("erase-all/{name}"),
         _ => return None,
     };

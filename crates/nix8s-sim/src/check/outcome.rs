@@ -1,5 +1,6 @@
 //! What a user would lose, whichever rule was broken on the way: acknowledged writes, the quorum, a single cluster, or running pods.
 
+use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::Cordon;
 
@@ -19,7 +20,9 @@ impl World {
             .map(|other| self.find_log_end(other))
             .max()
             .flatten();
-        if self.find_log_end(name) > elsewhere && !self.hosts[name].kube.is_given_up {
+        let scope = self.check.approval.as_ref().and_then(|approval| approval.erase.get(name).copied());
+        let is_given_up = self.hosts[name].kube.is_given_up || scope > Some(EraseScope::System);
+        if self.find_log_end(name) > elsewhere && !is_given_up {
             self.record_violation("r23", name, "acknowledged writes were lost with its etcd data".to_owned());
         }
     }

@@ -45,7 +45,12 @@ impl World {
             return;
         }
         let Some(this) = self.nodes.get(name) else { return };
-        if this.control_plane || !this.ready {
+        // A node that has become Ready since the last observation was planned as a node that is down anyway.
+        let is_just_back = self
+            .hosts
+            .get(name)
+            .is_some_and(|host| host.health.since > self.check.observed.saturating_sub(20_000));
+        if this.control_plane || !this.ready || is_just_back {
             return;
         }
         let down = |(other, node): &(&MachineName, &crate::world::node::Node)| {

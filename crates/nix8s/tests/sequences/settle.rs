@@ -124,7 +124,10 @@ impl Play<'_> {
             .flat_map(|etcd| etcd.voters())
             .any(|name| world.find_log_end(name).is_some());
         let is_there = |machine: &str| {
-            world.hosts.get(&name_machine(machine)).is_some_and(|host| host.power && host.installed.is_some())
+            world
+                .hosts
+                .get(&name_machine(machine))
+                .is_some_and(|host| host.power && host.kube.state.is_some())
         };
         let text = remedy.to_string().replace(['`', '\''], "");
         let command = match remedy {

@@ -130,6 +130,7 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
             let is_in_etcd = members.any(|member| member.name == view.name.as_str());
             (is_running || (is_named && is_in_etcd)).then_some(Situation::LeaveToErase)
         }
+        NodeState::Unknown if may_hide_unrecorded_data(view, cx) => Some(Situation::NeedsErase),
         // A control plane with a blank disk is installed only if no cluster is left that it could leave first: a restore needs it.
         NodeState::Unknown => {
             let mut probes = cx.seen.list_current_probes();
@@ -139,6 +140,23 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
         }
     };
     Rule::MembersAreNotErased.refuses(row)
+}
+
+/// Whether an installer may hide the data of a control plane that this computer has never seen join, while no etcd member could tell.
+/// The disks may just as well be left over from a destroyed cluster, so `--erase NODE:foreign` gives them up.
+pub fn may_hide_unrecorded_data(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
+    let is_hidden = view.probe.is_some_and(|probe| {
+        probe.os == Os::Installer && probe.mark.as_ref().is_some_and(|mark| mark.booted)
+    });
+    let is_given_up =
+        view.standing.is_gone() || cx.approved_erase_scope(view.name) > Some(EraseScope::System);
+    is_hidden
+        && !is_given_up
+        && view.has_our_mark(cx.cluster)
+        && view.is_configured_as_control_plane()
+        && !view.joined_as_control_plane()
+        && view.node == NodeState::Unknown
+        && cx.seen.list_etcd_views_with_quorum().next().is_none()
 }
 
 /// Returns `Unmanaged` if the hardware differs from the provisioned hardware, or lacks the configured MAC address.

@@ -12,6 +12,7 @@ use super::situation::find_missing_release;
 use super::situation::find_other_member;
 use super::situation::is_foreign;
 use super::situation::is_installed;
+use super::situation::may_hide_unrecorded_data;
 use super::situation::required_erase_scope;
 use super::view::MachineView;
 use crate::effect::EffectKind;
@@ -210,6 +211,9 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         return Reason::SystemDiskIsDataDisk { name, path: path.to_owned(), disk: disk.to_string() };
     }
     let is_named = cx.approved_erase_scope(view.name).is_some();
+    if is_named && may_hide_unrecorded_data(view, cx) {
+        return Reason::MayHideUnrecordedData { name };
+    }
     let is_new = mark.is_none() && !view.was_provisioned();
     if required_erase_scope(view, cx) == EraseScope::All
         && (is_named || is_new)
