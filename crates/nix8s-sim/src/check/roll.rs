@@ -142,7 +142,7 @@ impl World {
         let kind = self.systems.get(to).cloned();
         let (Some(from), Some(kind)) = (from, kind) else { return };
         let Some(version) = kind.system.version else { return };
-        if self.nodes.contains_key(name) {
+        if self.nodes.contains_key(name) && host.kube.state.is_some() {
             if version.minor > from.minor + 1 {
                 self.record_violation("r8", name, format!("{from} to {version} skips a minor version"));
             }

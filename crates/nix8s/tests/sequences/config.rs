@@ -65,6 +65,7 @@ impl Config {
             // Polling would take most of the time.
             "gates": { "soak": "1s" },
             "backup": { "to": ["backups"] },
+            "secrets": { "files": { "proxy": { "content": "${secret:proxy}" } } },
             "upgrade": { "reboot": if self.no_reboots { "never" } else { "auto" }, "pause": "0s" },
             "members": members,
         });
