@@ -116,6 +116,13 @@ impl History {
         self.machines.get(name).is_some_and(|history| history.removed)
     }
 
+    /// Whether the etcd on a machine, if there is one, belongs to the past and says nothing about the cluster.
+    pub fn has_former_etcd(&self, name: &MachineName) -> bool {
+        self.machines
+            .get(name)
+            .is_some_and(|history| history.left_behind || (history.removed && history.joined.is_none()))
+    }
+
     /// The mutable history of a machine, which is created if it does not exist.
     pub fn machine_mut(&mut self, name: &MachineName) -> &mut MachineHistory {
         self.machines.entry(name.clone()).or_default()

@@ -98,7 +98,7 @@ fn decide_standing(machine: Option<&Machine>, known: &MachineHistory, node: Node
         || [Transition::Join, Transition::Delete].into_iter().any(|it| known.count_transitions(it) > 0);
     match machine {
         _ if known.lost => Standing::Lost,
-        _ if known.left_behind => Standing::LeftBehind,
+        _ if known.must_stay_off() => Standing::LeftBehind,
         _ if known.delete => Standing::Leaving,
         // A restore brings back the Node of a machine that was removed after the backup.
         _ if known.removed && has_node => Standing::Leaving,

@@ -7,11 +7,10 @@ use crate::model::Cluster;
 use crate::model::List;
 
 pub fn check_etcd(cluster: &Cluster, facts: &Facts) -> Option<Finding> {
-    let is_left_behind = |name| facts.history.machines.get(name).is_some_and(|known| known.left_behind);
     let probes = facts
         .machines
         .iter()
-        .filter(|(name, _)| !is_left_behind(*name))
+        .filter(|(name, _)| !facts.history.has_former_etcd(name))
         .filter_map(|(_, probed)| probed.seen.probe.as_ref());
     let members: Vec<_> = probes
         .filter(|probe| {

@@ -277,9 +277,13 @@ impl History {
             Effect::Forget { machine, tombstone } => {
                 if *tombstone && self.machine_mut(machine).lost {
                     // The next machine with this name will be different hardware.
-                    let MachineHistory { installs, replace, .. } = *self.machine_mut(machine);
-                    *self.machine_mut(machine) =
-                        MachineHistory { removed: !replace, installs, ..MachineHistory::default() };
+                    let MachineHistory { installs, replace, left_behind, .. } = *self.machine_mut(machine);
+                    *self.machine_mut(machine) = MachineHistory {
+                        removed: !replace,
+                        installs,
+                        left_behind,
+                        ..MachineHistory::default()
+                    };
                     self.record_transition(machine, Transition::Delete, at);
                 } else if *tombstone {
                     if self.machine_mut(machine).was_installed_or_joined() {

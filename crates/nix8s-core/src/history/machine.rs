@@ -123,6 +123,13 @@ pub struct MachineHistory {
     pub errors: Option<Occurrences>,
 }
 
+impl MachineHistory {
+    /// Whether the machine must stay off, because it was left behind and has not been removed or replaced since.
+    pub fn must_stay_off(&self) -> bool {
+        self.left_behind && !self.removed && (self.provisioned.is_some() || self.joined.is_some())
+    }
+}
+
 /// A request to reboot a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebootRequest {

@@ -52,11 +52,10 @@ impl Probe {
 }
 
 impl Observed {
-    /// Lists the probes, except those of the control planes that were left behind, which may describe a former etcd.
+    /// Lists the probes, except those of the control planes that were left behind or removed, which may describe a former etcd.
     pub fn list_current_probes(&self) -> impl Iterator<Item = &Probe> {
-        let is_left_behind = |name| self.history.machines.get(name).is_some_and(|known| known.left_behind);
         self.machines.iter().filter_map(move |(name, machine)| {
-            machine.probe.as_ref().filter(|probe| !(probe.datastore && is_left_behind(name)))
+            machine.probe.as_ref().filter(|probe| !(probe.datastore && self.history.has_former_etcd(name)))
         })
     }
 

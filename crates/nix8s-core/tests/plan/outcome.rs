@@ -1,10 +1,14 @@
 //! A run without steps succeeds only if its goal is observed.
 
 use nix8s_core::approval::Task;
+use nix8s_core::effect::Effect;
+use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::plan::Reason;
 
 use crate::reinstallations::list_reasons;
+use crate::scripts::done;
+use crate::scripts::happens;
 use crate::world::*;
 
 #[test]
@@ -26,4 +30,17 @@ fn a_cluster_is_not_running_while_a_node_awaits_its_replacement() {
     (history.delete, history.lost, history.replace) = (true, true, true);
     world.approval.task = Some(Task::Start);
     assert_eq!(list_reasons(&world), [Reason::NodeAwaitsApply { name: name("w1") }]);
+}
+
+#[test]
+fn the_former_etcd_of_replaced_control_planes_is_not_taken_for_the_cluster() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    world.unhealthy("cp1");
+    world.probe("cp1").etcd = ready(K3s, &["cp1"]).probe("cp1").etcd.clone();
+    for machine in ["cp2", "cp3"].map(name) {
+        happens(&mut world, What::LeftBehind { machine: machine.clone() });
+        happens(&mut world, What::MarkedDelete { machine: machine.clone(), lost: true, replace: true });
+        done(&mut world, Effect::Forget { machine, tombstone: true });
+    }
+    assert_eq!(Vec::from_iter(world.seen.list_etcd_views_with_quorum().map(<[_]>::len)), [1]);
 }
