@@ -5,6 +5,7 @@ use super::Facts;
 use super::Finding;
 use crate::model::Cluster;
 use crate::model::List;
+use crate::observed::KubeconfigSeen;
 
 pub fn check_etcd(cluster: &Cluster, facts: &Facts) -> Option<Finding> {
     let probes = facts
@@ -24,8 +25,14 @@ pub fn check_etcd(cluster: &Cluster, facts: &Facts) -> Option<Finding> {
             "Start the missing control planes. If most of them have lost their data or are gone for good, run `nix8s recover {}`.",
             cluster.name
         );
+        // An API server that works has a datastore, which may be on other machines.
         return members
             .first()
+            .filter(|_| {
+                facts.kubeconfig != Ok(KubeconfigSeen::Works)
+                    || facts.history.api_silent_since.is_some()
+                    || members.iter().any(|probe| probe.etcd.is_some())
+            })
             .map(|_| Finding::problem(Check::Etcd, "no etcd member reports a quorum".to_owned(), advice));
     };
     let unhealthy = List::new(
