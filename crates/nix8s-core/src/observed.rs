@@ -31,6 +31,7 @@ use crate::procedure::ProcedureRecord;
 use crate::secret::Secret;
 pub use crate::system::Foundation;
 pub use crate::system::System;
+pub use etcd::Cleanup;
 pub use etcd::EtcdData;
 pub use etcd::EtcdMember;
 pub use etcd::Outage;

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::HttpGate;
+use nix8s_core::observed::Cleanup;
 use nix8s_core::tool;
 use nix8s_core::tool::on_node;
 use serde::Deserialize;
@@ -16,6 +17,7 @@ use serde::Deserialize;
 use super::failed;
 use super::kubeadm;
 use super::machine::Machine;
+use crate::error::ErrorKind;
 use crate::error::NodeError;
 
 /// The health checks that the machine runs itself.
@@ -268,3 +270,14 @@ etcd_ctl "$@""#;
 
 /// EX_UNAVAILABLE of sysexits(3), which etcdctl does not use.
 const ETCD_UNAVAILABLE: i32 = 69;
+
+/// Refuses to go on while this machine is an etcd member, whatever the plan says.
+pub fn ensure_has_left_etcd(machine: &Machine, cleanup: Cleanup) -> Result<(), NodeError> {
+    if machine.probe()?.refuses_cleanup(cleanup) {
+        return Err(NodeError::new(
+            ErrorKind::Refused,
+            "this machine is still an etcd member, so nothing was deleted",
+        ));
+    }
+    Ok(())
+}

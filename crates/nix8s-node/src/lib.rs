@@ -38,6 +38,7 @@ use nix8s_core::authority::Goal;
 use nix8s_core::hardware::RULE_DISK;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::StorePath;
+use nix8s_core::observed::Cleanup;
 use nix8s_core::observed::IdentityMark;
 use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::tool::on_node::ExpectedMachine;
@@ -179,6 +180,9 @@ enum Verb {
         /// Also clean a machine that is still an etcd member
         #[arg(long)]
         destroy: bool,
+        /// Also clean a member of a former etcd, unless that etcd has a quorum
+        #[arg(long, conflicts_with = "destroy")]
+        leftovers: bool,
         /// The distribution that runs on this machine
         #[arg(value_parser = parse_distribution)]
         distribution: Distribution,
@@ -350,16 +354,16 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Verb::StayOut => kubernetes::prevent_k3s_restart(&machine),
         Verb::Stop { distribution } => restore::stop_control_plane(&machine, *distribution),
-        Verb::Clean { keep_data: true, distribution, destroy: _ } => {
+        Verb::Clean { keep_data: true, distribution, .. } => {
             restore::clean_keeping_data(&machine, *distribution)
         }
-        Verb::Clean { keep_data: false, distribution, destroy } => {
-            if !destroy && machine.probe()?.is_serving_data() {
-                return Err(NodeError::new(
-                    ErrorKind::Refused,
-                    "this machine is still an etcd member, so nothing was deleted",
-                ));
-            }
+        Verb::Clean { keep_data: false, distribution, destroy, leftovers } => {
+            let cleanup = match (destroy, leftovers) {
+                (true, _) => Cleanup::Destruction,
+                (false, true) => Cleanup::Leftovers,
+                (false, false) => Cleanup::Removal,
+            };
+            kubernetes::ensure_has_left_etcd(&machine, cleanup)?;
             kubernetes::clean_distribution(&machine, *distribution)?;
             restore::delete_cluster_records(&machine)
         }

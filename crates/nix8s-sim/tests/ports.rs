@@ -22,6 +22,7 @@ use nix8s_core::model::Script;
 use nix8s_core::model::ScriptBody;
 use nix8s_core::model::ScriptTrigger;
 use nix8s_core::model::Transition;
+use nix8s_core::observed::Cleanup;
 use nix8s_core::observed::IdentityMark;
 use nix8s_core::observed::Os;
 use nix8s_core::plan::Wait;
@@ -324,7 +325,7 @@ async fn taking_a_cluster_down_may_clean_only_its_own_machines() {
     assert_eq!(ports.exec.run(&k3s::init_cluster(machine)).await.unwrap().status, 0);
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
     sim.start_run(&Approval { destroy: true, ..Approval::default() });
-    let clean = on_node::destroy_kubernetes_state(machine, Distribution::K3s);
+    let clean = on_node::remove_kubernetes_state(machine, Distribution::K3s, Cleanup::Destruction);
     assert_eq!(ports.exec.run(&clean).await.unwrap().status, 0);
     assert_eq!(sim.violations(), []);
     sim.with_world(|w| {

@@ -34,13 +34,30 @@ pub struct EtcdData {
     pub is_full: bool,
 }
 
+/// Why Kubernetes is deleted from a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cleanup {
+    /// The machine has just left etcd.
+    Removal,
+    /// The cluster has gone on without the machine, whose etcd may never have learnt of that.
+    Leftovers,
+    /// The user destroys the cluster.
+    Destruction,
+}
+
 impl Probe {
-    /// Whether this machine serves a cluster's data: as a healthy voter according to its own etcd, or as a k3s server with SQLite.
-    pub fn is_serving_data(&self) -> bool {
+    /// Whether this machine refuses to delete its datastore (rule 23): its own etcd lists it as a voter, or it is a running k3s server
+    /// with SQLite.
+    pub fn refuses_cleanup(&self, cleanup: Cleanup) -> bool {
         let is_this =
-            |member: &EtcdMember| self.mark.as_ref().is_some_and(|mark| mark.machine == member.name);
-        let mut voters = list_voters(self.etcd.as_deref().unwrap_or_default());
-        voters.any(|member| member.healthy && is_this(member)) || (self.sqlite && self.kubelet)
+            |member: &&EtcdMember| self.mark.as_ref().is_some_and(|mark| mark.machine == member.name);
+        let own = list_voters(self.etcd.as_deref().unwrap_or_default()).find(is_this);
+        let serves_sqlite = self.sqlite && self.kubelet;
+        match cleanup {
+            Cleanup::Removal => serves_sqlite || own.is_some(),
+            Cleanup::Leftovers => serves_sqlite || own.is_some_and(|member| member.healthy),
+            Cleanup::Destruction => false,
+        }
     }
 
     /// Whether this machine's etcd reports enough healthy voters for a quorum.

@@ -177,7 +177,8 @@ fn list_removal_steps(
     }
     let left_over = view.probe.is_some_and(|p| p.distribution_state || p.kubelet || p.datastore);
     if left_over && !gone && view.is_provisioned(cx.cluster) {
-        links.push((Effect::Clean { machine: machine(), orphan: false }, Purpose::LeftoversAreRemoved));
+        let orphan = cx.seen.history.has_former_etcd(name);
+        links.push((Effect::Clean { machine: machine(), orphan }, Purpose::LeftoversAreRemoved));
     }
     if let Some(node) = node {
         let reason = if gone { Purpose::DeclaredLost } else { why };

@@ -122,3 +122,16 @@ fn a_member_that_has_left_etcd_is_cleaned_without_waiting_for_its_node() {
     (world.node("cp2").ready, world.node("cp2").cordon) = (false, Cordon::Managed);
     assert_eq!(list_kinds(&world), [EffectKind::Clean, EffectKind::DeleteNode]);
 }
+
+#[test]
+fn a_member_without_a_quorum_refuses_its_removal_too() {
+    let refusals = |probe: &Probe| {
+        [Cleanup::Removal, Cleanup::Leftovers, Cleanup::Destruction].map(|it| probe.refuses_cleanup(it))
+    };
+    let mut probe = ready(K3s, &ALL).probe("cp1").clone();
+    assert_eq!(refusals(&probe), [true, true, false]);
+    probe.etcd.iter_mut().flatten().for_each(|member| member.healthy = false);
+    assert_eq!(refusals(&probe), [true, false, false]);
+    probe.etcd = None;
+    assert_eq!(refusals(&probe), [false; 3]);
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
+use nix8s_core::observed::Cleanup;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::on_node;
 
@@ -60,13 +61,14 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
 }
 
 /// Stops the distribution and removes its state; data disks are untouched.
-pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
-    let build_command = if world.approval.destroy {
-        on_node::destroy_kubernetes_state
-    } else {
-        on_node::remove_kubernetes_state
+pub async fn clean_machine(world: &World, name: &MachineName, is_orphan: bool) -> StepResult {
+    let cleanup = match is_orphan {
+        _ if world.approval.destroy => Cleanup::Destruction,
+        true => Cleanup::Leftovers,
+        false => Cleanup::Removal,
     };
-    let command = build_command(find_machine(world, name)?, world.cluster.distribution);
+    let command =
+        on_node::remove_kubernetes_state(find_machine(world, name)?, world.cluster.distribution, cleanup);
     run_checked(world, "removing the distribution's state", &command).await?;
     Ok(None)
 }

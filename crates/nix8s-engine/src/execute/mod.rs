@@ -366,7 +366,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
         }
         Effect::RestartUnits { machine, .. } => secret_files::restart_units(world, machine, hold).await,
         Effect::LeaveEtcd { machine, via, there } => leave::leave_etcd(world, machine, via, *there).await,
-        Effect::Clean { machine, orphan: _ } => leave::clean_machine(world, machine).await,
+        Effect::Clean { machine, orphan } => leave::clean_machine(world, machine, *orphan).await,
         Effect::DeleteNode { machine, uid } => leave::delete_node(world, machine, uid).await,
         Effect::SetMetadata { machine, patch } => cluster::set_metadata(world, machine, patch).await,
         Effect::FetchKubeconfig { via } => kubeconfig::fetch_kubeconfig(world, via).await,

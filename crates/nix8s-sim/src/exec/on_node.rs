@@ -11,6 +11,7 @@ use nix8s_core::hardware::Hardware;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
+use nix8s_core::observed::Cleanup;
 use nix8s_core::observed::DiskSpace;
 use nix8s_core::observed::IdentityMark;
 use nix8s_core::observed::Os;
@@ -89,7 +90,12 @@ impl SimExec {
                 self.run_effect(&to, (1, 5), |w, m| run_health_checks(w, m, &stdin)).await
             }
             ["nix8s", "on-node", "stay-out"] => self.run_effect(&to, (0, 1), prevent_k3s_restart).await,
-            ["nix8s", "on-node", "clean", _] => self.run_effect(&to, (5, 20), clean_unless_member).await,
+            ["nix8s", "on-node", "clean", _] => {
+                self.run_effect(&to, (5, 20), |w, m| clean_unless_member(w, m, Cleanup::Removal)).await
+            }
+            ["nix8s", "on-node", "clean", _, "--leftovers"] => {
+                self.run_effect(&to, (5, 20), |w, m| clean_unless_member(w, m, Cleanup::Leftovers)).await
+            }
             ["nix8s", "on-node", "clean", _, "--destroy"] => self.run_effect(&to, (5, 20), clean).await,
             ["systemd-run", .., "sshd", "-D", "-p", _] => {
                 self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
@@ -413,8 +419,8 @@ fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
     succeed_with("")
 }
 
-fn clean_unless_member(world: &mut World, name: &MachineName) -> Output {
-    if world.hosts.get(name).is_some_and(|host| build_probe(world, host).is_serving_data()) {
+fn clean_unless_member(world: &mut World, name: &MachineName, cleanup: Cleanup) -> Output {
+    if world.hosts.get(name).is_some_and(|host| build_probe(world, host).refuses_cleanup(cleanup)) {
         world.check_has_left_etcd(name, "nix8s tried to clean it");
         return fail_with(NOT_CONFIRMED, "error: this machine is still an etcd member");
     }

@@ -30,6 +30,7 @@ use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::Ssh;
 use crate::model::StorePath;
+use crate::observed::Cleanup;
 use crate::observed::IdentityMark;
 use crate::observed::Probe;
 use crate::secret::delivery::File;
@@ -254,16 +255,15 @@ pub fn prevent_k3s_restart(machine: &Machine) -> Command {
 }
 
 /// Stops the distribution and removes its state; data disks are not touched.
-pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution) -> Command {
-    let argv = ["nix8s", "on-node", "clean", &distribution.to_string()];
+pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution, cleanup: Cleanup) -> Command {
+    let distribution = distribution.to_string();
+    let flag = match cleanup {
+        Cleanup::Removal => None,
+        Cleanup::Leftovers => Some("--leftovers"),
+        Cleanup::Destruction => Some("--destroy"),
+    };
+    let argv = ["nix8s", "on-node", "clean", &distribution].into_iter().chain(flag);
     Command::on_machine(machine, argv, Duration::from_secs(300))
-}
-
-/// Like [`remove_kubernetes_state`], but also on a machine that still serves the cluster's data, which otherwise refuses (rule 23).
-pub fn destroy_kubernetes_state(machine: &Machine, distribution: Distribution) -> Command {
-    let mut command = remove_kubernetes_state(machine, distribution);
-    command.argv.push("--destroy".to_owned());
-    command
 }
 
 /// A part of the message that nix8s lacks `nix8s-node` for a machine's architecture.
