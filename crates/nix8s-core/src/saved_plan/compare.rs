@@ -182,6 +182,11 @@ fn compare_step(saved: &SavedCluster, step: &Step) -> Option<Difference> {
         matches!(&step.effect, Effect::ApplyObjects { set, .. } if !saved.changes.contains_key(set));
     let reason = || step.purpose.to_string();
     match saved.steps.get(&id) {
+        _ if matches!(step.effect, Effect::Switch { restarts: true, .. })
+            && saved.live_switches.contains(&id) =>
+        {
+            Some(Difference::HigherRisk { id, reason: "the machine needs a reboot".to_owned() })
+        }
         Some(risk) if step.risk <= *risk || (is_risk_unknown && step.risk <= Risk::Interrupts) => None,
         _ if is_incidental(saved, step) => None,
         Some(_) => Some(Difference::HigherRisk { id, reason: reason() }),

@@ -36,6 +36,9 @@ pub struct SavedCluster {
     pub version: Version,
     /// The planned and forecast steps, each with its highest risk.
     pub steps: BTreeMap<StepId, Risk>,
+    /// The switches that the plan shows without a reboot.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) live_switches: BTreeSet<StepId>,
     pub(super) machines: BTreeMap<MachineName, SavedMachine>,
     /// The content of the manifests and charts.
     pub sources: ObjectSources,
@@ -84,8 +87,11 @@ impl SavedCluster {
     ) -> Self {
         let mut machines: BTreeMap<MachineName, SavedMachine> =
             seen.machines.keys().map(|name| (name.clone(), record_machine(seen, name))).collect();
-        let mut risks = BTreeMap::new();
+        let (mut risks, mut reboots) = (BTreeMap::new(), BTreeMap::new());
         for step in steps {
+            if let Effect::Switch { restarts, .. } = step.effect {
+                *reboots.entry(identify_step(step)).or_insert(false) |= restarts;
+            }
             let risk = risks.entry(identify_step(step)).or_insert(step.risk);
             *risk = step.risk.max(*risk);
             if let Some(name) = step.effect.machine() {
@@ -98,6 +104,7 @@ impl SavedCluster {
             settings,
             version: seen.wanted_version.clone(),
             steps: risks,
+            live_switches: reboots.into_iter().filter_map(|(id, reboots)| (!reboots).then_some(id)).collect(),
             machines,
             sources,
             changes: sets().filter_map(|(name, set)| Some((name.clone(), record_changes(set)?))).collect(),
