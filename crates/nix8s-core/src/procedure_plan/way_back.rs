@@ -11,6 +11,7 @@ use crate::effect::Effect;
 use crate::model::Action;
 use crate::model::Cluster;
 use crate::model::MachineName;
+use crate::model::Reboot;
 use crate::model::Role;
 use crate::observed::Observed;
 use crate::plan::Purpose;
@@ -76,7 +77,9 @@ pub fn plan_downgrade(
             }
         }
         let (reboot, action) = (cluster.upgrade.reboot, Action::Switch);
-        let switch = Effect::Switch { machine, system: path, reboot, action, restarts: false };
+        // The cluster is down by now, so a machine that refused to reboot could never be drained. The preview announces the reboot.
+        let restarts = reboot != Reboot::Never;
+        let switch = Effect::Switch { machine, system: path, reboot, action, restarts };
         let is_last = name == last;
         let after = back.switch.iter().filter(|_| is_last).map(|step| step.id.clone()).collect();
         back.switch.push(make_step(switch, Risk::Interrupts, &version.minor_only(), after));

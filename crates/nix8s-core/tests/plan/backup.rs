@@ -6,6 +6,7 @@ use insta::assert_snapshot;
 use jiff::SignedDuration;
 use nix8s_core::backup::Manifest;
 use nix8s_core::backup::find_restore_obstacle;
+use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::history::Occurrences;
 use nix8s_core::model::Backup;
@@ -100,6 +101,7 @@ fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
     let both = back(&world).unwrap();
     let steps = format!("{}\n{}", show(&both.prepare), show(&both.switch));
     assert_snapshot!(steps);
+    assert!(both.switch.iter().all(|step| matches!(step.effect, Effect::Switch { restarts: true, .. })));
     // Those that an interrupted restore has switched stay as they are.
     let earlier = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.probe("w1").running = Some(earlier);

@@ -11,6 +11,8 @@ use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::Survey;
 use nix8s_core::procedure_plan::SurveyedMachine;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
+use nix8s_core::roster::Roster;
+use nix8s_core::roster::Standing;
 use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
 use nix8s_core::value::List;
 use nix8s_core::value::format_age;
@@ -72,6 +74,13 @@ pub async fn describe_plan(
     lines.extend(
         procedure.postponed.iter().map(|(machine, cause)| format!("{machine} is skipped for now: {cause}")),
     );
+    if matches!(request, Request::Recover(_) | Request::Restore { .. }) && !procedure.is_cancellation() {
+        let roster = Roster::from_history(&world.cluster, history);
+        let others = survey.other_control_planes(&record.on).map(SurveyedMachine::name);
+        lines.extend(others.filter(|name| roster.find_standing(name) == Some(Standing::Leaving)).map(|name| {
+            format!("{name} is marked for removal, so it does not rejoin. `nix8s node undelete {name}` keeps it in the cluster.")
+        }));
+    }
     if !survey.lost.is_empty() {
         lines.push(format!(
             "{} must stay powered off. If you ever power lost control planes on again, start them one at a time and run \
@@ -149,7 +158,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
     )];
     if returns_to_earlier_release(&world.cluster, survey) {
         lines.push(format!(
-            "  all machines: return to the configured Kubernetes {}, and restart Kubernetes",
+            "  all machines: return to the configured Kubernetes {}, and restart Kubernetes or reboot without a drain, as `upgrade.reboot` says",
             world.cluster.version.minor_only()
         ));
     }
