@@ -45,6 +45,8 @@ macro_rules! add_upkeep_reasons {
     [Refused] WasLeftBehind { name: MachineName }
         "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run {}, or remove it with {}"
         => Replace { machine: name }, DeclareLost { machine: name };
+    [Refused] RemovedRunsFormerCluster { name: MachineName }
+        "{name} was removed, and runs the former etcd as a second cluster: switch the machine off, and erase its disk before you use it again";
     [Refused] RunsFormerCluster { name: MachineName }
         "{name} was declared lost, and runs the former etcd as a second cluster: switch the machine off, give it a new disk, and run {}"
         => Replace { machine: name };
@@ -54,7 +56,7 @@ macro_rules! add_upkeep_reasons {
         "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run {}"
         => ReleaseHold { cluster: cluster };
     [Refused] WouldGetRolledBackSystem { name: MachineName, cluster: String }
-        "{name} is not installed, because it would get the system that was rolled back: correct the configuration, or run {}"
+        "{name} cannot be installed now, because it would get the system that was rolled back: correct the configuration, or run {}"
         => ReleaseHold { cluster: cluster };
     [Refused] HeldSystemIsGone { name: MachineName, cluster: String }
         "{name} cannot be rolled back, because the earlier system is no longer on the machine: restore the earlier configuration, or run {}"

@@ -6,13 +6,16 @@ use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use crate::approval::Task;
 use crate::observed::NodeState;
+use crate::observed::Probe;
 use crate::plan::Reason;
+use crate::roster::Standing;
 
 /// Adds a wait for each part of the run's goal that is not observed.
 pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if out.has_steps() {
         return;
     }
+    report_second_cluster(cx, out);
     let Some(task) = cx.approval.task.filter(|_| !out.has_work()) else {
         return report_unhealthy_members(cx, out);
     };
@@ -31,6 +34,15 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
     }
     if matches!(task, Task::Start | Task::Rejoin) {
         report_unhealthy_members(cx, out);
+    }
+}
+
+/// Machines that were removed while they were off still have their etcd data, and a majority of them serves it again.
+fn report_second_cluster(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    for view in cx.views.values().filter(|view| view.standing == Standing::Removed) {
+        if view.probe.is_some_and(Probe::sees_quorum) && cx.find_etcd_member(view.name).is_none() {
+            out.add_wait(Some(view.name), Reason::RemovedRunsFormerCluster { name: view.name.clone() });
+        }
     }
 }
 

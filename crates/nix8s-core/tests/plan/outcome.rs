@@ -44,3 +44,19 @@ fn the_former_etcd_of_replaced_control_planes_is_not_taken_for_the_cluster() {
     }
     assert_eq!(Vec::from_iter(world.seen.list_etcd_views_with_quorum().map(<[_]>::len)), [1]);
 }
+
+#[test]
+fn removed_control_planes_that_run_a_second_cluster_are_reported() {
+    let (mut world, mut alone) = (ready(K3s, &["cp1", "cp2", "cp3"]), ready(K3s, &["cp1"]));
+    world.probe("cp1").etcd = alone.probe("cp1").etcd.clone();
+    world.seen.api = alone.seen.api;
+    for machine in ["cp2", "cp3"].map(name) {
+        happens(&mut world, What::MarkedDelete { machine: machine.clone(), lost: true, replace: false });
+        done(&mut world, Effect::Forget { machine, tombstone: true });
+    }
+    assert!(
+        list_reasons(&world).contains(&Reason::RemovedRunsFormerCluster { name: name("cp2") }),
+        "{}",
+        world.planned()
+    );
+}
