@@ -86,7 +86,8 @@ fn restore(management: &Management<'_>) {
     management.script("kubectl --kubeconfig=own get configmap precious");
     let log = management
         .script(r"kubectl get secret prod-nix8s-log-1 --output=jsonpath='{.data.events\.jsonl}' | base64 -d");
-    assert_eq!(log.matches(r#""command":"apply""#).count(), 2, "a restore ends with one: {log}");
+    assert_eq!(log.matches(r#""command":"apply""#).count(), 1, "a restore deploys nothing: {log}");
+    assert!(log.contains(r#""command":"rejoin""#), "{log}");
 
     // Approvals that were used do not count again for an empty cluster.
     management.script(
