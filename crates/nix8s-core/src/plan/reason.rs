@@ -385,7 +385,7 @@ add_upkeep_reasons! {
         "{name} would be removed, and has the only copy of the volume {volume}: move the volume to another machine (`linstor node evacuate \
          {name}`), or delete it";
     [NeedsApproval] EveryMemberLeaves { name: MachineName, cluster: String }
-        "{name} and every other etcd member would be removed, and the cluster's data with them: {}, keep this machine with {}, or remove \
+        "{name} would be removed with every other etcd member, and the cluster's data with them: {}, keep this machine with {}, or remove \
          the whole cluster with {}" => KeepConfigured, Undelete { machine: name }, Destroy { cluster: cluster };
 
     // Failures.

@@ -129,7 +129,7 @@ pub fn ensure_reinstall_is_requested(cx: &Cx<'_>, found: &RecordedMachine) -> Re
         ErrorKind::NotKnownYet,
         format!("this computer has no request to reinstall {machine}, so nothing was cancelled"),
     )
-    .hint("A request stays on the computer where `nix8s node reinstall` was run. Cancel the request there."))
+    .hint("A request stays on the computer where `nix8s node reinstall` was run. Cancel the request there. If the disk is already erased, `nix8s apply` finishes the reinstallation."))
 }
 
 /// Whether a machine was removed from its cluster at the user's request.

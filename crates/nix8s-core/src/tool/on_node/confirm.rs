@@ -52,7 +52,7 @@ impl ExpectedMachine {
         // `foreign` gives up the data of another cluster. No approval of an installation gives up this cluster's data.
         let is_ours = found.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster);
         if !self.erase.is_empty() && (found.datastore || found.etcd.is_some()) && (is_ours || !self.foreign) {
-            differs.push("this machine still has etcd data, and must leave its cluster first".to_owned());
+            differs.push("this machine still has etcd data, and must leave its cluster first (if it was removed with `--lost`, boot it into an installer)".to_owned());
         }
         for path in &self.erase {
             differs.extend(self.find_disk_difference(path, here));
