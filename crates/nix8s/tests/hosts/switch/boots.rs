@@ -125,7 +125,7 @@ fn rule_12_a_system_that_was_booted_is_confirmed_for_a_nix8s_that_is_gone() {
     case.is_kept();
 }
 
-/// Nobody has drained a machine for which the plan expects no reboot.
+/// A machine for which the plan expects no reboot has not been drained.
 #[test]
 fn a_switch_that_needs_an_unplanned_reboot_is_refused_and_changes_nothing() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2"]) else { return };
