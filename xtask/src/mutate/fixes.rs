@@ -15,7 +15,7 @@ use crate::repository::Repository;
 
 const TABLE: &str = include_str!("fixes.txt");
 
-/// The rarest bug of the table shows in about one of 1,500 sequences.
+/// The search for a bug ends at its first finding, or after this many sequences.
 const SEQUENCES_MAX: &str = "10000";
 
 /// The sequence that once erased a whole cluster.
@@ -146,7 +146,7 @@ fn mutate_sources(repository: &Repository) -> Result<BTreeMap<String, String>, S
             None => {
                 text.replace_range(
                     at..at + old.len(),
-                    &format!("(if {is_off} {{ {new} }} else {{ {old} }})"),
+                    &format!("std::convert::identity(if {is_off} {{ {new} }} else {{ {old} }})"),
                 );
             }
         }
