@@ -27,6 +27,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut wanted = None;
     for view in cx.views.values() {
         let keeps = match view.situation {
+            // Membership data starts k3s again. A server that has just left etcd for its erasure would join as a new member.
+            Situation::Unknown if cx.approved_erase_scope(view.name).is_some() => {
+                cx.seen.list_etcd_views_with_quorum().next().is_none()
+            }
             Situation::Orphan
             | Situation::Join
             | Situation::NotReady

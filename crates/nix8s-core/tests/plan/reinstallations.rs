@@ -135,3 +135,13 @@ fn a_member_without_a_quorum_refuses_its_removal_too() {
     probe.etcd = None;
     assert_eq!(refusals(&probe), [false; 3]);
 }
+
+#[test]
+fn a_leaving_server_is_not_started_again_while_the_api_server_does_not_answer() {
+    for (requested, is_started) in [("cp2", false), ("w1", true)] {
+        let mut world = request_reinstallation(&[requested]);
+        world.probe("cp2").membership = None;
+        world.seen.api = Known::Unknown;
+        assert_eq!(world.planned().contains("write-membership:cp2"), is_started, "{}", world.planned());
+    }
+}

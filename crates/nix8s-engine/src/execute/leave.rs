@@ -37,6 +37,15 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
             }
             let result =
                 world.call_api(ETCD_REMOVAL_TIMEOUT, world.ports.kube.remove_etcd_member(name)).await;
+            // k3s removes a member through an annotation of its Node, but a member can outlive its Node.
+            if result.is_err()
+                && matches!(
+                    world.call_api(API_REQUEST_TIMEOUT, world.ports.kube.get_node(name)).await,
+                    Ok(None)
+                )
+            {
+                return leave_by_etcdctl(world, name, via).await;
+            }
             result.map_err(|e| from_kube("removing the machine from etcd", &e))?;
             Ok(None)
         }
