@@ -271,13 +271,31 @@ etcd_ctl "$@""#;
 /// EX_UNAVAILABLE of sysexits(3), which etcdctl does not use.
 const ETCD_UNAVAILABLE: i32 = 69;
 
-/// Refuses to go on while this machine is an etcd member, whatever the plan says.
+/// A script that succeeds unless etcd is listening. curl exits with 28 if etcd does not answer in time.
+const ETCD_HAS_STOPPED: &str = r#"
+etcd_find "$1"
+etcd_curl --data '{}' "$etcd_url/v3/cluster/member/list" >/dev/null 2>&1
+case $? in 0 | 28) exit 1 ;; esac"#;
+
+/// Refuses to go on while this machine runs as an etcd member, whatever the plan says.
 pub fn ensure_has_left_etcd(machine: &Machine, cleanup: Cleanup) -> Result<(), NodeError> {
-    if machine.probe()?.refuses_cleanup(cleanup) {
+    let probe = machine.probe()?;
+    if probe.refuses_cleanup(cleanup) {
         return Err(NodeError::new(
             ErrorKind::Refused,
             "this machine is still an etcd member, so nothing was deleted",
         ));
+    }
+    // A removed member exits. An etcd that listens without answering is starting, or is waiting for a quorum.
+    if cleanup == Cleanup::Removal && probe.datastore && probe.etcd.is_none() {
+        let script = format!("{}{ETCD_HAS_STOPPED}", on_node::ETCD_SCRIPT);
+        let root = machine.resolve_path("/").display().to_string();
+        if machine.run_with_stdout(&["sh", "-c", &script, "etcd", &root])? != 0 {
+            return Err(failed(
+                "etcd is running on this machine and does not say whether it is still a member, so nothing was deleted; \
+                 check that the machine can reach the other control planes",
+            ));
+        }
     }
     Ok(())
 }

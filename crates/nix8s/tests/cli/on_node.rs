@@ -432,3 +432,17 @@ fn rule_2_a_machine_refuses_when_it_is_not_the_planned_one() {
     let ran = on_node(&project, &["confirm"], &expected("4c4c4544-0001"));
     assert!(ran.stderr.contains("already has a nix8s installation"), "{}", ran.stderr);
 }
+
+#[test]
+fn a_machine_whose_etcd_listens_without_answering_keeps_its_data() {
+    const LOG: &str = "var/lib/rancher/k3s/server/db/etcd/member/wal/0.wal";
+    let project = Project::new("");
+    project.programs(&[("curl", "exit 28"), ("systemctl", "exit 3")]);
+    project.write("var/lib/rancher/k3s/server/tls/etcd/server-ca.crt", b"");
+    project.write(LOG, b"");
+    let root = project.path().display().to_string();
+    let mut command = project.command(&["on-node", "--root", &root, "clean", "k3s"]);
+    let ran = Ran::from(command.env("PATH", format!("{root}/bin:/usr/bin:/bin")).output().unwrap());
+    assert!(ran.code == 1 && ran.stderr.contains("etcd"), "{}", ran.stderr);
+    assert!(project.path().join(LOG).exists());
+}
