@@ -327,8 +327,8 @@ impl Kube for Api {
         self.ensure_reachable()
     }
 
-    async fn remove_etcd_member(&self, _node: &MachineName) -> Result<(), KubeError> {
-        self.ensure_reachable()
+    async fn remove_etcd_member(&self, node: &MachineName) -> Result<(), KubeError> {
+        self.get_node(node).await?.map(drop).ok_or_else(|| KubeError::NotFound { what: node.to_string() })
     }
 
     fn objects(&self) -> &dyn Objects {

@@ -38,21 +38,24 @@ async fn a_control_plane_passes_its_health_checks_when_it_votes_whatever_its_nod
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_kubeadm_member_is_removed_from_etcd_by_its_id() {
-    let fakes = Fakes::new();
-    fakes.exec.on("probe", [asked("cp1", Some(vec![member("cp1", true), member("w1", true)]))]);
-    let leave = Effect::LeaveEtcd { machine: name("w1"), via: name("cp1"), there: true };
-    assert_eq!(run(&fakes, Distribution::Kubeadm, leave).await, Ok(None));
-    assert_eq!(
-        fakes.exec.list_commands_with("member remove"),
-        ["cp1: nix8s on-node etcdctl member remove id-w1"]
-    );
+async fn a_member_without_a_node_is_removed_from_etcd_by_its_id() {
+    for distribution in [Distribution::Kubeadm, Distribution::K3s] {
+        let fakes = Fakes::new();
+        fakes.exec.on("probe", [asked("cp1", Some(vec![member("cp1", true), member("w1", true)]))]);
+        let leave = Effect::LeaveEtcd { machine: name("w1"), via: name("cp1"), there: true };
+        assert_eq!(run(&fakes, distribution, leave).await, Ok(None));
+        assert_eq!(
+            fakes.exec.list_commands_with("member remove"),
+            ["cp1: nix8s on-node etcdctl member remove id-w1"]
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn k3s_is_kept_from_joining_again_when_it_leaves_etcd_unless_it_is_lost() {
     for there in [true, false] {
         let fakes = Fakes::new();
+        fakes.api.set_node("cp1", node("u1"));
         let leave = Effect::LeaveEtcd { machine: name("cp1"), via: name("w1"), there };
         assert_eq!(run(&fakes, Distribution::K3s, leave).await, Ok(None));
         assert_eq!(fakes.exec.list_commands_with("stay-out").len(), usize::from(there));
