@@ -162,7 +162,7 @@ fn explain_interrupted_destroy(cx: &Machines<'_>) -> Option<Reason> {
 /// not recover automatically.
 fn explain_lost_quorum(cx: &Machines<'_>) -> Option<Reason> {
     let (lost, left): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
-        cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.history.lost);
+        cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.is_lost());
     let holder = left.iter().find(|view| view.probe.is_some_and(|probe| probe.datastore))?;
     let all = lost.len() + left.len();
     if left.len() > all / 2 {

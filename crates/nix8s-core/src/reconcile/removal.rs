@@ -74,11 +74,11 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     let answers = matches!(view.reach, SshReachability::Answered);
     // Nothing is changed on a lost machine, even if a different machine now answers at its address.
     if let SshReachability::WrongKey { .. } | SshReachability::UnknownKey { .. } = view.reach
-        && !view.history.lost
+        && !view.is_lost()
     {
         return Some(Reason::LeavesWithOtherKey { name });
     }
-    if Rule::UnknownIsNotAbsent.forbids(!answers && !view.history.lost) {
+    if Rule::UnknownIsNotAbsent.forbids(!answers && !view.is_lost()) {
         return Some(if view.standing == Standing::LeftBehind {
             Reason::WasLeftBehind { name }
         } else {
@@ -94,13 +94,13 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
         });
     }
     let in_installer = view.probe.is_some_and(|p| p.os == Os::Installer);
-    let is_hidden = in_installer && view.was_provisioned() && !view.history.lost;
+    let is_hidden = in_installer && view.was_provisioned() && !view.is_lost();
     is_hidden.then_some(Reason::LeavesFromInstaller { name })
 }
 
 fn has_no_cluster_to_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let was_never_started = view.history.joined.is_none() && cx.seen.history.initialized.is_none();
-    was_never_started || (view.history.lost && cx.is_data_gone())
+    was_never_started || (view.is_lost() && cx.is_data_gone())
 }
 
 /// Removes a member that will join again: with another role, after its disk was erased, or because its etcd data is
@@ -126,7 +126,7 @@ fn list_removal_steps(
     let name = view.name;
     let machine = || name.clone();
     let mut links: Vec<PlannedEffect> = Vec::new();
-    let gone = view.history.lost;
+    let gone = view.is_lost();
 
     // A restore brings back the Node of a machine that was cleaned after the backup. No pod runs there.
     let is_cleaned =

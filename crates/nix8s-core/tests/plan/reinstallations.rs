@@ -145,3 +145,18 @@ fn a_leaving_server_is_not_started_again_while_the_api_server_does_not_answer() 
         assert_eq!(world.planned().contains("write-membership:cp2"), is_started, "{}", world.planned());
     }
 }
+
+#[test]
+fn a_forecast_removes_a_lost_member_before_a_healthy_one() {
+    let mut world = request_reinstallation(&["cp2"]);
+    world.silence("cp3");
+    world.unhealthy("cp3");
+    world.node("cp3").ready = false;
+    (world.history("cp3").delete, world.history("cp3").lost) = (true, true);
+    // This is the forecast of a run whose first plan only makes a backup.
+    let first = nix8s_core::plan::Plan { steps: Vec::new(), ..world.plan() };
+    let steps =
+        nix8s_core::reconcile::forecast_steps(&world.cluster, world.seen.clone(), &first, &world.approval);
+    let leaves = steps.iter().filter(|step| step.effect.kind() == EffectKind::LeaveEtcd);
+    assert_eq!(Vec::from_iter(leaves.map(|step| step.id.as_str())), ["leave-etcd:cp3", "leave-etcd:cp2"]);
+}

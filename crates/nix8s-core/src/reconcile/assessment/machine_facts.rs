@@ -199,6 +199,20 @@ impl<'a> MachineFacts<'a> {
         self.node.is_seen_as(|n| n.cordon == Cordon::Managed)
     }
 
+    /// Whether the user has declared the machine lost, so that nothing is asked of it or changed on it.
+    pub fn is_lost(&self) -> bool {
+        match self.standing {
+            Standing::Lost => true,
+            Standing::Member
+            | Standing::Joining
+            | Standing::Returning
+            | Standing::Leaving
+            | Standing::LeftBehind
+            | Standing::Removed
+            | Standing::MissingFromCheckout => false,
+        }
+    }
+
     /// Whether the user paused the machine.
     pub fn is_paused(&self) -> bool {
         self.node.is_seen_as(ObservedNode::is_paused)

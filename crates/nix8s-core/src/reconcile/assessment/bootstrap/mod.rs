@@ -88,7 +88,7 @@ pub fn explain_failure(
 pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bool {
     let left_alone = matches!(view.situation, Situation::Skip | Situation::Paused | Situation::Away)
         || view.machine.is_some_and(|m| m.skip);
-    let reachable = script.place == RunsOn::Local || (view.probe.is_some() && !view.history.lost);
+    let reachable = script.place == RunsOn::Local || (view.probe.is_some() && !view.is_lost());
     !left_alone && reachable && cx.is_selected(view.name) && script.applies_to(view.name)
 }
 

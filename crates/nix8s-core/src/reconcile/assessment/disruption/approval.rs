@@ -41,7 +41,7 @@ pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candida
 /// Why this change needs the user's approval, regardless of the order of machines.
 pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let (view, name) = (c.view, c.view.name.clone());
-    if view.history.lost && cx.is_data_gone() {
+    if view.is_lost() && cx.is_data_gone() {
         // There is nothing to remove, so nix8s only forgets the machine.
         return None;
     }
@@ -58,7 +58,7 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         return Some(Reason::GetsAnotherRole { name, is, wanted });
     }
     if c.kind == Disruption::Leave
-        && !view.history.lost
+        && !view.is_lost()
         && let (Some(api), NodeState::Present(node)) = (cx.api, view.node)
         && is_endpoint(api, node)
         && api.nodes.len() > 1
@@ -80,7 +80,7 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         return Some(reason);
     }
     // The installation is what was lost, so an installer on the same hardware does not contradict the user.
-    if view.history.lost
+    if view.is_lost()
         && view.probe.is_some_and(|probe| probe.os.nixos_release().is_some())
         && !view.is_other_hardware()
     {
@@ -90,9 +90,9 @@ pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> O
         });
     }
     match view.node {
-        NodeState::Present(node) => (view.history.lost && node.ready).then_some(Reason::LostIsReady { name }),
+        NodeState::Present(node) => (view.is_lost() && node.ready).then_some(Reason::LostIsReady { name }),
         NodeState::Absent => None,
-        NodeState::Unknown => (view.history.lost && cx.seen.history.initialized.is_some())
+        NodeState::Unknown => (view.is_lost() && cx.seen.history.initialized.is_some())
             .then_some(Reason::LeavesWhenApiAnswers { name }),
     }
 }

@@ -95,10 +95,15 @@ impl Budget {
     }
 
     fn check_control_plane_slot(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
-        if cx.foresee {
-            return None;
-        }
         let name = c.view.name.clone();
+        if cx.foresee {
+            // A forecast plans all control planes in one round, but must not list a healthy member before a lost member.
+            let lost = self
+                .control_plane_taken
+                .clone()
+                .filter(|other| cx.views[other].is_lost() && !c.view.is_lost());
+            return lost.map(|other| Reason::OneControlPlane { name, other });
+        }
         let comes_back =
             self.comes_back.as_ref().filter(|other| **other != name && must_await_return(cx, c, other));
         let reason = match (comes_back, &self.control_plane_taken) {

@@ -108,7 +108,8 @@ pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
     let order = Order::new(cx, &candidates);
     let mut budget = Budget::new(cx, &candidates);
     let mut sorted: Vec<&Candidate<'_, 'a>> = candidates.iter().collect();
-    sorted.sort_by_key(|c| (!c.begun, order.rank(cx, c), c.view.name));
+    // The removal of a lost member interrupts nothing, and healthy members may have to wait for it.
+    sorted.sort_by_key(|c| (!c.begun, !c.view.is_lost(), order.rank(cx, c), c.view.name));
     let unproven = rollout::UnprovenMachines::new(cx);
     let mut foreseen = None;
     for c in sorted {
@@ -153,8 +154,7 @@ fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
 /// Makes a disruption wait for the maintenance window. A node whose update is stopped halfway is uncordoned. Removals that have
 /// begun are exempt because they cannot be undone, and lost machines because they have nothing to interrupt.
 fn await_window(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
-    let is_exempt =
-        c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.is_node_absent());
+    let is_exempt = c.kind == Disruption::Leave && (c.begun || c.view.is_lost() || c.view.is_node_absent());
     let window = unattended::check_maintenance_window(cx, c.view).filter(|_| !is_exempt)?;
     // The next window would not help a machine that was given up.
     rollout::await_preparation(cx, c).filter(|refusal| refusal.cause() == Cause::GivenUp).or(Some(window))
@@ -208,7 +208,7 @@ fn find_needed_disruption(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<D
         return None;
     }
     match view.situation {
-        Situation::Leave if answers || view.history.lost => Some(Disruption::Leave),
+        Situation::Leave if answers || view.is_lost() => Some(Disruption::Leave),
         Situation::LeaveToErase => Some(Disruption::Leave),
         // The disk with the data may be mounted late, so the machine gets time to recover.
         Situation::WithoutData => {
