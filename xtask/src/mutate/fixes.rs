@@ -40,8 +40,10 @@ fn try_mutants(names: &[&str]) -> io::Result<bool> {
         return Err(io::Error::other(format!("{name} is not one of {}", all.join(", "))));
     }
     let binary = build_mutants()?;
-    let replay = |mutant| search(&binary, mutant, "earlier_findings", ("NIX8S_SEQUENCE", MISSED_OBSERVATION));
-    let mut is_good = replay("wrong-planner")?.is_none() && replay("erased-member")?.is_some();
+    let replay =
+        |mutant, sequence: &str| search(&binary, mutant, "earlier_findings", ("NIX8S_SEQUENCE", sequence));
+    let mut is_good = replay("wrong-planner", MISSED_OBSERVATION)?.is_none()
+        && replay("erased-member", MISSED_OBSERVATION)?.is_some();
     println!(
         "With a wrong planner, the guard on the machines {} the cluster.",
         if is_good { "saves" } else { "DOES NOT SAVE" }
@@ -51,7 +53,13 @@ fn try_mutants(names: &[&str]) -> io::Result<bool> {
     {
         let finding = search(&binary, name, "random_sequences", ("NIX8S_SEQUENCES", SEQUENCES_MAX))?;
         println!("{name}: {}", finding.as_deref().unwrap_or("NOT FOUND"));
-        is_good &= finding.is_some();
+        let sequence =
+            finding.as_deref().and_then(|line| line.split_once("SEQUENCE='")?.1.strip_suffix('\''));
+        let is_other_bug = sequence.map_or(Ok(None), |sequence| replay("none", sequence))?.is_some();
+        if is_other_bug {
+            println!("{name}: that sequence FAILS WITH THE FIX TOO");
+        }
+        is_good &= sequence.is_some() && !is_other_bug;
     }
     Ok(is_good)
 }
