@@ -63,6 +63,8 @@ pub enum Refusal {
     NoCluster,
     #[error("{0} reports an unhealthy etcd member")]
     Unhealthy(MachineName),
+    #[error("{0} has not returned to etcd, so the restart of another member would cost the quorum")]
+    NotReturned(MachineName),
     #[error("the former certificate authorities are still needed: {0}")]
     StillNeeded(OldCaStillNeeded),
     #[error(
@@ -140,6 +142,7 @@ impl Refusal {
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
+            Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),
             Self::StillNeeded(_) => format!(
                 "{} updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good. If an \

@@ -15,6 +15,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Probe;
 use crate::observed::is_healthy_voter;
+use crate::observed::list_voters;
 use crate::plan::rule::Rule;
 use crate::procedure;
 use crate::procedure::BackupSource;
@@ -189,6 +190,29 @@ impl Survey {
         let unhealthy =
             self.members().find(|present| !present.probe.sqlite && !sees_all_healthy(&present.probe));
         unhealthy.map_or(Ok(()), |present| Err(Refusal::Unhealthy(present.name().clone())))
+    }
+
+    /// Fails if etcd has only two voters, while a third control plane answers and is expected back.
+    ///
+    /// # Errors
+    /// If there is such a control plane.
+    pub fn ensure_no_member_is_returning(&self, roster: &Roster<'_>) -> Result<(), Refusal> {
+        let etcd = self.members().find(|it| it.probe.sees_quorum()).and_then(|it| it.probe.etcd.as_deref());
+        let Some(members) = etcd.filter(|members| list_voters(members).count() == 2) else { return Ok(()) };
+        let is_returning = |name: &&MachineName| match roster.find_standing(name) {
+            Some(Standing::Member | Standing::Returning) => !is_healthy_voter(members, name),
+            Some(
+                Standing::Joining
+                | Standing::Leaving
+                | Standing::Lost
+                | Standing::LeftBehind
+                | Standing::Removed
+                | Standing::MissingFromCheckout,
+            )
+            | None => false,
+        };
+        let returning = self.control_planes.iter().map(SurveyedMachine::name).find(is_returning);
+        returning.map_or(Ok(()), |name| Err(Refusal::NotReturned(name.clone())))
     }
 
     /// The record of an interrupted rotation of these credentials. Fails if another procedure is unfinished.

@@ -127,6 +127,12 @@ pub(super) async fn prepare_with_history(
     {
         ensure_api_endpoint(world, &record.on).await?;
     }
+    // An unfinished rotation blocks `apply`, so it cannot wait for that command.
+    if procedure.record.as_ref().is_some_and(|record| record.rotates.is_some())
+        && survey.find_unfinished(cluster).is_none()
+    {
+        survey.ensure_no_member_is_returning(&roster)?;
+    }
     procedure_plan::accept_procedure(cluster, &survey, &procedure.plan).map_err(ProcedureError::Bug)?;
     Ok(PreparedProcedure { survey, procedure })
 }
