@@ -305,11 +305,13 @@ impl<'a> Run<'a> {
     ) -> io::Result<Option<Ending>> {
         self.world = self.world.with_created_addresses()?;
         marker::record_markers(&*self.world.ports.store, &self.world.cluster, journal)?;
-        let seen = tokio::select! {
+        let mut seen = tokio::select! {
             biased;
             () = stop.wait_for_level(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
             seen = observe(&mut self.world, journal, &mut self.sharing, hear) => seen?,
         };
+        // A service records its start only when it has work. Until then, the history may describe a run that was killed.
+        seen.history.has_backed_up &= self.began.is_some();
         if self.share_events(journal, stop).await? {
             return Ok(None);
         }
