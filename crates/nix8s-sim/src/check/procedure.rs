@@ -72,7 +72,8 @@ impl World {
     pub(crate) fn check_delivered(&mut self, secret: &Secret) {
         let current = self.versions_of(secret).now;
         let is_gone = |name: &MachineName| {
-            self.check.lost.contains(name) || (self.is_leaving(name) && !self.is_member(name))
+            self.check.lost.contains(name)
+                || (self.is_leaving(name) && (!self.is_member(name) || self.hosts[name].kube.is_given_up))
         };
         let lacks_it =
             |name: &MachineName| !is_gone(name) && !self.read_secret_files(name, secret).contains(&current);

@@ -208,9 +208,10 @@ impl World {
 
     /// Removes a member. Its data stays on its disk, but is no longer usable.
     pub fn remove_member(&mut self, name: &MachineName) {
+        let may_return = self.fleet.machines.contains_key(name);
         if let Some(etcd) = &mut self.common_mut().etcd {
             etcd.members.remove(name);
-            etcd.departed.insert(name.clone());
+            etcd.departed.extend(may_return.then(|| name.clone()));
             etcd.learners.remove(name);
         }
     }
