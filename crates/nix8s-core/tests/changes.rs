@@ -1,9 +1,11 @@
 //! Every key of a cluster or a machine either takes effect on a running cluster, or is blocked. A new key fails these tests
 //! until `ROWS` says how the key takes effect.
 
+use nix8s_core::digest::short_sha256;
 use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
+use nix8s_core::input::load_systems_document;
 use nix8s_core::input::schema::keys;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::Foundation;
@@ -206,4 +208,25 @@ fn a_changed_key_takes_the_way_of_its_row_or_is_refused() {
         }
         assert!(accepted > 0, "no distribution accepts the value of {key}");
     }
+}
+
+/// A changed digest gives machines a new system, so only a change of an example may change this snapshot.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the test reads the examples")]
+fn the_inputs_of_the_examples_systems_stay_the_same() {
+    let examples = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples")).unwrap();
+    let mut lines = Vec::new();
+    for path in examples.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()) {
+        let name = path.file_name().unwrap().display().to_string();
+        let sources =
+            [Source { name: name.clone(), at: DocumentPart::Document, bytes: std::fs::read(path).unwrap() }];
+        for cluster in load(&sources).fleet.unwrap().clusters.values() {
+            let parts = json!(Vec::from_iter(cluster.machines.values().map(|machine| &machine.parts)));
+            let document = load_systems_document(&sources, cluster.name.as_str()).unwrap();
+            let [parts, document] = [parts, document].map(|it| short_sha256(it.to_string().as_bytes()));
+            lines.push(format!("{name} {}: parts {parts}, document for Nix {document}", cluster.name));
+        }
+    }
+    lines.sort();
+    insta::assert_snapshot!(lines.join("\n"));
 }
