@@ -57,6 +57,7 @@ cases! {
     cloud_servers_that_cannot_work_are_a_warning
     bridges_vlans_and_vpns_are_checked
     public_addresses_lead_to_one_machine
+    own_flake_ignores_users_and_layout
     registries_proxies_and_oidc_are_checked
     wrong_flags_of_kubeadm_and_k0s_are_found
     wrong_flags_of_k3s_are_found

@@ -14,6 +14,7 @@ use crate::redacted::MARK;
 use crate::setting::Key;
 use crate::setting::KeyStatus;
 use crate::setting::Kind;
+use crate::setting::Scope;
 use crate::syntax::json;
 use crate::syntax::report::Path;
 use crate::syntax::report::Report;
@@ -74,42 +75,24 @@ fn add_enable_flags(shown: &mut Json, features: &[&str]) {
     }
 }
 
-/// The keys that only affect what nix8s does, and not the NixOS system: at the top level, in a cluster, and in a member.
-const NON_SYSTEM_KEYS: [&[&str]; 3] = [
-    &["reconciler", "policy", "bootstrap", "acknowledgedWarnings"],
-    &["upgrade", "maintenance", "notify", "gates", "scripts", "helm", "manifests", "provisioner", "build"],
-    &["skip", "scripts", "external"],
-];
-
 /// The part of a [`build_resolved_document`] document that the NixOS systems of a cluster are built from, without secrets.
 pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     let mut all = resolved.clone();
+    all["clusters"]
+        .as_object_mut()
+        .into_iter()
+        .for_each(|clusters| clusters.retain(|name, _| name == cluster));
     remove_redacted_values(&mut all);
-    let drop = |from: &mut Json, keys: &[&str]| {
-        if let Json::Object(entries) = from {
-            entries.retain(|key, _| !keys.contains(&key.as_str()));
-        }
-    };
-    drop(&mut all, NON_SYSTEM_KEYS[0]);
-    // These settings may have credentials, and Nix copies the document to its store.
-    all.pointer_mut("/provisioning/terraform")
-        .into_iter()
-        .for_each(|terraform| drop(terraform, &["backend", "defaults"]));
-    all.pointer_mut("/provisioning/external")
-        .into_iter()
-        .for_each(|external| drop(external, &["run", "settings"]));
-    if let Some(clusters) = all["clusters"].as_object_mut() {
-        clusters.retain(|name, _| name == cluster);
-        for cluster in clusters.values_mut() {
-            drop(cluster, NON_SYSTEM_KEYS[1]);
-            for (table, key) in [("cozystack", "values"), ("secrets", "files")] {
-                cluster.get_mut(table).into_iter().for_each(|table| drop(table, &[key]));
-            }
-            let members = cluster["members"].as_object_mut().into_iter().flatten();
-            members.for_each(|(_, member)| drop(member, NON_SYSTEM_KEYS[2]));
-        }
-    }
+    remove_settings_of_nix8s(&mut all, &super::schema::DOCUMENT);
     all
+}
+
+fn remove_settings_of_nix8s(value: &mut Json, kind: &Kind) {
+    let Json::Object(entries) = value else { return };
+    entries.retain(|name, value| {
+        kind.find_value_kind(name).into_iter().for_each(|below| remove_settings_of_nix8s(value, below));
+        kind.key(name).is_none_or(|key| key.scope != Some(Scope::Nix8s))
+    });
 }
 
 fn remove_redacted_values(shown: &mut Json) {

@@ -7,6 +7,7 @@ use super::ProvisionerRow;
 use super::SystemDisk;
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::Scope;
 use crate::setting::TEXTS;
 use crate::setting::form;
 use crate::setting::key;
@@ -27,7 +28,10 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 /// The keys that `provisioning.external` shares with `external` of a machine.
 pub const PROGRAM: &[Key] = &[
-    key("run", TEXTS, "The program and its arguments. nix8s appends `create` or `delete`."),
-    key("settings", Kind::AnyMap, "Your own settings, which the program gets as JSON in `NIX8S_SETTINGS`."),
+    key("run", TEXTS, "The program and its arguments. nix8s appends `create` or `delete`.")
+        .with_scope(Scope::Nix8s),
+    key("settings", Kind::AnyMap, "Your own settings, which the program gets as JSON in `NIX8S_SETTINGS`.")
+        .with_secrets()
+        .with_scope(Scope::Nix8s),
     key_with_default("timeout", Kind::Text(&form::DURATION), "15m", "How long the program may take."),
 ];

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::Scope;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -109,8 +110,8 @@ pub const SSH_LOGIN: &[Key] = &[
     key("keyFile", Kind::Text(&form::FILE), "The private key to log in with."),
     key("passwordFile", Kind::Text(&form::FILE), "The local file with the SSH password, for a machine that does not accept an SSH key yet."),
     key("jump", Kind::Text(&form::JUMP), "A jump host to connect through."),
-    key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in."),
-    key_with_default("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`)."),
+    key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in.").with_scope(Scope::System),
+    key_with_default("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`).").with_scope(Scope::System),
 ];
 
 /// The settings that all provisioners have.

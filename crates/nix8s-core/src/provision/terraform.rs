@@ -5,9 +5,10 @@ use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
-use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::Scope;
+use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
 
@@ -28,8 +29,8 @@ const SETTINGS: &[Key] = &[
     key("dir", Kind::Text(&form::FILE), "A directory with your own Terraform files, instead of `provider`."),
     key("provider", Kind::Text(&form::PLAIN), "The cloud provider that nix8s writes Terraform files for: `hcloud`."),
     key("backend", Kind::AnyMap, "The Terraform state backend: `type` and the backend's settings. By default, the state is stored \
-     in the nix8s state directory."),
-    key("defaults", Kind::AnyMap, "Terraform settings for all machines. Put the settings of a single machine under that machine's `terraform` key."),
+     in the nix8s state directory.").with_scope(Scope::Nix8s),
+    key("defaults", Kind::AnyMap, "Terraform settings for all machines. Put the settings of a single machine under that machine's `terraform` key.").with_scope(Scope::Nix8s),
     key_with_default("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
 ];
 

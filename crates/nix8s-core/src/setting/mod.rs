@@ -45,6 +45,23 @@ pub struct Key {
     pub about: &'static str,
     /// Whether the key is supported, deprecated or secret.
     pub note: KeyStatus,
+    /// What the key configures; `None` for the scope of its table.
+    pub scope: Option<Scope>,
+    /// Whether nix8s resolves `${secret:NAME}` in the value, at any depth.
+    pub resolves_secrets: bool,
+}
+
+/// What a key configures. A key of a cluster or a machine has the scope [`Scope::System`], unless its row says otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// The generated NixOS systems. The key is refused if the systems come from the user's own flake.
+    System,
+    /// The generated NixOS systems. Next to the user's own flake, the key causes only a warning, because releases have accepted it there.
+    ToleratedSystem,
+    /// nix8s itself, and possibly the generated systems too.
+    Both,
+    /// Only nix8s itself. Nix never gets the key, which may therefore have credentials.
+    Nix8s,
 }
 
 /// The status of a key.
@@ -60,7 +77,7 @@ pub enum KeyStatus {
 
 /// A supported key.
 pub const fn key(name: &'static str, kind: Kind, about: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: KeyStatus::Now }
+    Key { name, kind, default: None, about, note: KeyStatus::Now, scope: None, resolves_secrets: false }
 }
 
 /// A supported key with a default.
@@ -70,22 +87,22 @@ pub const fn key_with_default(
     default: &'static str,
     about: &'static str,
 ) -> Key {
-    Key { name, kind, default: Some(default), about, note: KeyStatus::Now }
+    Key { default: Some(default), ..key(name, kind, about) }
 }
 
 /// A deprecated spelling of the key `now`, which has the description.
 pub const fn deprecated_key(name: &'static str, kind: Kind, now: &'static str) -> Key {
-    Key { name, kind, default: None, about: "", note: KeyStatus::Older(Some(now)) }
+    Key { note: KeyStatus::Older(Some(now)), ..key(name, kind, "") }
 }
 
 /// A deprecated key that has no replacement. `why` completes the sentence "The key has no effect: …".
 pub const fn ignored_key(name: &'static str, kind: Kind, why: &'static str) -> Key {
-    Key { name, kind, default: None, about: why, note: KeyStatus::Older(None) }
+    Key { note: KeyStatus::Older(None), ..key(name, kind, why) }
 }
 
 /// A key whose value is never shown.
 pub const fn secret_key(name: &'static str, kind: Kind, about: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: KeyStatus::Secret }
+    Key { note: KeyStatus::Secret, ..key(name, kind, about) }
 }
 
 /// A list of one-line strings.
@@ -97,6 +114,16 @@ pub const WORDS: Kind = Kind::List(&Kind::Text(&form::WORD));
 pub const ROLE: Kind = Kind::Words(&["control-plane", "worker", "none"], &["server", "agent"]);
 
 impl Key {
+    /// Sets what this key and the keys below it configure.
+    pub const fn with_scope(self, scope: Scope) -> Self {
+        Self { scope: Some(scope), ..self }
+    }
+
+    /// Allows references to secrets in the value. The code that uses the value has to resolve them.
+    pub const fn with_secrets(self) -> Self {
+        Self { resolves_secrets: true, ..self }
+    }
+
     /// The key's default as JSON: a string for string settings, otherwise the parsed value.
     pub fn default_value(&self) -> Option<serde_json::Value> {
         let text = self.default?;

@@ -110,7 +110,7 @@ pub fn build_cluster(
     ];
     let systems_from = get::word(tree, &["systemsFrom"], &outputs);
     if systems_from == Some(SystemsFrom::NixosConfigurations) {
-        check::own_flake::refuse_system_settings(&cluster, &ha, &members.all, report);
+        check::own_flake::refuse_system_settings(&cluster, cx.document, (&ha, &members.all), report);
     }
     let has_cozystack = tree.get("cozystack").is_some_and(is_feature_enabled);
     let mut secrets = SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) };

@@ -1,8 +1,11 @@
 //! Checks that references to secrets are only where nix8s can resolve them, and that no value is cipher text.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use super::credential::visit_strings;
+use crate::input::schema::DOCUMENT;
+use crate::input::schema::keys::visit_settings;
 use crate::provision::terraform::find_backend_variable;
 use crate::redacted::reference::has_reference;
 use crate::redacted::reference::list_names;
@@ -15,6 +18,7 @@ use crate::syntax::tree::Tree;
 
 /// Reports references and cipher text that would be used as literal values.
 pub fn check_references(document: &Tree, report: &mut Report) {
+    let resolved = LazyCell::new(|| list_resolved_paths(document));
     visit_strings(document, "", &Path::Root, &mut |string| {
         let is_cipher_text = string.text.starts_with("ENC[AES256_GCM,")
             || string.text.starts_with("-----BEGIN AGE ENCRYPTED FILE");
@@ -35,7 +39,7 @@ pub fn check_references(document: &Tree, report: &mut Report) {
                 "looks like a reference to a secret, but would be used literally",
                 "write exactly `${secret:NAME}`",
             ),
-            keys if !is_resolved_at(document, keys) => (
+            _ if !resolved.contains(&path) => (
                 "cannot refer to a secret, because the value would be in the Nix store or in a command line",
                 "deliver the secret with `secrets.files`, and let the program read that file",
             ),
@@ -63,37 +67,23 @@ fn resembles_reference(text: &str) -> bool {
     matches!(parts, Some(("secret" | "secrets", name)) if parse_name(name).is_ok())
 }
 
-fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
-    match keys {
-        ["provisioning", "terraform", "backend", key] => {
-            let kind =
-                document.get_path(&["provisioning", "terraform", "backend", "type"]).and_then(Tree::text);
-            kind.is_some_and(|kind| find_backend_variable(&kind, key).is_some())
+/// Lists the paths of the strings in which references are resolved.
+fn list_resolved_paths(document: &Tree) -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    visit_settings(document, &DOCUMENT, &Path::Root, &mut |key, tree, path| {
+        if key.resolves_secrets {
+            visit_strings(tree, "", path, &mut |string| _ = paths.insert(string.path.to_string()));
         }
-        ["nodes", _, "power", "password"] => true,
-        ["bootstrap", .., "text"] | ["provisioning", "external", "settings", ..] => true,
-        ["clusters", _, below @ ..] => matches!(
-            below,
-            ["helm", "repos", _]
-                | ["helm", "charts", _, "chart" | "values", ..]
-                | ["manifests", "resources", _, "url" | "content", ..]
-                | ["cozystack", "values", ..]
-                | ["gates", _, "url"]
-                | ["pki", "caKey"]
-                | ["proxy", "password"]
-                | ["notify", "url"]
-                | ["members", .., "power", "password"]
-                // The name of a registry has dots.
-                | ["registries", .., "password"]
-                | ["backup", "accessKey" | "secretKey"]
-                | ["etcd", "snapshot", "s3", "accessKey" | "secretKey"]
-                | ["secrets", "files", _, "content"]
-                | ["scripts", .., "text"]
-                | ["members", _, "scripts", .., "text"]
-                | ["members", _, "external", "settings", ..]
-        ),
-        _ => false,
-    }
+    });
+    // A backend takes only some of its settings from the environment.
+    let backend = document.get_path(&["provisioning", "terraform", "backend"]);
+    let kind = backend.and_then(|backend| backend.get("type")?.text()).unwrap_or_default();
+    let entries = backend
+        .into_iter()
+        .flat_map(Tree::entries)
+        .filter(|entry| find_backend_variable(&kind, &entry.key).is_some());
+    paths.extend(entries.map(|entry| format!("provisioning.terraform.backend.{}", entry.key)));
+    paths
 }
 
 /// The names of the secrets that a cluster and the shared settings refer to.

@@ -12,6 +12,8 @@ use crate::provision;
 use crate::setting::Key;
 use crate::setting::KeyStatus;
 use crate::setting::Kind;
+use crate::syntax::report::Path;
+use crate::syntax::tree::Tree;
 
 /// Tables of keys that occur at several paths but are documented once. Each entry has the path prefix in the documentation, the
 /// real paths (`*` is any name), and the keys.
@@ -91,6 +93,27 @@ fn strip_path_prefix<'p>(path: &'p str, place: &str) -> Option<&'p str> {
         rest = below;
     }
     Some(rest)
+}
+
+/// Visits every setting of a document with its row.
+pub fn visit_settings(
+    tree: &Tree,
+    kind: &Kind,
+    path: &Path<'_>,
+    visit: &mut impl FnMut(&Key, &Tree, &Path<'_>),
+) {
+    for entry in tree.entries() {
+        let path = path.key(&entry.key);
+        let key = kind.key(&entry.key).inspect(|key| visit(key, &entry.tree, &path));
+        if let Some(below) = key.map(|key| &key.kind).or_else(|| kind.find_value_kind(&entry.key)) {
+            visit_settings(&entry.tree, below, &path, visit);
+        }
+    }
+    if let Some(below) = kind.find_item_kind() {
+        for (index, item) in tree.items().iter().enumerate() {
+            visit_settings(item, below, &path.item(index), visit);
+        }
+    }
 }
 
 #[cfg(test)]

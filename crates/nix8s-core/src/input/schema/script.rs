@@ -1,9 +1,9 @@
 //! Scripts: hooks, activation scripts and global scripts have the same keys.
 
-use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
+use crate::setting::form;
 use crate::setting::ignored_key;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -31,16 +31,34 @@ pub const SCRIPT: &[Key] = &[
     key("name", Kind::Text(&form::PLAIN), "The name of the script, which other scripts can list in `deps`."),
     key("when", Kind::Words(HOOK_EVENTS, &[]), "When the script runs."),
     key("phase", Kind::Text(&form::PLAIN), "The phase of the script, for `when: phase`."),
-    key("scope", Kind::Words(&["cluster", "node"], &[]), "Run the script once for the cluster, or once for each machine."),
+    key(
+        "scope",
+        Kind::Words(&["cluster", "node"], &[]),
+        "Run the script once for the cluster, or once for each machine.",
+    ),
     key("nodes", Kind::List(&Kind::Text(&form::TEXT)), "The machines to run the script for. By default all."),
-    key_with_default("where", Kind::Words(&["local", "node"], &[]), "local", "Run the script on this computer (`local`) or on the machine (`node`)."),
+    key_with_default(
+        "where",
+        Kind::Words(&["local", "node"], &[]),
+        "local",
+        "Run the script on this computer (`local`) or on the machine (`node`).",
+    ),
     key("run", TEXTS, "The command and its arguments."),
-    key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`."),
+    key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`.").with_secrets(),
     key("deps", Kind::List(&Kind::Text(&form::PLAIN)), "Scripts that must be completed first."),
     key("condition", COMMAND, "A command that must succeed for the script to run."),
     key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
-    key_with_default("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
-    key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
+    key_with_default(
+        "onFailure",
+        Kind::Words(&["stop", "continue"], &[]),
+        "stop",
+        "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails.",
+    ),
+    key(
+        "repeat",
+        Kind::Words(&["each-apply"], &[]),
+        "`each-apply`: run with every apply. By default a script runs once, and again when it has changed.",
+    ),
     ignored_key("supportsDryRun", Kind::Flag, "a dry run runs no scripts"),
 ];
 

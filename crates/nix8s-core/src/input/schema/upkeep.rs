@@ -49,7 +49,8 @@ pub const POWER: Kind = Kind::Table(&[&[
         "Redfish: the URL of the BMC, or of one system in it. IPMI: HOST or HOST:PORT. Wake-on-LAN: a broadcast address, by default 255.255.255.255.",
     ),
     key("username", Kind::Text(&form::TEXT), "The user name for the BMC."),
-    key("password", Kind::Text(&form::WITH_SECRET), "The password for the BMC, as `${secret:NAME}`."),
+    key("password", Kind::Text(&form::WITH_SECRET), "The password for the BMC, as `${secret:NAME}`.")
+        .with_secrets(),
     key(
         "ca",
         Kind::Text(&form::FILE),
@@ -102,4 +103,4 @@ pub const NOTIFY: Kind = Kind::Table(&[&[key(
     "url",
     Kind::Text(&form::WEBHOOK),
     "A webhook that `nix8s run` and the operator call when a rollout starts, ends, fails or needs approval. The URL may refer to a secret.",
-)]]);
+).with_secrets()]]);
