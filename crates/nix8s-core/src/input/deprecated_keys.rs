@@ -2,7 +2,11 @@
 //! names.
 
 use std::sync::Arc;
+use std::sync::LazyLock;
 
+use super::schema::cluster::CLUSTER;
+use crate::setting::KeyStatus;
+use crate::setting::Kind;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -12,38 +16,11 @@ use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
-/// Settings of clusters: the deprecated path, and the current one.
-const RENAMED_CLUSTER_KEYS: &[(&[&str], &[&str])] = &[
-    (&["k3s", "version"], &["version"]),
-    (&["kubernetes", "version"], &["version"]),
-    (&["k3s", "network", "clusterCidr"], &["network", "podCidr"]),
-    (&["k3s", "network", "serviceCidr"], &["network", "serviceCidr"]),
-    (&["k3s", "network", "clusterDns"], &["network", "clusterDns"]),
-    (&["k3s", "network"], &[]),
-    (&["kubernetes", "podCidr"], &["network", "podCidr"]),
-    (&["kubernetes", "serviceCidr"], &["network", "serviceCidr"]),
-    (&["kubernetes"], &[]),
-    (&["firstServer"], &["ha", "firstServer"]),
-    (&["ha", "haproxy", "vip"], &["ha", "vip"]),
-    (&["ha", "haproxy", "interface"], &["ha", "interface"]),
-    (&["ha", "haproxy", "port"], &["ha", "port"]),
-    (&["k3s", "extraArgs", "server"], &["k3s", "extraArgs", "control-plane"]),
-    (&["k3s", "extraArgs", "agent"], &["k3s", "extraArgs", "worker"]),
-    (&["kubeadm", "extraArgs", "server"], &["kubeadm", "extraArgs", "control-plane"]),
-    (&["kubeadm", "extraArgs", "agent"], &["kubeadm", "extraArgs", "worker"]),
-    (&["k0s", "extraArgs", "server"], &["k0s", "extraArgs", "control-plane"]),
-    (&["k0s", "extraArgs", "agent"], &["k0s", "extraArgs", "worker"]),
-    (&["helmPackages"], &["helm"]),
-    (&["upgrade", "maxParallel"], &["upgrade", "maxUnavailable"]),
-    (&["upgrade", "serversFirst"], &["upgrade", "controlPlanesFirst"]),
-    (&["upgrade", "rollbackOnFailure"], &["upgrade", "rollback"]),
-    (&["upgrade", "pauseBetweenNodes"], &["upgrade", "pause"]),
-    (&["upgrade", "healthCheckTimeout"], &["gates", "timeout"]),
-    (&["cozystack", "linstor"], &["linstor"]),
-    (&["cozystack", "metallb"], &["metallb"]),
-    (&["cozystack", "clusterDomain"], &["clusterDomain"]),
-    (&["cozystack", "network", "podCIDR"], &["cozystack", "network", "podCidr"]),
-];
+/// The deprecated and the current path of a setting. An empty current path means a table whose keys have all moved.
+pub type Rename = (Vec<&'static str>, Vec<&'static str>);
+
+/// The renamed settings of clusters. Nix reads them from nix/options/renames.json.
+pub static RENAMED_CLUSTER_KEYS: LazyLock<Vec<Rename>> = LazyLock::new(|| list_renames(&CLUSTER, &[]));
 
 /// Settings of templates and members: the deprecated path, and the current one.
 const RENAMED_MACHINE_KEYS: &[(&[&str], &[&str])] =
@@ -63,6 +40,32 @@ pub fn rewrite_document(document: &mut Tree, report: &mut Report) {
     }
 }
 
+/// Lists the deprecated keys whose rows name a current key with the same kind of value. Other deprecated keys need code.
+fn list_renames(table: &Kind, above: &[&'static str]) -> Vec<Rename> {
+    let mut renames = Vec::new();
+    for key in table.keys() {
+        let (from, below) = ([above, &[key.name]].concat(), key.kind.keys());
+        let KeyStatus::Older(Some(now)) = key.note else {
+            renames.extend(list_renames(&key.kind, &from));
+            continue;
+        };
+        if !below.is_empty() && below.iter().all(|key| matches!(key.note, KeyStatus::Older(_))) {
+            renames.extend(list_renames(&key.kind, &from));
+            renames.push((from, Vec::new()));
+            continue;
+        }
+        // The distributions share rows, which name their replacement without the distribution.
+        let places =
+            [&[], &from[..1]].map(|start| Vec::from_iter(start.iter().copied().chain(now.split('.'))));
+        let find_kind = |path: &[&str]| path.iter().try_fold(&CLUSTER, |kind, key| kind.find_value_kind(key));
+        let to = places.into_iter().find(|to| {
+            find_kind(to).is_some_and(|kind| matches!(kind, Kind::Flag) == matches!(key.kind, Kind::Flag))
+        });
+        renames.extend(to.map(|to| (from, to)));
+    }
+    renames
+}
+
 fn list_entries_mut<'t>(tree: &'t mut Tree, key: &str) -> impl Iterator<Item = &'t mut Entry> {
     find_child_mut(tree, key).and_then(Tree::entries_mut).into_iter().flatten()
 }
@@ -73,7 +76,7 @@ fn find_child_mut<'t>(tree: &'t mut Tree, key: &str) -> Option<&'t mut Tree> {
 
 fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
     let haproxy = cluster.get_path(&["ha", "haproxy", "enable"]).and_then(Tree::as_bool) == Some(true);
-    for (from, to) in RENAMED_CLUSTER_KEYS {
+    for (from, to) in &*RENAMED_CLUSTER_KEYS {
         move_value(cluster, from, to, path, report);
     }
     let mode = |word: &str, span| Entry {

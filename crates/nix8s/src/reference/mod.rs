@@ -65,6 +65,18 @@ fn the_schema_that_nix_reads_is_that_of_the_code() {
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(schema.expect("it is JSON") + "\n", there);
 }
 
+#[test]
+fn nix_renames_the_same_keys() {
+    let there =
+        Data::read_from(&locate_repository_root().join("nix/options/renames.json"), Some(DataFormat::Text))
+            .raw();
+    let renames =
+        nix8s_core::input::deprecated_keys::RENAMED_CLUSTER_KEYS.iter().filter(|(_, to)| !to.is_empty());
+    let lines =
+        Vec::from_iter(renames.map(|(from, to)| serde_json::json!({ "from": from, "to": to }).to_string()));
+    Assert::new().action_env(DEFAULT_ACTION_ENV).eq(format!("[\n  {}\n]\n", lines.join(",\n  ")), there);
+}
+
 /// Escapes text for a Markdown table cell: joins its lines, and escapes `|`.
 fn escape_table_cell(text: &str) -> String {
     text.replace('\n', " ").replace('|', "\\|")
