@@ -102,7 +102,7 @@ pub fn import_document(design: SourceFormat, name: &str, bytes: &[u8]) -> Result
     // A module outside of the project is an error, whether or not it exists.
     let loaded = input::load_in_project(
         &[input::Source { name: name.to_owned(), at: DocumentPart::Document, bytes: text }],
-        |_| true,
+        |_, _| None,
     );
     let is_error = |problem: &Diagnostic| problem.severity == Severity::Error;
     // Positions would refer to the generated document, which the user never sees.

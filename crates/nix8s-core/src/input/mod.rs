@@ -20,6 +20,7 @@ pub mod table;
 use crate::model::Fleet;
 use crate::redacted::MARK;
 use crate::redacted::Redacted;
+use crate::setting::file::FileKind;
 use crate::syntax::Diagnostic;
 use crate::syntax::code;
 use crate::syntax::json;
@@ -70,30 +71,52 @@ pub struct Loaded {
     pub diagnostics: Vec<Diagnostic>,
     /// The credentials that the document has in plain text.
     pub credentials: Vec<Redacted>,
+    /// The files and directories that the document names.
+    pub files: check::file::NamedFiles,
 }
 
 /// Reads a document from its sources.
 pub fn load(sources: &[Source]) -> Loaded {
-    load_with_check(sources, |_, _, _| {})
+    load_with_files(sources, |_, _| None)
 }
 
-/// Reads a document, and also reports the NixOS modules and other files that it names but that do not exist. `is_there` says
-/// whether a path in the project exists.
-pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> Loaded {
-    load_with_check(sources, |document, templates, report| {
-        check::module::check_modules_exist(document, templates, &is_there, report);
-        check::file::check_files_exist(document, &is_there, report);
+/// Reads a document, and warns about each named file for which `find_problem` has an answer.
+pub fn load_with_files(
+    sources: &[Source],
+    find_problem: impl Fn(FileKind, &str) -> Option<String>,
+) -> Loaded {
+    load_with_check(sources, |document, _, report| {
+        check::file::check_named_files(document, find_problem, report)
     })
 }
 
-fn load_with_check(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Report)) -> Loaded {
+/// Like [`load_with_files`], for a project whose NixOS modules must be in its directory.
+pub fn load_in_project(
+    sources: &[Source],
+    find_problem: impl Fn(FileKind, &str) -> Option<String>,
+) -> Loaded {
+    load_with_check(sources, |document, templates, report| {
+        check::module::check_modules_exist(
+            document,
+            templates,
+            |name| find_problem(FileKind::Module, name).is_none(),
+            report,
+        );
+        check::file::check_named_files(document, &find_problem, report)
+    })
+}
+
+fn load_with_check(
+    sources: &[Source],
+    check: impl FnOnce(&Tree, &Templates, &mut Report) -> check::file::NamedFiles,
+) -> Loaded {
     let (document, mut report) = read_document(sources);
     let templates = Templates::from_document(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
-    check(&document, &templates, &mut report);
+    let files = check(&document, &templates, &mut report);
     let credentials = check::credential::collect_credentials(&document, &mut report);
     let fleet = if report.is_clean() { Some(fleet) } else { None };
-    Loaded { fleet, diagnostics: report.into_diagnostics(), credentials }
+    Loaded { fleet, diagnostics: report.into_diagnostics(), credentials, files }
 }
 
 /// Merges, checks and rewrites the document: the result has no deprecated keys.

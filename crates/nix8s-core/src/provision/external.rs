@@ -9,6 +9,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Scope;
 use crate::setting::TEXTS;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -29,6 +30,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 /// The keys that `provisioning.external` shares with `external` of a machine.
 pub const PROGRAM: &[Key] = &[
     key("run", TEXTS, "The program and its arguments. nix8s appends `create` or `delete`.")
+        .with_file(FileKind::Script)
         .with_scope(Scope::Nix8s),
     key("settings", Kind::AnyMap, "Your own settings, which the program gets as JSON in `NIX8S_SETTINGS`.")
         .with_secrets()

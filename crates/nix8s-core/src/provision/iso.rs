@@ -6,11 +6,12 @@ use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
-use crate::setting::key_with_default;
-use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::file::FileKind;
+use crate::setting::form;
 use crate::setting::key;
+use crate::setting::key_with_default;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Iso,
@@ -26,11 +27,29 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key_with_default("system", Kind::Words(&["full", "minimal"], &[]), "full", "The system that `setup` installs: the machine's \
-     `full` system, or a `minimal` system without Kubernetes, for a smaller image."),
-    key("admin", ADMIN, "An additional user who may log in to the installer. root can log in with the machine's authorized keys."),
-    key("scripts", INSTALLER_SCRIPTS, "Your own scripts, run before and after `setup`, the command to install a machine from the image."),
-    key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image: each key is a path in the image, and each value is a local file."),
+    key_with_default(
+        "system",
+        Kind::Words(&["full", "minimal"], &[]),
+        "full",
+        "The system that `setup` installs: the machine's \
+     `full` system, or a `minimal` system without Kubernetes, for a smaller image.",
+    ),
+    key(
+        "admin",
+        ADMIN,
+        "An additional user who may log in to the installer. root can log in with the machine's authorized keys.",
+    ),
+    key(
+        "scripts",
+        INSTALLER_SCRIPTS,
+        "Your own scripts, run before and after `setup`, the command to install a machine from the image.",
+    ),
+    key(
+        "files",
+        Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)),
+        "Additional files for the image: each key is a path in the image, and each value is a local file.",
+    )
+    .with_file(FileKind::ImageFile),
 ];
 
 const ADMIN: Kind = Kind::Table(&[&[
@@ -39,6 +58,8 @@ const ADMIN: Kind = Kind::Table(&[&[
 ]]);
 
 const INSTALLER_SCRIPTS: Kind = Kind::Table(&[&[
-    key("before", Kind::List(&Kind::Text(&form::FILE)), "Scripts to run before `setup`."),
-    key("after", Kind::List(&Kind::Text(&form::FILE)), "Scripts to run after `setup`."),
+    key("before", Kind::List(&Kind::Text(&form::FILE)), "Scripts to run before `setup`.")
+        .with_file(FileKind::ImageFile),
+    key("after", Kind::List(&Kind::Text(&form::FILE)), "Scripts to run after `setup`.")
+        .with_file(FileKind::ImageFile),
 ]]);

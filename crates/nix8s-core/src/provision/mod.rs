@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Scope;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -107,8 +108,8 @@ pub const SSH_LOGIN: &[Key] = &[
     key_with_default("port", Kind::Int(1, 65_535), "22", "The SSH port."),
     key_with_default("user", Kind::Text(&form::USER), "root", "The user to log in as."),
     key_with_default("sudo", Kind::Words(&["none", "passwordless", "password"], &[]), "none", "How `user` becomes root."),
-    key("keyFile", Kind::Text(&form::FILE), "The private key to log in with."),
-    key("passwordFile", Kind::Text(&form::FILE), "The local file with the SSH password, for a machine that does not accept an SSH key yet."),
+    key("keyFile", Kind::Text(&form::FILE), "The private key to log in with.").with_file(FileKind::Credential),
+    key("passwordFile", Kind::Text(&form::FILE), "The local file with the SSH password, for a machine that does not accept an SSH key yet.").with_file(FileKind::Credential),
     key("jump", Kind::Text(&form::JUMP), "A jump host to connect through."),
     key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in.").with_scope(Scope::System),
     key_with_default("rootLogin", Kind::Words(&["key", "no"], &["false"]), "key", "Whether root may log in: with a `key`, or not at all (`no`).").with_scope(Scope::System),

@@ -8,6 +8,7 @@ use super::SystemDisk;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Scope;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -26,7 +27,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key("dir", Kind::Text(&form::FILE), "A directory with your own Terraform files, instead of `provider`."),
+    key("dir", Kind::Text(&form::FILE), "A directory with your own Terraform files, instead of `provider`.").with_file(FileKind::Terraform),
     key("provider", Kind::Text(&form::PLAIN), "The cloud provider that nix8s writes Terraform files for: `hcloud`."),
     key("backend", Kind::AnyMap, "The Terraform state backend: `type` and the backend's settings. By default, the state is stored \
      in the nix8s state directory.").with_scope(Scope::Nix8s),

@@ -1,9 +1,12 @@
 //! The definition of a setting: its name, the kind of its value, its default and its description. The tables of settings are in
 //! `input/schema/`, `provision/` and `distribution/`.
 
+pub mod file;
 pub mod form;
 
 use form::Form;
+
+use self::file::FileKind;
 
 /// The kind of a value.
 #[derive(Debug, Clone, Copy)]
@@ -49,6 +52,8 @@ pub struct Key {
     pub scope: Option<Scope>,
     /// Whether nix8s resolves `${secret:NAME}` in the value, at any depth.
     pub resolves_secrets: bool,
+    /// The kind of file that the value names.
+    pub file: Option<FileKind>,
 }
 
 /// What a key configures. A key of a cluster or a machine has the scope [`Scope::System`], unless its row says otherwise.
@@ -77,7 +82,16 @@ pub enum KeyStatus {
 
 /// A supported key.
 pub const fn key(name: &'static str, kind: Kind, about: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: KeyStatus::Now, scope: None, resolves_secrets: false }
+    Key {
+        name,
+        kind,
+        default: None,
+        about,
+        note: KeyStatus::Now,
+        scope: None,
+        resolves_secrets: false,
+        file: None,
+    }
 }
 
 /// A supported key with a default.
@@ -117,6 +131,11 @@ impl Key {
     /// Sets what this key and the keys below it configure.
     pub const fn with_scope(self, scope: Scope) -> Self {
         Self { scope: Some(scope), ..self }
+    }
+
+    /// Declares that the value names files of this kind.
+    pub const fn with_file(self, kind: FileKind) -> Self {
+        Self { file: Some(kind), ..self }
     }
 
     /// Allows references to secrets in the value. The code that uses the value has to resolve them.

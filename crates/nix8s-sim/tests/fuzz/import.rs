@@ -35,7 +35,7 @@ impl Target for Import {
         let text = serde_json::to_vec(&made.document).unwrap();
         let loaded = load_in_project(
             &[Source { name: "today.json".to_owned(), at: DocumentPart::Document, bytes: text }],
-            |_| true,
+            |_, _| None,
         );
         let errors = loaded.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         assert_eq!(errors, made.problems.len(), "{:?}", loaded.diagnostics);

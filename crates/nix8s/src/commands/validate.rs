@@ -52,11 +52,11 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         );
     }
     let sources = sources::read_and_report(cx)?;
+    let project = systems::require_project_directory(cx).ok();
+    let find_problem = |kind, name: &str| user_file::find_file_problem(project.as_ref()?, kind, name);
     let loaded = match systems::find_source_directory(cx) {
-        None => input::load(&sources),
-        Some(project) => {
-            input::load_in_project(&sources, |path| user_file::resolve_in_project(&project, path).exists())
-        }
+        None => input::load_with_files(&sources, find_problem),
+        Some(_) => input::load_in_project(&sources, find_problem),
     };
     let problems = &loaded.diagnostics;
     if let Some(fleet) = loaded.fleet.as_ref().filter(|_| *full) {

@@ -1,4 +1,4 @@
-//! Writes the files that users see, atomically.
+//! Finds and checks the user's files, and writes them atomically.
 
 use std::fs;
 use std::io;
@@ -8,6 +8,8 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
+use nix8s_core::setting::file::CREDENTIAL_BYTES_MAX;
+use nix8s_core::setting::file::FileKind;
 use tempfile::NamedTempFile;
 
 use crate::error::CliError;
@@ -19,6 +21,30 @@ pub fn resolve_in_project(project: &Path, path: &str) -> PathBuf {
         (Some(rest), Some(home)) => Path::new(&home).join(rest.trim_start_matches('/')),
         _ => project.join(
             Path::new(path).components().filter(|part| *part != Component::CurDir).collect::<PathBuf>(),
+        ),
+    }
+}
+
+/// Says why a file that the configuration names cannot be used.
+pub fn find_file_problem(project: &Path, kind: FileKind, name: &str) -> Option<String> {
+    let path = resolve_in_project(project, name);
+    let explain = |error: io::Error| match error.kind() {
+        io::ErrorKind::NotFound => "does not exist".to_owned(),
+        _ => format!("could not be read: {error}"),
+    };
+    match fs::metadata(&path) {
+        Err(error) => Some(explain(error)),
+        // Objects and modules are checked when they are rendered and evaluated, which is a part of planning.
+        Ok(_) if !kind.is_secret() && kind != FileKind::Certificate => None,
+        Ok(about) if about.is_dir() => Some("is a directory".to_owned()),
+        Ok(about) if about.len() > CREDENTIAL_BYTES_MAX => {
+            Some(format!("is larger than {} MiB", CREDENTIAL_BYTES_MAX >> 20))
+        }
+        // A pipe can be read only once.
+        Ok(about) if !about.is_file() => None,
+        Ok(_) => fs::read(&path).map_or_else(
+            |error| Some(explain(error)),
+            |bytes| kind.find_content_problem(&bytes).map(str::to_owned),
         ),
     }
 }

@@ -13,7 +13,9 @@ use super::*;
 
 /// The codes that a set of sources produces, in a directory that contains `modules/`.
 fn codes_of(sources: &[Source]) -> BTreeSet<&'static str> {
-    let loaded = load_in_project(sources, |module| module.starts_with("./modules/"));
+    let loaded = load_in_project(sources, |_, name| {
+        (!name.starts_with("./modules/")).then(|| "does not exist".to_owned())
+    });
     loaded.diagnostics.iter().map(|problem| problem.code).collect()
 }
 

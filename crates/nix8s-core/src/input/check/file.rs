@@ -1,5 +1,13 @@
-//! Warns about files and directories that the configuration names and that do not exist.
+//! Lists the files and directories that the configuration names, and warns about those that cannot be used.
 
+use std::collections::BTreeSet;
+
+use super::credential::FoundString;
+use super::credential::visit_strings;
+use crate::input::schema::DOCUMENT;
+use crate::input::schema::keys::visit_settings;
+use crate::redacted::reference::has_reference;
+use crate::setting::file::FileKind;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -7,49 +15,56 @@ use crate::syntax::report::Report;
 use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
-/// Where a cluster's object sets name files: the table, the map of entries in that table, and the keys that hold paths.
-const OBJECT_SET_PATHS: [(&str, &str, &[&str]); 2] =
-    [("manifests", "resources", &["file", "dir", "kustomize"]), ("helm", "charts", &["valuesFile"])];
+/// The programs whose first argument is a script.
+const INTERPRETERS: [&str; 7] = ["sh", "bash", "python", "python3", "node", "perl", "ruby"];
 
-/// Reports missing files. `is_there` says whether a path exists.
-pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Report) {
-    let mut observation = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
-        for entry in tree.entries().iter().filter(|entry| keys.contains(&&*entry.key)) {
-            let Some(name) = entry.tree.text().filter(|name| !is_there(name)) else { continue };
-            report.add_warning(Problem {
-                code: code::NO_FILE,
-                span: entry.tree.span,
-                path: &above.key(&entry.key),
-                message: format!("{} does not exist", quote_for_message(&name)),
-                help: Some("paths are relative to the project directory".to_owned()),
-            });
-        }
-    };
-    if let Some(terraform) = document.get_path(&["provisioning", "terraform"]) {
-        observation(terraform, &["dir"], &Path::Root.key("provisioning").key("terraform"));
-    }
-    let clusters = Path::Root.key("clusters");
-    for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
-        let cluster_path = clusters.key(&cluster.key);
-        if let Some(pki) = cluster.tree.get("pki") {
-            observation(pki, &["caCert"], &cluster_path.key("pki"));
-        }
-        for (table, below, keys) in OBJECT_SET_PATHS {
-            let (table_path, entries) = (cluster_path.key(table), cluster.tree.get_path(&[table, below]));
-            let above = table_path.key(below);
-            for entry in entries.map(Tree::entries).unwrap_or_default() {
-                observation(&entry.tree, keys, &above.key(&entry.key));
-                if is_local_chart(&cluster.tree, &entry.tree) {
-                    observation(&entry.tree, &["chart"], &above.key(&entry.key));
-                }
+/// The paths as the user has written them, each with its kind.
+pub type NamedFiles = BTreeSet<(FileKind, String)>;
+
+/// Lists the named files, and reports the problems that `find_problem` sees in them.
+pub fn check_named_files(
+    document: &Tree,
+    find_problem: impl Fn(FileKind, &str) -> Option<String>,
+    report: &mut Report,
+) -> NamedFiles {
+    let mut files = NamedFiles::new();
+    visit_settings(document, &DOCUMENT, &Path::Root, &mut |key, tree, path| match key.file {
+        None => {}
+        Some(FileKind::Script) => files.extend(find_script(tree).map(|name| (FileKind::Script, name))),
+        Some(kind) => visit_strings(tree, "", path, &mut |FoundString { text, tree, path, .. }| {
+            if has_reference(text) || (kind == FileKind::Chart && is_remote_chart(document, text, path)) {
+                return;
             }
-        }
-    }
+            // A missing module is an error, which has a check of its own.
+            if files.insert((kind, (*text).to_owned()))
+                && kind != FileKind::Module
+                && let Some(problem) = find_problem(kind, text)
+            {
+                let message = format!("{} {problem}", quote_for_message(text));
+                let help = Some("paths are relative to the project directory".to_owned());
+                report.add_warning(Problem { code: code::NO_FILE, span: tree.span, path, message, help });
+            }
+        }),
+    });
+    files
 }
 
-/// Whether an entry names a chart by its path: the chart is neither a URL nor in one of the cluster's repositories.
-fn is_local_chart(cluster: &Tree, entry: &Tree) -> bool {
-    let Some(chart) = entry.get("chart").and_then(Tree::text) else { return false };
-    let repository = chart.split_once('/').and_then(|(name, _)| cluster.get_path(&["helm", "repos", name]));
-    repository.is_none() && !chart.contains("://")
+fn find_script(command: &Tree) -> Option<String> {
+    let mut words = command.items().iter().filter_map(Tree::text);
+    let program = words.next()?;
+    let script = if INTERPRETERS.contains(&&*program) {
+        words.next()?
+    } else {
+        Some(program).filter(|it| it.contains('/'))?
+    };
+    (!script.starts_with(['/', '-'])).then(|| script.into_owned())
+}
+
+/// Whether a chart is a URL, or is in one of the repositories of the cluster at `path`.
+fn is_remote_chart(document: &Tree, chart: &str, path: &Path<'_>) -> bool {
+    let path = path.to_string();
+    let find_repository = || {
+        document.get_path(&["clusters", path.split('.').nth(1)?, "helm", "repos", chart.split_once('/')?.0])
+    };
+    chart.contains("://") || find_repository().is_some()
 }

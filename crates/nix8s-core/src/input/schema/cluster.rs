@@ -13,6 +13,7 @@ use crate::setting::Scope;
 use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::deprecated_key;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -205,8 +206,10 @@ const PKI: Kind = Kind::Table(&[&[
         "false",
         "Require `caCert` and `caKey`. nix8s uses these two keys whenever they are set.",
     ),
-    key("caCert", Kind::Text(&form::FILE), "The PEM file with the CA certificate."),
+    key("caCert", Kind::Text(&form::FILE), "The PEM file with the CA certificate.")
+        .with_file(FileKind::Certificate),
     key("caKey", Kind::Text(&form::TEXT), "The PEM file with the CA's private key, or `${secret:NAME}`.")
+        .with_file(FileKind::Credential)
         .with_secrets(),
 ]]);
 
@@ -308,7 +311,7 @@ const HTTP_CHECK: Kind = Kind::Table(&[&[
 ]]);
 
 const SCRIPT_CHECK: Kind = Kind::Table(&[&[
-    key("run", COMMAND, "The command and its arguments."),
+    key("run", COMMAND, "The command and its arguments.").with_file(FileKind::Script),
     key_with_default(
         "where",
         Kind::Words(&["local", "node"], &[]),

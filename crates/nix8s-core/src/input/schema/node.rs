@@ -12,6 +12,7 @@ use crate::setting::Scope;
 use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::deprecated_key;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -52,7 +53,7 @@ pub const SETTINGS: &[Key] = &[
     key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to the cluster's settings."),
     key("k0s", K0S, "Settings of k0s on this machine, in addition to the cluster's settings."),
     key("nixos", Kind::AnyMap, "NixOS options, copied to the configuration of the machine."),
-    key("nixosModules", Kind::List(&Kind::Text(&form::FILE)), "Your own NixOS modules."),
+    key("nixosModules", Kind::List(&Kind::Text(&form::FILE)), "Your own NixOS modules.").with_file(FileKind::Module),
     key("stateVersion", Kind::Text(&form::STATE_VERSION), "`system.stateVersion`: the NixOS release that the machine was installed with. Do not change it."),
     key("terraform", Kind::AnyMap, "Settings for Terraform, if it creates this machine.").with_scope(Scope::Both),
     key("lima", Kind::Table(&[lima::MACHINE]), "Settings for Lima, if it creates this machine."),

@@ -3,6 +3,7 @@
 use crate::setting::Kind;
 use crate::setting::Scope;
 use crate::setting::deprecated_key;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::ignored_key;
 use crate::setting::key;
@@ -148,6 +149,7 @@ pub const CHART: Kind = Kind::Table(&[&[
         Kind::Text(&form::CHART),
         "The chart: REPOSITORY/NAME, an `oci://` address, or a directory or archive such as ./charts/web.",
     )
+    .with_file(FileKind::Chart)
     .with_secrets(),
     key(
         "version",
@@ -162,7 +164,8 @@ pub const CHART: Kind = Kind::Table(&[&[
         "valuesFile",
         Kind::Text(&form::FILE),
         "A file with values for the chart. It may be encrypted with sops or age.",
-    ),
+    )
+    .with_file(FileKind::Manifest),
     key(
         "apiVersions",
         Kind::List(&Kind::Text(&form::API_VERSION)),
@@ -230,8 +233,9 @@ pub const MANIFESTS: Kind = Kind::Table(&[&[
 
 /// The keys of one manifest, at `manifests.resources.*`.
 pub const MANIFEST: Kind = Kind::Table(&[&[
-    key("file", Kind::Text(&form::FILE), "A manifest file, which may be encrypted with sops or age."),
-    key("dir", Kind::Text(&form::FILE), "A directory of manifest files."),
+    key("file", Kind::Text(&form::FILE), "A manifest file, which may be encrypted with sops or age.")
+        .with_file(FileKind::Manifest),
+    key("dir", Kind::Text(&form::FILE), "A directory of manifest files.").with_file(FileKind::Manifests),
     key("url", Kind::Text(&form::URL), "The URL of a manifest.").with_secrets(),
     key("sha256", Kind::Text(&form::SHA256), "The expected SHA-256 of the file at `url`."),
     key(
@@ -240,7 +244,8 @@ pub const MANIFEST: Kind = Kind::Table(&[&[
         "The objects, written in the configuration.",
     )
     .with_secrets(),
-    key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
+    key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml.")
+        .with_file(FileKind::Kustomization),
     key("namespace", Kind::Text(&form::LABEL), "The default namespace for objects without a namespace."),
     key("serverSide", Kind::Flag, "Has no effect: nix8s always uses server-side apply."),
     key_with_default(

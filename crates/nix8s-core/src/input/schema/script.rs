@@ -3,6 +3,7 @@
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::ignored_key;
 use crate::setting::key;
@@ -43,10 +44,11 @@ pub const SCRIPT: &[Key] = &[
         "local",
         "Run the script on this computer (`local`) or on the machine (`node`).",
     ),
-    key("run", TEXTS, "The command and its arguments."),
+    key("run", TEXTS, "The command and its arguments.").with_file(FileKind::Script),
     key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`.").with_secrets(),
     key("deps", Kind::List(&Kind::Text(&form::PLAIN)), "Scripts that must be completed first."),
-    key("condition", COMMAND, "A command that must succeed for the script to run."),
+    key("condition", COMMAND, "A command that must succeed for the script to run.")
+        .with_file(FileKind::Script),
     key_with_default("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
     key_with_default(
         "onFailure",

@@ -1,6 +1,7 @@
 //! The keys for disk encryption, power control, maintenance windows and notifications.
 
 use crate::setting::Kind;
+use crate::setting::file::FileKind;
 use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_with_default;
@@ -13,7 +14,7 @@ pub const ENCRYPTION: Kind = Kind::Table(&[&[
         Kind::Text(&form::FILE),
         "The file on this computer with the disk passphrase. The file is optional if `unlock` is `tpm`, `tang` or `ssh`. During \
          partitioning, the passphrase is in /run/nix8s-disk.key on the machine.",
-    ),
+    ).with_file(FileKind::Passphrase),
     key(
         "unlock",
         Kind::Words(&["console", "tpm", "tang", "ssh"], &[]),
@@ -55,7 +56,7 @@ pub const POWER: Kind = Kind::Table(&[&[
         "ca",
         Kind::Text(&form::FILE),
         "Redfish: a PEM file with the BMC's own certificate, or with the certificate of the CA that signed it.",
-    ),
+    ).with_file(FileKind::Certificate),
     key_with_default("insecure", Kind::Flag, "false", "Redfish: accept any TLS certificate."),
     key_with_default(
         "bootTimeout",
