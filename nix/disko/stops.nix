@@ -112,6 +112,14 @@ rec {
     if ! ${isGivenUp device}; then
       for part in $(lsblk --noheadings --raw --output PATH,TYPE ${escapeShellArg device} | sed -n 's/ part$//p'); do
         if cryptsetup isLuks "$part" && ! (set +x; printf %s "$(cat /run/nix8s-disk.key)") | cryptsetup open --test-passphrase --key-file - "$part"; then
+          # Earlier releases made a Windows editor's byte-order mark and line ending a part of the passphrase.
+          (
+            set +x
+            key=$(cat /run/nix8s-disk.key)
+            for former in {"",$'\357\273\277',$'\377\376'}"$key"{$'\r',"",$'\r\n\r'}; do
+              printf %s "$former" | cryptsetup luksAddKey --batch-mode --key-file - "$part" <(printf %s "$key") && exit
+            done
+          ) && continue
           ${stop "$part was encrypted with another key than that in install.encryption.keyFile: put that one there, or ${giveUp}"}
         fi
       done

@@ -68,6 +68,7 @@ async fn installed(cluster: &Cluster, ports: &Ports) {
         let kexec = nixos_anywhere::boot_installer(machine, cluster, system);
         assert_eq!(ports.exec.run(&kexec).await.unwrap().status, 0);
         let given = nixos_anywhere::InstallRequest {
+            passphrase: None,
             recovery_key: None,
             system,
             mark: &mark,

@@ -11,6 +11,7 @@ use super::SHORT_TIMEOUT;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
+use super::unlock::PASSPHRASE;
 use super::unlock::RECOVERY_KEY;
 use super::unlock::RECOVERY_KEY_IN_INSTALLER;
 use crate::model::AnywhereSettings;
@@ -38,6 +39,8 @@ pub struct InstallRequest<'a> {
     pub secrets: BTreeMap<String, File>,
     /// The recovery key of the machine's disks, if an unlock method is configured.
     pub recovery_key: Option<File>,
+    /// The passphrase that replaces the content of the user's file.
+    pub passphrase: Option<File>,
 }
 
 /// The system of a machine.
@@ -71,8 +74,9 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
         build_shared_arguments(machine, cluster, given.system, joins_via.then_some(PLACEHOLDER_KEXEC_IMAGE));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
     let recovery = given.recovery_key.as_ref().map(|_| format!("{FILES}/{RECOVERY_KEY}"));
+    let passphrase = given.passphrase.as_ref().map(|_| format!("{FILES}/{PASSPHRASE}"));
     let keys = [
-        (DISK_KEY, machine.disk_key.as_ref().or(recovery.as_ref())),
+        (DISK_KEY, passphrase.as_ref().or(machine.disk_key.as_ref()).or(recovery.as_ref())),
         (RECOVERY_KEY_IN_INSTALLER, recovery.as_ref()),
     ];
     for (path, key) in keys.into_iter().filter(|_| anywhere.has_phase(InstallPhase::Disko)) {
@@ -93,6 +97,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let mut command = build_command(machine, argv);
     let secrets = given.secrets.into_iter().map(|(path, file)| (format!("{EXTRA}/{path}"), file));
     command.files.extend(secrets);
+    command.files.extend(given.passphrase.map(|text| (PASSPHRASE.to_owned(), text)));
     command.files.extend(given.recovery_key.map(|key| (RECOVERY_KEY.to_owned(), key)));
     let mark = serde_json::to_string(given.mark).expect("a mark is three strings");
     command.files.insert(format!("{EXTRA}{IDENTITY_FILE}"), File::public(mark));
@@ -342,7 +347,11 @@ mod tests {
             BuildOn::Auto | BuildOn::Local => System::Here { disko: &disko, path: &path },
             BuildOn::Remote => System::There("/project"),
         };
-        install(machine, cluster, InstallRequest { recovery_key: None, system, mark: &mark, scope, secrets })
+        install(
+            machine,
+            cluster,
+            InstallRequest { recovery_key: None, passphrase: None, system, mark: &mark, scope, secrets },
+        )
     }
 
     fn argv(anywhere: &str, machine: &str) -> String {

@@ -10,8 +10,10 @@ use super::ssh;
 use crate::model::Machine;
 use crate::model::Ssh;
 use crate::model::StorePath;
+use crate::model::Unlock;
 use crate::secret::delivery::File;
 use crate::secret::delivery::INITRD_KEY;
+use crate::setting::file::normalise_passphrase;
 
 /// The name of the recovery key among [`UnlockKeys`].
 pub const RECOVERY_KEY: &str = "recovery-key";
@@ -30,6 +32,22 @@ const PORT: &str = "2222";
 
 /// The secrets that unlock one machine, by name.
 pub type UnlockKeys = BTreeMap<String, File>;
+
+/// Returns the passphrase as a person types it, if an installation would read another passphrase from the user's file.
+///
+/// # Errors
+/// If the disks could not be encrypted with that file, or could not be unlocked afterwards.
+pub fn find_typed_passphrase(machine: &Machine, keys: &UnlockKeys) -> Result<Option<File>, &'static str> {
+    let Some(text) = keys.get(PASSPHRASE).map(|file| file.text.expose()) else { return Ok(None) };
+    // The user's own layout may use the exact bytes as a key file.
+    let is_exact = !machine.disks.custom.is_empty();
+    let is_typed = !is_exact && machine.unlock_method().is_none_or(|method| *method == Unlock::Console);
+    match normalise_passphrase(text) {
+        Ok(typed) => Ok((!is_exact && typed != text.trim_end_matches('\n')).then(|| File::private(typed))),
+        Err(problem) if is_typed || text.trim().is_empty() => Err(problem),
+        Err(_) => Ok(None),
+    }
+}
 
 /// Runs the enrolment script of a system. With a marker, the script also removes the other methods.
 pub fn enrol_disks(
@@ -90,4 +108,24 @@ fn connect_to_initrd(machine: &Machine, keys: &UnlockKeys, request: &str) -> Opt
         (KNOWN_HOSTS.to_owned(), File::private(format!("initrd {public}"))),
     ];
     Some(Command { files: files.into(), ..Command::local(argv, Duration::from_secs(180)) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_passphrase_that_disko_would_misread_is_replaced() {
+        let mut machine =
+            Machine::with_defaults("w1".parse().unwrap(), "w1".parse().unwrap(), crate::model::Role::Worker);
+        let find = |machine: &Machine, text: &str| {
+            find_typed_passphrase(machine, &[(PASSPHRASE.to_owned(), File::private(text))].into())
+        };
+        assert_eq!(find(&machine, "correct horse\r\n"), Ok(Some(File::private("correct horse"))));
+        assert_eq!(find(&machine, "correct horse\n"), Ok(None));
+        assert!(find(&machine, "two\nlines").is_err());
+        std::sync::Arc::make_mut(&mut machine.disks).custom.push("/dev/sda".to_owned());
+        assert_eq!([find(&machine, "exact\r\n"), find(&machine, "two\nlines")], [Ok(None), Ok(None)]);
+        assert!(find(&machine, "\n").is_err());
+    }
 }

@@ -29,6 +29,7 @@ use nix8s_core::tool::on_node;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock::RECOVERY_KEY;
+use nix8s_core::tool::unlock::find_typed_passphrase;
 
 use super::StepResult;
 use super::access::find_machine;
@@ -83,10 +84,17 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         Some([disko, path]) => nixos_anywhere::System::Here { disko, path },
         None => nixos_anywhere::System::There(&world.flake),
     };
-    let recovery_key = match machine.unlock_method() {
-        Some(_) => initrd::load_keys(world, machine).await.map_err(transient)?.remove(RECOVERY_KEY),
-        None => None,
+    let mut keys = match machine.unlock_method().is_some() || machine.disk_key.is_some() {
+        true => initrd::load_keys(world, machine).await.map_err(transient)?,
+        false => BTreeMap::new(),
     };
+    let passphrase = find_typed_passphrase(machine, &keys).map_err(|problem| {
+        let failure = permanent(format!(
+            "nothing was erased, because the file in install.encryption.keyFile {problem}"
+        ));
+        with_hint(failure, "write the passphrase on one line, then `nix8s node retry`")
+    })?;
+    let recovery_key = machine.unlock_method().and_then(|_| keys.remove(RECOVERY_KEY));
     let host_key = confirm_identity(world, machine, &install).await?;
     let secrets = read_secret_files(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
     let machine = if install.kexec && world.cluster.anywhere.has_phase(InstallPhase::Kexec) {
@@ -104,8 +112,14 @@ pub async fn install_machine(world: &World, name: &MachineName, install: Install
         Arc::clone(machine)
     };
     let mark = build_mark(world, name, install.installation);
-    let given =
-        nixos_anywhere::InstallRequest { system, mark: &mark, scope: install.scope, secrets, recovery_key };
+    let given = nixos_anywhere::InstallRequest {
+        system,
+        mark: &mark,
+        scope: install.scope,
+        secrets,
+        recovery_key,
+        passphrase,
+    };
     let command = nixos_anywhere::install(&machine, &world.cluster, given);
     run_checked(world, "installing with nixos-anywhere", &command)
         .await

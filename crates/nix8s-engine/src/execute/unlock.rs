@@ -26,13 +26,22 @@ pub async fn enrol_disks(world: &World, name: &MachineName, system: &StorePath, 
     let mut keys = initrd::load_keys(world, machine).await.map_err(transient)?;
     let marker = machine.unlock_method().filter(|_| finish).map(Unlock::marker_token_type);
     let enrol = unlock::enrol_disks(machine, system, marker.as_deref(), &keys);
+    // Earlier releases encrypted disks with the file's own line ending, so a disk may have either passphrase.
+    let enrol_typed = unlock::find_typed_passphrase(machine, &keys).unwrap_or_default().map(|typed| {
+        keys.insert(unlock::PASSPHRASE.to_owned(), typed);
+        unlock::enrol_disks(machine, system, marker.as_deref(), &keys)
+    });
     // The boot loader copies this key into the initrd.
     keys.retain(|path, _| path.starts_with(INITRD_KEY));
     if !keys.is_empty() {
         run_checked(world, "writing the key of the initrd", &on_node::deliver_secrets(machine, &keys))
             .await?;
     }
-    let output = run_checked(world, "enrolling the disk keys", &enrol).await?;
+    let doing = "enrolling the disk keys";
+    let output = match (run_checked(world, doing, &enrol).await, enrol_typed) {
+        (Err(_), Some(enrol_typed)) => run_checked(world, doing, &enrol_typed).await?,
+        (result, _) => result?,
+    };
     Ok(Some(last_lines(&output.stdout)).filter(|note| !note.is_empty()))
 }
 

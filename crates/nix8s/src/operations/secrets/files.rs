@@ -12,12 +12,14 @@ use nix8s_core::operator::convert::KEYS_DIRECTORY;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
+use nix8s_core::syntax::text::decode;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock;
 use nix8s_engine::port::Exec;
 
 use crate::computer::real_time;
+use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::systems;
 use crate::context::vault;
@@ -104,14 +106,19 @@ pub fn collect_unlock_keys(
     let mut files = delivery::collect_files(cluster, machine, &all, &publics)
         .map_err(|missing| explain_missing(machine, &missing))?;
     files.retain(|path, _| path.starts_with(delivery::INITRD_KEY));
-    let recovery = Secret::RecoveryKey(machine.name.clone());
-    let recovery = all.values.get(&recovery).ok_or_else(|| explain_missing(machine, &recovery))?;
-    files.insert(unlock::RECOVERY_KEY.to_owned(), File::private(recovery.text.clone()));
+    if machine.unlock_method().is_some() {
+        let recovery = Secret::RecoveryKey(machine.name.clone());
+        let recovery = all.values.get(&recovery).ok_or_else(|| explain_missing(machine, &recovery))?;
+        files.insert(unlock::RECOVERY_KEY.to_owned(), File::private(recovery.text.clone()));
+    }
     // Only the first enrolment needs the passphrase, so a computer without the file can still reboot the machine.
-    if let Some(file) = &machine.disk_key
-        && let Ok(text) = std::fs::read_to_string(systems::require_project_directory(cx)?.join(file))
-    {
-        files.insert(unlock::PASSPHRASE.to_owned(), File::private(text));
+    let project = systems::require_project_directory(cx)?;
+    let path = machine.disk_key.as_ref().map(|file| user_file::resolve_in_project(&project, file));
+    if let Some(bytes) = path.filter(|path| path.is_file()).and_then(|path| std::fs::read(path).ok()) {
+        // A file in UTF-16 keeps its byte-order mark, which shows that its bytes are not the passphrase.
+        let text = String::from_utf8(bytes.clone())
+            .or_else(|_| decode(&bytes).map(|text| format!("\u{feff}{text}")));
+        files.extend(text.map(|text| (unlock::PASSPHRASE.to_owned(), File::private(text))));
     }
     Ok(files)
 }
