@@ -36,7 +36,7 @@ pub fn run_command_line() -> Exit {
     };
     let out = Output::new(cli.global.output, cli.global.detail(), cli.global.color)
         .with_simulate(cli.global.simulate);
-    let cx = Cx { global: &cli.global, out: &out };
+    let cx = Cx::new(&cli.global, &out);
     let exit = match check_flags(&cli.global, &cli.command).and_then(|()| dispatch_command(&cx, &cli.command))
     {
         Ok(exit) => exit,

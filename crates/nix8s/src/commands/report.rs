@@ -6,7 +6,6 @@ use std::sync::Arc;
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_core::event::Event;
-use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
@@ -188,7 +187,6 @@ fn select_runs(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError
 
 /// The cluster's configuration, if it can be read: a report is possible without it.
 fn try_load_cluster(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {
-    let sources = sources::read_sources(cx).ok()?;
-    let fleet = input::load(&sources).fleet?;
+    let fleet = sources::load_configuration(cx).ok()?.fleet.clone()?;
     fleet.clusters.values().find(|cluster| cluster.name == *name).cloned()
 }

@@ -128,7 +128,7 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
     let SimulateArgs { verb } = args;
     // The command implies `--simulate`.
     let global = Global { simulate: true, ..cx.global.clone() };
-    let cx = &Cx { global: &global, out: cx.out };
+    let cx = &Cx::new(&global, cx.out);
     let happens = match verb {
         Verb::Happens(happens) => happens,
         Verb::NewMachine => return new_machine::run(cx),

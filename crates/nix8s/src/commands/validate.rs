@@ -58,6 +58,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         None => input::load_with_files(&sources, find_problem),
         Some(_) => input::load_in_project(&sources, find_problem),
     };
+    sources::hide_credentials(&loaded);
     let problems = &loaded.diagnostics;
     if let Some(fleet) = loaded.fleet.as_ref().filter(|_| *full) {
         if cx.out.format == Format::Text {

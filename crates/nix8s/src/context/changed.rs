@@ -1,12 +1,8 @@
 //! The changes in the configuration since the cluster last converged.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
 
 use nix8s_core::input;
-use nix8s_core::input::Source;
 use nix8s_core::model::ClusterName;
 use nix8s_core::redacted::MARK;
 use nix8s_engine::port::Store;
@@ -50,7 +46,9 @@ pub fn save_converged_config(cx: &Cx<'_>, configured: &Value, state: &StateDir) 
 
 /// The current configuration of a cluster, with the settings that all clusters share.
 pub fn resolve_cluster_config(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Value, CliError> {
-    let document = resolve_document(sources::read_sources(cx)?);
+    let document = cx.project.document.get_or_read(|| {
+        sources::read_sources(cx).map(|sources| input::load_resolved_document(&sources).0.unwrap_or_default())
+    })?;
     let mut configured = document["clusters"][cluster.as_str()].clone();
     if let (Some(cluster), Some(shared)) = (configured.as_object_mut(), document.as_object()) {
         // Settings from templates are already in the members.
@@ -59,16 +57,4 @@ pub fn resolve_cluster_config(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Valu
         cluster.insert(changed::SHARED.to_owned(), Value::Object(shared));
     }
     Ok(configured)
-}
-
-/// Resolves these sources into one document. The last result is cached, because commands ask for it once for each cluster.
-fn resolve_document(sources: Vec<Source>) -> Arc<Value> {
-    static LAST: Mutex<Option<(Vec<Source>, Arc<Value>)>> = Mutex::new(None);
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((_, document)) = last.as_ref().filter(|(of, _)| *of == sources) {
-        return Arc::clone(document);
-    }
-    let document = Arc::new(input::load_resolved_document(&sources).0.unwrap_or_default());
-    *last = Some((sources, Arc::clone(&document)));
-    document
 }

@@ -102,7 +102,7 @@ pub fn open_clusters(cx: &Cx<'_>, name: Option<&str>) -> Result<Vec<RecordedClus
 
 /// The configuration, if it can be read.
 pub fn try_load_fleet(cx: &Cx<'_>) -> Option<Fleet> {
-    sources::read_sources(cx).ok().and_then(|sources| nix8s_core::input::load(&sources).fleet)
+    sources::load_configuration(cx).ok()?.fleet.clone()
 }
 
 /// The names of the configured clusters, if the configuration can be read.

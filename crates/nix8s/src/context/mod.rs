@@ -19,6 +19,7 @@ pub mod own_authority;
 pub mod owner;
 pub mod parallel;
 pub mod project;
+pub mod read_once;
 pub mod scratch_flake;
 pub mod selection;
 mod simulated_members;
@@ -31,6 +32,9 @@ pub mod vault;
 pub mod vm_records;
 pub mod watch;
 
+use std::sync::Arc;
+
+use self::read_once::Project;
 use crate::global::Global;
 use crate::output::Output;
 
@@ -40,4 +44,18 @@ pub struct Cx<'a> {
     pub global: &'a Global,
     /// The output streams.
     pub out: &'a Output,
+    /// What the command has read from the user's project.
+    pub project: Arc<Project>,
+}
+
+impl<'a> Cx<'a> {
+    /// Creates a context that has not read the project yet.
+    pub fn new(global: &'a Global, out: &'a Output) -> Self {
+        Self { global, out, project: Arc::default() }
+    }
+
+    /// Returns a context that reads the project again.
+    pub fn reload(&self) -> Self {
+        Self::new(self.global, self.out)
+    }
 }

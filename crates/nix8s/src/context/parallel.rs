@@ -29,7 +29,7 @@ pub fn map_in_parallel<T: Sync, R: Send>(
                 let at = next.fetch_add(1, Ordering::Relaxed);
                 let Some(item) = items.get(at) else { return done };
                 let out = cx.out.fork_collecting();
-                let result = work(&Cx { global: cx.global, out: &out }, item);
+                let result = work(&Cx { global: cx.global, out: &out, project: cx.project.clone() }, item);
                 done.push((at, out.into_messages(), result));
             }
         };

@@ -11,7 +11,6 @@ use nix8s_core::selector::Selector;
 use nix8s_core::selector::is_selector;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
-use nix8s_engine::redaction::register_secrets;
 use serde_json::Value;
 
 use crate::context::Cx;
@@ -28,11 +27,8 @@ use crate::report::words::format_sentence_list;
 /// Loads the configuration. Errors are printed to stderr and fail the call; warnings are only counted.
 pub fn load_fleet(cx: &Cx<'_>) -> Result<Fleet, CliError> {
     let sources = sources::read_and_report(cx)?;
-    let loaded = nix8s_core::input::load(&sources);
-    let clusters: Vec<&Cluster> =
-        loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values()).map(Arc::as_ref).collect();
-    register_secrets(&clusters, &loaded.credentials);
-    ensure_valid(cx, loaded.fleet, loaded.diagnostics, &sources)
+    let loaded = sources::load_configuration(cx)?;
+    ensure_valid(cx, loaded.fleet.clone(), loaded.diagnostics.clone(), &sources)
         .map(|fleet| vm_records::add_vm_addresses(cx, fleet))
 }
 

@@ -7,10 +7,13 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
+use nix8s_core::input;
+use nix8s_core::input::Loaded;
 use nix8s_core::input::Source;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Refusal;
 use nix8s_engine::port::ExecError;
+use nix8s_engine::redaction::register_secrets;
 use nix8s_engine::source;
 use nix8s_engine::source::ConfigLocation;
 use nix8s_engine::source::FoundConfiguration;
@@ -27,9 +30,27 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Detail;
 
-/// Finds and reads the sources of the configuration.
+/// The sources of the configuration.
 pub fn read_sources(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
-    add_simulated_members(cx, read_found_sources(find_sources(cx)?)?)
+    cx.project
+        .sources
+        .get_or_read(|| add_simulated_members(cx, read_found_sources(find_sources(cx)?.clone())?))
+        .cloned()
+}
+
+/// The configuration with its problems. From now on, its credentials are redacted in all output.
+pub fn load_configuration<'c>(cx: &'c Cx<'_>) -> Result<&'c Loaded, CliError> {
+    cx.project.loaded.get_or_read(|| {
+        let loaded = input::load(&read_sources(cx)?);
+        hide_credentials(&loaded);
+        Ok(loaded)
+    })
+}
+
+/// Redacts the credentials of a configuration in all later output.
+pub fn hide_credentials(loaded: &Loaded) {
+    let clusters = loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values());
+    register_secrets(&Vec::from_iter(clusters.map(AsRef::as_ref)), &loaded.credentials);
 }
 
 /// Finds and reads the sources of the configuration, and prints which files are ignored.
@@ -49,7 +70,7 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
             _ => format!("{manifests} are ignored: they are Kubernetes manifests."),
         });
     }
-    add_simulated_members(cx, read_found_sources(found)?)
+    read_sources(cx)
 }
 
 fn read_found_sources(mut found: FoundConfiguration) -> Result<Vec<Source>, CliError> {
@@ -68,7 +89,7 @@ fn read_found_sources(mut found: FoundConfiguration) -> Result<Vec<Source>, CliE
 
 /// The files of the configuration, including a `flake.nix`; nothing is evaluated.
 pub fn list_files(cx: &Cx<'_>) -> Result<Vec<PathBuf>, CliError> {
-    let found = find_sources(cx)?;
+    let found = find_sources(cx)?.clone();
     let texts = found.texts.into_iter().map(|text| text.name);
     Ok(found
         .flake
@@ -80,7 +101,11 @@ pub fn list_files(cx: &Cx<'_>) -> Result<Vec<PathBuf>, CliError> {
         .collect())
 }
 
-fn find_sources(cx: &Cx<'_>) -> Result<FoundConfiguration, CliError> {
+pub(super) fn find_sources<'c>(cx: &'c Cx<'_>) -> Result<&'c FoundConfiguration, CliError> {
+    cx.project.found.get_or_read(|| search_for_sources(cx))
+}
+
+fn search_for_sources(cx: &Cx<'_>) -> Result<FoundConfiguration, CliError> {
     /// The content of standard input, which can be read only once.
     static STDIN: OnceLock<FoundConfiguration> = OnceLock::new();
     let from = std::env::current_dir().map_err(|error| {
@@ -97,9 +122,12 @@ fn find_sources(cx: &Cx<'_>) -> Result<FoundConfiguration, CliError> {
 
 /// The location of the configuration, even if it cannot be read. `None` if there is none, or if it is standard input.
 pub fn locate_config(cx: &Cx<'_>) -> io::Result<Option<ConfigLocation>> {
-    let from = std::env::current_dir()?;
-    let search = Search { config: cx.global.config.as_deref(), from: &from };
-    Ok(source::locate_configuration(&search).ok().flatten())
+    let locate = || {
+        let from = std::env::current_dir()?;
+        let search = Search { config: cx.global.config.as_deref(), from: &from };
+        Ok(source::locate_configuration(&search).ok().flatten())
+    };
+    cx.project.location.get_or_read(locate).cloned()
 }
 
 /// The error for a configuration that cannot be read.

@@ -169,7 +169,7 @@ impl Draft {
         let _held = held.map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write {}", self.path.display())).because(error)
         })?;
-        refuse_configured(&project::load_fleet(cx)?, self.found.mac)?;
+        refuse_configured(&project::load_fleet(&cx.reload())?, self.found.mac)?;
         user_file::create_file(&self.path, self.text.as_bytes())?;
         if cx.global.simulate {
             // A running service watches the project and this file, but not the directory with the simulated members.
@@ -198,7 +198,7 @@ pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<Ma
             continue;
         }
         let wish = MemberRequest { mac, name: None, cluster: None, template: None, ip: None };
-        let written = draft_member(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft));
+        let written = draft_member(&cx.reload(), &wish).and_then(|draft| draft.write(cx).map(|()| draft));
         messages.push(match written {
             Ok(Draft { machine, next, .. }) => {
                 [vec![format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name)], next]

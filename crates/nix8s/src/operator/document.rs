@@ -265,5 +265,5 @@ fn evaluate_repository(
     read: fn(&Cx<'_>, &Path) -> Result<Value, CliError>,
 ) -> Result<Value, CliError> {
     let out = Output::new(global.output, Detail::Quiet, Colour::Never);
-    read(&Cx { global: &workspace.build_flags(global, place), out: &out }, place)
+    read(&Cx::new(&workspace.build_flags(global, place), &out), place)
 }

@@ -136,7 +136,7 @@ fn wait_for_next_probe(global: &Global, wake: &mut Wake) {
 
 fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Result<ProbeResults, CliError> {
     let out = Output::new(global.output, global.detail(), global.color);
-    let cx = Cx { global, out: &out };
+    let cx = Cx::new(global, &out);
     workspace::write_project(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
     let fleet = project::load_fleet(&cx)?;
     let cluster = project::select_cluster(&fleet, None)?;

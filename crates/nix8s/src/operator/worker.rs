@@ -188,7 +188,7 @@ impl Worker {
                 if stop.level() == Level::Go { continue } else { return Ok(()) }
             };
             let flags = workspace.build_flags(global, &project);
-            let cx = Cx { global: &flags, out: &out };
+            let cx = Cx::new(&flags, &out);
             let fleet = project::load_fleet(&cx)?;
             let cluster = project::select_cluster(&fleet, Some(&order.metadata().name))?;
             let state = state_dir::open_locked(&cx, &cluster.name, "operator")?;

@@ -227,7 +227,7 @@ fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
 /// settings are in the Machine resource.
 pub fn read_flake_output(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
-    let sources = sources::read_sources(&Cx { global: &global, out: cx.out })?;
+    let sources = sources::read_sources(&Cx::new(&global, cx.out))?;
     let text = sources.first().map(|source| source.bytes.as_slice()).unwrap_or_default();
     serde_json::from_slice(text).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "the flake printed no configuration").because(error)
@@ -237,7 +237,7 @@ pub fn read_flake_output(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
 /// Reads the repository's own configuration, from YAML or from a flake.
 pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
-    let cx = Cx { global: &global, out: cx.out };
+    let cx = Cx::new(&global, cx.out);
     let sources = sources::read_sources(&cx)?;
     if let [Source { at: DocumentPart::Derived(_), bytes, .. }] = sources.as_slice() {
         // The resources complete this document.

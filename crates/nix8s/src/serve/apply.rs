@@ -43,10 +43,10 @@ pub fn apply_while_serving(
     }
     let approved = args.approval.list_machines_to_erase(fleet);
     boot_server::run_with_boot_server(cx, fleet, (approved, audience), listen, || {
-        let mut fleet = fleet.clone();
+        let (mut fleet, mut reloaded) = (fleet.clone(), None);
         loop {
-            let exit = apply_clusters(cx, args, &fleet)?;
-            let now = project::load_fleet(cx)?;
+            let exit = apply_clusters(reloaded.as_ref().unwrap_or(cx), args, &fleet)?;
+            let now = project::load_fleet(reloaded.insert(cx.reload()))?;
             let is_same =
                 serde_json::to_value(&now.clusters).ok() == serde_json::to_value(&fleet.clusters).ok();
             if exit != Exit::Done || is_same || !args.saved_plans.is_empty() {

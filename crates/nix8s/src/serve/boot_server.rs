@@ -298,7 +298,7 @@ impl BootServer {
     fn reload_config(&self, cx: &Cx<'_>) {
         // Messages are buffered, because a run may be drawing progress lines.
         let out = cx.out.fork_collecting();
-        let read = project::load_fleet(&Cx { global: cx.global, out: &out });
+        let read = project::load_fleet(&Cx::new(cx.global, &out));
         self.site.iter().for_each(|site| site.is_outdated.store(read.is_err(), Ordering::Relaxed));
         match read {
             Ok(fleet) => {
@@ -323,8 +323,7 @@ impl BootServer {
         let fleet = self.fleet().clone();
         if fleet.pxe.discovery.auto_approve {
             let out = cx.out.fork_collecting();
-            let messages =
-                new_member::approve_automatically(&Cx { global: cx.global, out: &out }, &fleet, tried);
+            let messages = new_member::approve_automatically(&Cx::new(cx.global, &out), &fleet, tried);
             messages.iter().for_each(|message| cx.out.print_message(message));
         }
     }
@@ -451,7 +450,7 @@ fn stat_config_files(cx: &Cx<'_>) -> Vec<(PathBuf, Option<(SystemTime, u64)>)> {
         let about = std::fs::metadata(path).ok()?;
         Some((about.modified().ok()?, about.len()))
     };
-    let files = sources::list_files(cx).unwrap_or_default();
+    let files = sources::list_files(&cx.reload()).unwrap_or_default();
     files.into_iter().map(|path| (path.clone(), stamp(&path))).collect()
 }
 

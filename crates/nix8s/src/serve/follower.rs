@@ -58,7 +58,7 @@ impl Follower {
             let out = Output::new(global.output, Detail::Quiet, global.color);
             let mut validated = None;
             loop {
-                let found = find_commit(&Cx { global: &global, out: &out }, &clone, &name, &mut validated);
+                let found = find_commit(&Cx::new(&global, &out), &clone, &name, &mut validated);
                 let Some(news) = news.upgrade() else { return };
                 let mut known = news.lock().unwrap_or_else(PoisonError::into_inner);
                 let problem = found.as_ref().err().map(ToString::to_string);
@@ -148,7 +148,7 @@ fn validate_commit(cx: &Cx<'_>, clone: &UserClone, commit: &str, name: &ClusterN
     let directory = clone.check_out_copy(commit, copy.path())?;
     let file = cx.global.config.as_ref().filter(|path| path.is_file()).and_then(|path| path.file_name());
     let global = Global { config: Some(directory.join(file.unwrap_or_default())), ..cx.global.clone() };
-    let cx = &Cx { global: &global, out: cx.out };
+    let cx = &Cx::new(&global, cx.out);
     let mut fleet = project::load_fleet(cx)?;
     fleet.clusters.retain(|_, cluster| cluster.name == *name);
     let invalid = |message| CliError::new(ErrorKind::Configuration, message);

@@ -15,6 +15,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
@@ -29,7 +30,6 @@ use nix8s_engine::stop::Stop;
 use nix8s_engine::wake::Wake;
 use nix8s_engine::wake::WakeSender;
 use notify::RecommendedWatcher;
-use serde_json::Value;
 use serde_json::json;
 
 use super::follower::Follower;
@@ -68,7 +68,8 @@ const LIVENESS_MARGIN: Duration = Duration::from_secs(600);
 
 /// A running loop.
 struct Keeper<'a> {
-    cx: &'a Cx<'a>,
+    /// The context with the project that is in use.
+    cx: Cx<'a>,
     /// The state directory, without its lock.
     state: Arc<StateDir>,
     board: SharedBoard,
@@ -77,8 +78,7 @@ struct Keeper<'a> {
     fleet: SharedFleet,
     /// How often the configuration had been reloaded when the cluster last converged.
     settled: Mutex<Option<u64>>,
-    /// The current configuration.
-    configured: Mutex<Value>,
+
     missing: Mutex<Missing>,
     /// The Git branch that the project follows.
     follower: Option<Follower>,
@@ -111,15 +111,15 @@ pub fn keep_cluster(
     let first_wake = caller.subscribe();
     // An earlier service may have followed a branch.
     let _ = state.remove(layout::GIT);
-    let keeper = Keeper {
-        cx,
+    let mut keeper = Keeper {
+        cx: Cx { project: Arc::clone(&cx.project), ..cx.reload() },
         state: state_dir::open_to_read(cx, &wanted.name)?,
         board,
         follower: clone.map(|clone| Follower::start(cx, clone, &wanted, caller.clone())),
         caller,
         fleet: site::share_fleet(fleet),
         settled: Mutex::default(),
-        configured: Mutex::default(),
+
         missing: Mutex::default(),
         is_rolling: AtomicBool::default(),
     };
@@ -138,9 +138,6 @@ pub fn keep_cluster(
     let runtime = environment::build_runtime(cx.global)?;
     let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, first_wake);
     loop {
-        if let Ok(configured) = changed::resolve_cluster_config(cx, &cluster.name) {
-            *keeper.configured.lock().unwrap_or_else(PoisonError::into_inner) = configured;
-        }
         // The receiver is created before the configuration is read: a change in between causes another read.
         let kept = if handover::is_handover_requested(&state) {
             drop(state);
@@ -161,15 +158,12 @@ pub fn keep_cluster(
                 if keeper.follower.as_ref().is_some_and(|it| !it.update_working_tree(cx)) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
-                match sources::list_files(cx).and_then(|files| keeper.watch_config_files(files)).and_then(
-                    |now| {
-                        _watcher = now;
-                        keeper.reload_config(&cluster)
-                    },
-                ) {
+                let next = cx.reload();
+                let watched = sources::list_files(&next).and_then(|files| keeper.watch_config_files(files));
+                match watched.map(|now| _watcher = now).and_then(|()| keeper.reload_config(&next, &cluster)) {
                     Ok(None) => keeper.schedule_reload(REMOVAL_DELAY),
-                    Ok(Some((next, allowed))) => {
-                        (cluster, policy) = (next, allowed);
+                    Ok(Some(taken)) => {
+                        (keeper.cx, (cluster, policy)) = (next, taken);
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
                         cx.out.print_message("The new configuration is now in use.");
                     }
@@ -206,7 +200,7 @@ impl Keeper<'_> {
         while stop.level() == Level::Go {
             if !handover::is_handover_requested(&self.state)
                 && let Some(state) =
-                    state_dir::try_open_locked(self.cx, &cluster.name, state_dir::SERVICE_COMMAND)?
+                    state_dir::try_open_locked(&self.cx, &cluster.name, state_dir::SERVICE_COMMAND)?
             {
                 self.cx.out.print_message("The other command has finished: resuming.");
                 return Ok(Some(state));
@@ -242,13 +236,13 @@ impl Keeper<'_> {
         let approval =
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
         let approval = Approval { is_unattended: true, ..approval };
-        let environment = environment::open_for_changes(self.cx, cluster, state, approval)?;
-        let watched = sources::find_project_directory(self.cx)
+        let environment = environment::open_for_changes(&self.cx, cluster, state, approval)?;
+        let watched = sources::find_project_directory(&self.cx)
             .map(|directory| watcher::watch_paths(&directory, state.root(), cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the project directory").because(error)
         })??;
-        let mut probed = |board: &Board| self.write_heartbeat(state, board);
+        let mut probed = |board: &Board| self.write_heartbeat(state, &cluster.name, board);
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
@@ -268,17 +262,19 @@ impl Keeper<'_> {
 
     /// Watches these configuration files and the project's lock file.
     fn watch_config_files(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
-        let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(self.cx)).collect();
+        let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(&self.cx)).collect();
         watcher::watch_config(&files, self.state.root(), &self.caller)
     }
 
     /// Writes a heartbeat file after each observation, for users and for monitoring without HTTP. If the cluster has
     /// converged, this also saves its configuration.
-    fn write_heartbeat(&self, state: &StateDir, board: &Board) {
+    fn write_heartbeat(&self, state: &StateDir, cluster: &ClusterName, board: &Board) {
         let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
-        if board.is_converged() && settled.replace(board.reloads) != Some(board.reloads) {
-            let configured = self.configured.lock().unwrap_or_else(PoisonError::into_inner);
-            changed::save_converged_config(self.cx, &configured, state);
+        if board.is_converged()
+            && settled.replace(board.reloads) != Some(board.reloads)
+            && let Ok(configured) = changed::resolve_cluster_config(&self.cx, cluster)
+        {
+            changed::save_converged_config(&self.cx, &configured, state);
         }
         self.follower.iter().for_each(|follower| follower.write_status(state));
         let sign = json!({
@@ -305,8 +301,12 @@ impl Keeper<'_> {
 
     /// Reads the configuration again. Returns `None` if machines have only just disappeared from it, because a file may be half
     /// written.
-    fn reload_config(&self, before: &Cluster) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
-        let fleet = project::load_fleet(self.cx)?;
+    fn reload_config(
+        &self,
+        cx: &Cx<'_>,
+        before: &Cluster,
+    ) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
+        let fleet = project::load_fleet(cx)?;
         let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
         let Some(found) = found else {
             let message = format!("{} is no longer in the configuration", before.name);
@@ -322,7 +322,7 @@ impl Keeper<'_> {
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
         }
-        systems::prepare_systems(self.cx, found, &state_dir::read_history(&self.state)?)?;
+        systems::prepare_systems(cx, found, &state_dir::read_history(&self.state)?)?;
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

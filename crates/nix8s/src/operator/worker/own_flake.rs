@@ -48,7 +48,7 @@ pub fn switch_to_minimal(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> R
     let KeeperSetup { workspace, global, counts, .. } = &worker.beginning;
     let flags = workspace
         .build_flags(global, &document::write_release_config(workspace, global, work.order, counts)?);
-    let cx = Cx { global: &flags, out: work.cx.out };
+    let cx = Cx::new(&flags, work.cx.out);
     let cluster = project::select_cluster(&project::load_fleet(&cx)?, Some(work.cluster.name.as_str()))?;
     systems::prepare_flake(&cx, &cluster, &History::default())?;
     let approval =

@@ -125,7 +125,7 @@ fn write_if_unchanged(
     }
     draft.write(cx)?;
     // The next page must show the new machine.
-    let clusters = project::load_fleet(cx)?.clusters;
+    let clusters = project::load_fleet(&cx.reload())?.clusters;
     site.fleet().clusters = clusters;
     Ok(Some(draft.machine.name.to_string()))
 }
@@ -165,7 +165,7 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &ApprovalRequest, notice: Option
         let asked = ApprovalRequest { mac: asked.mac, chosen: to_form_values(&choices), form: String::new() };
         // `draft_from_form` prints problems of the configuration, which are shown on the page instead.
         let out = cx.out.fork_collecting();
-        match draft_from_form(&Cx { global: cx.global, out: &out }, &asked) {
+        match draft_from_form(&Cx::new(cx.global, &out), &asked) {
             Ok(draft) => Change::Written {
                 path: draft.path.display().to_string(),
                 digest: sha256(draft.text.as_bytes()),

@@ -196,7 +196,7 @@ where
     let site = Arc::clone(site);
     let done = tokio::task::spawn_blocking(move || {
         let out = Output::new(Format::Text, Detail::Quiet, Colour::Never).fork_collecting();
-        work(&site, &Cx { global: &site.global, out: &out })
+        work(&site, &Cx::new(&site.global, &out))
     });
     match done.await {
         Ok(answer) => answer.into_response(),
