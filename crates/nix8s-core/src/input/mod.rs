@@ -45,7 +45,7 @@ pub struct Source {
 }
 
 /// The part of the document that a source holds.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum DocumentPart {
     /// The whole document, or a fragment with any of the top-level keys.
     Document,

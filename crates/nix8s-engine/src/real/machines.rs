@@ -25,6 +25,7 @@ use nix8s_core::tool::KNOWN_HOSTS;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::Upload;
 use nix8s_core::tool::last_lines;
+use nix8s_core::tool::script::is_user_command;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
 use nix8s_core::tool::ssh::passphrase;
@@ -40,6 +41,7 @@ use super::process::Processes;
 use super::process::run_to_completion;
 use super::programs::Programs;
 use super::programs::find_own_binary;
+use super::snapshot;
 use super::ssh_options::SshOptions;
 use crate::port::Exec;
 use crate::port::ExecError;
@@ -190,6 +192,17 @@ impl Machines {
             let environment = self.passwords.prepare_environment(name, ssh)?;
             command.to_mut().environment.extend(environment);
             command.to_mut().files.insert(KNOWN_HOSTS.to_owned(), delivery::File::private(keys));
+        }
+        if let Some((_, copy)) = self.env.iter().find(|(name, _)| *name == snapshot::VARIABLE)
+            && is_user_command(&command)
+        {
+            for word in &mut command.to_mut().argv {
+                if let Some(script) =
+                    snapshot::find_replaced_script(copy.as_ref(), self.here.directory(), word)
+                {
+                    *word = script;
+                }
+            }
         }
         if command.runs_nix8s() {
             let program = find_own_binary()?.display().to_string();

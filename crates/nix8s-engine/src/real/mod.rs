@@ -12,6 +12,7 @@ mod password;
 pub mod private;
 mod process;
 pub mod programs;
+pub mod snapshot;
 mod ssh_options;
 #[cfg(test)]
 mod tests;

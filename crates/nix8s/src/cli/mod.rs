@@ -18,6 +18,7 @@ use crate::commands;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::complete::COMPLETION_VARIABLE;
+use crate::context::snapshot;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -36,9 +37,11 @@ pub fn run_command_line() -> Exit {
     };
     let out = Output::new(cli.global.output, cli.global.detail(), cli.global.color)
         .with_simulate(cli.global.simulate);
-    let cx = Cx::new(&cli.global, &out);
-    let exit = match check_flags(&cli.global, &cli.command).and_then(|()| dispatch_command(&cx, &cli.command))
-    {
+    let run = |()| {
+        let project = snapshot::inherit_project()?.into();
+        dispatch_command(&Cx { global: &cli.global, out: &out, project }, &cli.command)
+    };
+    let exit = match check_flags(&cli.global, &cli.command).and_then(run) {
         Ok(exit) => exit,
         Err(error) => {
             print_error(&out, &error);

@@ -152,9 +152,9 @@ fn open_real_world(
     approval: Approval,
 ) -> Result<World, CliError> {
     let unreadable = |error| state_dir::explain_io_error(state, error);
-    let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unreadable)?;
+    let directory = sources::find_project_directory(cx)?;
     let flake = systems::find_flake_reference(cx, cluster)?;
-    let env = build_child_env(cx, state.root().parent()).map_err(unreadable)?;
+    let env = build_child_env(cx, state.root().parent())?;
     let servers = nix8s_engine::kubeconfig::list_api_urls(cluster);
     known_hosts::update_addresses(state.root(), cluster)?;
     let ports = nix8s_engine::real::create_ports(
@@ -168,15 +168,18 @@ fn open_real_world(
     World::new(Arc::clone(cluster), ports, flake, approval).map_err(unreadable)
 }
 
-/// The environment variables that pass this process's settings to a child nix8s process.
-fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> std::io::Result<Vec<(&'static str, String)>> {
+/// The environment variables that pass this process's settings and its project to a child nix8s process.
+fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> Result<Vec<(&'static str, String)>, CliError> {
+    let snapshot = super::snapshot::write_snapshot(cx)?;
     let named = [
         ("NIX8S_STATE_DIR", base),
         ("NIX8S_CONFIG", cx.global.config.as_deref()),
         ("SOPS_AGE_KEY_FILE", cx.global.identity.as_deref()),
+        (nix8s_engine::real::snapshot::VARIABLE, snapshot.as_deref()),
     ];
-    let absolute = |path: &Path| Ok(std::path::absolute(path)?.display().to_string());
-    named.into_iter().filter_map(|(name, path)| Some(absolute(path?).map(|path| (name, path)))).collect()
+    let absolute =
+        |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into()).display().to_string();
+    Ok(named.into_iter().filter_map(|(name, path)| Some((name, absolute(path?)))).collect())
 }
 
 /// The credentials for a cluster's machines.
@@ -195,16 +198,10 @@ pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliE
     let base = state_dir::find_state_base(cx.global)?;
     let state = base.join(StateKind::Real.directory_name(&cluster.name));
     known_hosts::update_addresses(&state, cluster)?;
-    let made = || {
-        let here = Processes::in_directory(std::path::absolute(sources::find_project_directory(cx)?)?);
-        let machines = Machines::new(here, state);
-        Ok(machines
-            .with_environment(build_child_env(cx, Some(&base))?)
-            .with_credentials(gather_credentials(cx, cluster)))
-    };
-    made().map_err(|error: std::io::Error| {
-        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-    })
+    let machines = Machines::new(Processes::in_directory(sources::find_project_directory(cx)?), state);
+    Ok(machines
+        .with_environment(build_child_env(cx, Some(&base))?)
+        .with_credentials(gather_credentials(cx, cluster)))
 }
 
 /// The simulation of a cluster, stored in its state directory. Must be called inside the runtime.

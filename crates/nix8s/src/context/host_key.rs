@@ -63,9 +63,7 @@ pub fn accept_host_keys(
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory_name(&cluster.name));
-    let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-    })?;
+    let directory = sources::find_project_directory(cx)?;
     let machines = Machines::new(Processes::in_directory(directory), state);
     for AcceptedHostKey { node, fingerprint } in accepted {
         let found = project::find_machine(fleet, node)?;

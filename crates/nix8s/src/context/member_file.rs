@@ -16,7 +16,6 @@ use crate::context::project;
 use crate::context::simulated_members::SIMULATED_MEMBERS;
 use crate::context::sources;
 use crate::context::state_dir;
-use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -40,8 +39,7 @@ pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<Rendered
         let advice = "The machine exists only in this simulation, and your configuration is unchanged.";
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: Some(advice.to_owned()) });
     }
-    let directory = sources::find_project_directory(cx)
-        .map_err(|error| systems::explain_file_error("could not find the project directory", error))?;
+    let directory = sources::find_project_directory(cx)?;
     if !sources::list_files(cx)?.iter().any(|path| path.ends_with("flake.nix")) {
         let path = directory.join(format!("{FRAGMENTS}/{}.yaml", file.member));
         return Ok(RenderedFile { path, text: file.render_yaml(), advice: None });

@@ -40,8 +40,7 @@ pub enum Owner {
 /// The owner of a state directory, according to its file.
 pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
     let failed = |error| explain_io_error(state, error);
-    let here =
-        sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
+    let here = sources::find_project_directory(cx)?.canonicalize().map_err(failed)?;
     let recorded = state.read(PROJECT_DIRECTORY_FILE).map_err(failed)?;
     Ok(match recorded.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
         Some(directory) if Some(directory.as_str()) == here.to_str() => Owner::Here,
@@ -55,8 +54,8 @@ pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
 pub fn is_of_this_configuration(cx: &Cx<'_>, state: &StateDir) -> bool {
     let is_it = || {
         let (recorded, here) = (read_recorded_file_name(state)?, find_config_file_name(cx)?);
-        let is_there = || Ok::<_, io::Error>(sources::find_project_directory(cx)?.join(&recorded).exists());
-        Ok::<_, io::Error>(recorded == here || !recorded.is_empty() && !is_there()?)
+        let is_gone = || sources::find_project_directory(cx).is_ok_and(|here| !here.join(&recorded).exists());
+        Ok::<_, io::Error>(recorded == here || !recorded.is_empty() && is_gone())
     };
     matches!(read_owner(cx, state), Ok(Owner::Here)) && is_it().unwrap_or(false)
 }
@@ -77,7 +76,7 @@ fn find_config_file_name(cx: &Cx<'_>) -> io::Result<String> {
 
 /// Makes this project the owner of the state. The lock must be held.
 pub fn take_ownership(cx: &Cx<'_>, state: &StateDir) -> Result<(), CliError> {
-    let here = sources::find_project_directory(cx).and_then(|directory| directory.canonicalize());
+    let here = sources::find_project_directory(cx)?.canonicalize();
     let written =
         here.and_then(|here| state.write(PROJECT_DIRECTORY_FILE, format!("{}\n", here.display()).as_bytes()));
     written.and_then(|()| record_file_name(cx, state)).map_err(|error| explain_io_error(state, error))
@@ -95,8 +94,7 @@ fn record_file_name(cx: &Cx<'_>, state: &StateDir) -> io::Result<()> {
 /// Refuses the state of another project. If the lock is held, this project is recorded as the owner.
 pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), CliError> {
     let failed = |error| explain_io_error(state, error);
-    let here =
-        sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
+    let here = sources::find_project_directory(cx)?.canonicalize().map_err(failed)?;
     let recorded = state
         .read(PROJECT_DIRECTORY_FILE)
         .map_err(failed)?

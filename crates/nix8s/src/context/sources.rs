@@ -231,7 +231,22 @@ pub fn has_config(cx: &Cx<'_>) -> bool {
     cx.global.config.is_some() || locate_config(cx).is_ok_and(|place| place.is_some())
 }
 
-/// The directory of the configuration: where users' scripts run.
-pub fn find_project_directory(cx: &Cx<'_>) -> io::Result<PathBuf> {
-    locate_config(cx)?.map_or_else(std::env::current_dir, |place| Ok(place.dir))
+/// The absolute directory of the configuration, where users' scripts run, and where keys and secrets are.
+pub fn find_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
+    if let Some((_, index)) = &cx.project.inherited {
+        return Ok(index.project.clone());
+    }
+    let find =
+        || locate_config(cx)?.map_or_else(std::env::current_dir, |place| std::path::absolute(place.dir));
+    find().map_err(|error| {
+        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
+    })
+}
+
+/// The directory with the modules, manifests and other files that are deployed.
+pub fn find_deployed_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
+    match &cx.project.inherited {
+        Some((_, index)) => Ok(index.deployed.clone()),
+        None => find_project_directory(cx),
+    }
 }

@@ -44,8 +44,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The user's flake with the systems, if there is one.
-pub fn find_user_flake(cx: &Cx<'_>) -> io::Result<Option<PathBuf>> {
-    let directory = std::path::absolute(sources::find_project_directory(cx)?)?;
+pub fn find_user_flake(cx: &Cx<'_>) -> Result<Option<PathBuf>, CliError> {
+    let directory = sources::find_deployed_directory(cx)?;
     let Ok(text) = fs::read_to_string(directory.join("flake.nix")) else { return Ok(None) };
     let is_read =
         sources::list_files(cx).is_ok_and(|files| files.iter().any(|file| file.ends_with("flake.nix")));
@@ -85,8 +85,7 @@ pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, C
         let flake = resolve_configured_flake(cx, flake)?;
         return if flake.starts_with('/') { Ok(flake.into()) } else { Err(explain_remote_flake(&flake)) };
     }
-    let users = find_user_flake(cx)
-        .map_err(|error| explain_file_error("could not find the project directory", error))?;
+    let users = find_user_flake(cx)?;
     users.map_or_else(|| locate_generated_flake(cx, &cluster.name), Ok)
 }
 
@@ -96,7 +95,7 @@ fn resolve_configured_flake(cx: &Cx<'_>, flake: &str) -> Result<String, CliError
         return Ok(flake.to_owned());
     }
     let unfound = |error| explain_file_error(format!("could not find the flake {flake}"), error);
-    let directory = sources::find_project_directory(cx).map_err(unfound)?.join(flake);
+    let directory = sources::find_project_directory(cx)?.join(flake);
     Ok(directory.canonicalize().map_err(unfound)?.display().to_string())
 }
 
@@ -118,8 +117,7 @@ pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, Cl
     if let Some(flake) = &cluster.flake {
         return resolve_configured_flake(cx, flake);
     }
-    let users = find_user_flake(cx)
-        .map_err(|error| explain_file_error("could not find the project directory", error))?;
+    let users = find_user_flake(cx)?;
     match users {
         Some(directory) => Ok(directory.display().to_string()),
         None => {
@@ -151,8 +149,7 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
             Ok(())
         };
     }
-    let unfound = |error| explain_file_error("could not find the project directory", error);
-    if let Some(flake) = find_user_flake(cx).map_err(unfound)? {
+    if let Some(flake) = find_user_flake(cx)? {
         return ensure_keys_stay_private(cx, &flake, cluster);
     }
     let project = require_project_directory(cx)?;
@@ -235,11 +232,7 @@ pub fn find_node_programs() -> Result<Programs, CliError> {
 /// Copies nix8s-node next to the generated flake, so that images contain it: an installer without it reports nothing.
 /// A user's flake gets the program from the flake of nix8s.
 pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError> {
-    let unfound = |error| explain_file_error("could not find the project directory", error);
-    if cluster.flake.is_some()
-        || cluster.systems_from.is_some()
-        || find_user_flake(cx).map_err(unfound)?.is_some()
-    {
+    if cluster.flake.is_some() || cluster.systems_from.is_some() || find_user_flake(cx)?.is_some() {
         return Ok(());
     }
     let programs = find_node_programs()?;
@@ -277,8 +270,7 @@ pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
         return Err(CliError::new(ErrorKind::Usage, message)
             .hint("Write the configuration to a file, and pass the file with --config."));
     }
-    let directory = sources::find_project_directory(cx).and_then(std::path::absolute);
-    directory.map_err(|error| explain_file_error("could not find the project directory", error))
+    sources::find_project_directory(cx)
 }
 
 /// Writes the generated flake to `dir`. The directory is not touched if nothing has changed.

@@ -76,7 +76,7 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
         files: files.root().join(directory(machine)).display().to_string(),
         agent,
     });
-    let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
+    let project = sources::find_project_directory(cx)?.display().to_string();
     let config = File::private(colmena::render_ssh_config(&logins.collect::<Vec<_>>(), &project));
     private::write_new_file(&files.path().join(CONFIG), &config).map_err(cannot)?;
     Ok(files)

@@ -11,6 +11,7 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 
 use crate::context::Cx;
+use crate::context::snapshot::ObjectFiles;
 use crate::context::state_dir;
 use crate::context::systems;
 use crate::context::vault::references::Resolver;
@@ -45,11 +46,8 @@ pub fn list_images(
 ) -> Result<BTreeSet<ImageName>, CliError> {
     let mut images: BTreeSet<ImageName> =
         cluster.images.extra_images.iter().filter_map(|name| name.parse().ok()).collect();
-    let places = RenderContext {
-        project: systems::require_project_directory(cx)?,
-        charts,
-        secrets: Resolver::new(cx, cluster),
-    };
+    let places =
+        RenderContext { project: ObjectFiles::locate(cx)?, charts, secrets: Resolver::new(cx, cluster) };
     for set in &cluster.objects {
         let objects = source::render_set(set, cluster, &places)
             .map_err(|error| explain_set_error(&set.name, &error))?;

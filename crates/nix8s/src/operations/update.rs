@@ -16,8 +16,7 @@ use crate::error::ErrorKind;
 
 /// Updates nix8s.lock. Returns its previous content, if it existed, and its new content.
 pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
-    let unfound = |error| systems::explain_file_error("could not find the project directory", error);
-    if let Some(directory) = systems::find_user_flake(cx).map_err(unfound)? {
+    if let Some(directory) = systems::find_user_flake(cx)? {
         let message = format!("the systems are in your own flake, {}", directory.display());
         return Err(CliError::new(ErrorKind::Usage, message)
             .hint("To update the flake's inputs, run `nix flake update`."));

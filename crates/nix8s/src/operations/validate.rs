@@ -22,6 +22,7 @@ use crate::computer::nix_failure;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::scratch_flake::ScratchFlake;
+use crate::context::snapshot::ObjectFiles;
 use crate::context::systems;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
@@ -66,7 +67,7 @@ pub fn check_fleet(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<ValidationCheck>, C
     nix_failure::ensure_nix_can_evaluate()?;
     let charts = tempfile::tempdir()
         .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
-    let project = systems::require_project_directory(cx)?;
+    let project = ObjectFiles::locate(cx)?;
     let mut checks = Vec::new();
     for cluster in fleet.clusters.values() {
         checks.extend(evaluate_systems(cx, cluster)?);

@@ -237,11 +237,12 @@ impl Keeper<'_> {
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
         let approval = Approval { is_unattended: true, ..approval };
         let environment = environment::open_for_changes(&self.cx, cluster, state, approval)?;
-        let watched = sources::find_project_directory(&self.cx)
-            .map(|directory| watcher::watch_paths(&directory, state.root(), cluster, &self.caller));
-        let _watcher = watched.map_err(|error| {
-            CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-        })??;
+        let _watcher = watcher::watch_paths(
+            &sources::find_project_directory(&self.cx)?,
+            state.root(),
+            cluster,
+            &self.caller,
+        )?;
         let mut probed = |board: &Board| self.write_heartbeat(state, &cluster.name, board);
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);

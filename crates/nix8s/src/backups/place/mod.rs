@@ -97,9 +97,7 @@ fn read_configured_credentials(cx: &Cx<'_>, cluster: &Cluster) -> Result<Option<
 
 /// Resolves a directory of the configuration, which may be relative to the project or to the user's home.
 fn locate_directory(cx: &Cx<'_>, cluster: &Cluster, configured: &String) -> Result<Directory, CliError> {
-    let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
-    })?;
+    let project = sources::find_project_directory(cx)?;
     let creation = match super::record::read_last_backup(cx, cluster)? {
         Some(last) if last.places.contains(configured) => Creation::Never,
         Some(last) if last.missed.contains(configured) && last.last_complete.is_some() => Creation::Never,

@@ -11,7 +11,6 @@ use crate::context::project::ConfiguredMachine;
 use crate::context::selection;
 use crate::context::sources;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::machines::HardwareModule;
 use crate::json::machines::HardwareOutput;
@@ -43,9 +42,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "node hardware")?;
     let fleet = project::load_fleet(cx)?;
     let found = selection::select_machines(&fleet, nodes)?;
-    let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-    })?;
+    let directory = sources::find_project_directory(cx)?;
     let mut written = Vec::new();
     for ConfiguredMachine { cluster, machine } in &found {
         let name = &machine.name;

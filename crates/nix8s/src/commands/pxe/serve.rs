@@ -66,9 +66,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = cluster.as_deref().map(|name| project::select_cluster(&fleet, Some(name))).transpose()?;
     if *unit {
-        let project = sources::find_project_directory(cx).map_err(|error| {
-            CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-        })?;
+        let project = sources::find_project_directory(cx)?;
         let state = state_dir::find_state_base(cx.global)?;
         // systemd does not start a unit if a directory that it may write to does not exist.
         file::make_directory(&state).map_err(|error| {

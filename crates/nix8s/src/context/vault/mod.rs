@@ -109,9 +109,7 @@ pub fn open_vault(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError
         );
     }
     let settings = &cluster.secrets;
-    let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
-    })?;
+    let directory = sources::find_project_directory(cx)?;
     Ok(Vault {
         path: directory.join(&settings.file),
         directory,

@@ -20,7 +20,6 @@ use crate::context::scratch_flake::ScratchFlake;
 use crate::context::sources;
 use crate::context::systems;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 
 /// Collects the facts about this computer for `nix8s doctor`.
 pub fn inspect_this_computer(
@@ -29,9 +28,7 @@ pub fn inspect_this_computer(
     state: &StateDir,
     unreadable: Option<String>,
 ) -> Result<LocalFacts, CliError> {
-    let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
-    })?;
+    let directory = sources::find_project_directory(cx)?;
     let in_git = directory.ancestors().any(|directory| directory.join(".git").exists());
     let simulated = cx.global.simulate;
     let directories = if simulated { vec!["/nix".to_owned()] } else { list_work_directories(state.root()) };

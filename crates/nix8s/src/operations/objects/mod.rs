@@ -12,16 +12,15 @@ use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
 
 use crate::context::Cx;
-use crate::context::sources;
+use crate::context::snapshot::ObjectFiles;
 use crate::context::state_dir;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::operations::objects::source::RenderContext;
 
 /// Renders every set of objects, except for the known charts. A set that fails has an error instead of objects.
 pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster, known: &KnownCharts) -> Result<Vec<PrintedSet>, CliError> {
-    let project = find_project(cx)?;
+    let project = ObjectFiles::locate(cx)?;
     let charts = locate_chart_cache(cx)?;
     Ok(render_each_set(
         cluster,
@@ -38,14 +37,7 @@ pub fn locate_chart_cache(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 
 /// The names of all secrets that a cluster refers to, also in files.
 pub fn list_used_secrets(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeSet<String>, CliError> {
-    Ok(source::list_referenced_secrets(cluster, &find_project(cx)?))
-}
-
-fn find_project(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
-    let project = sources::find_project_directory(cx).and_then(std::path::absolute);
-    project.map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the project directory").because(error)
-    })
+    Ok(source::list_referenced_secrets(cluster, &ObjectFiles::locate(cx)?))
 }
 
 /// Hides the data of Secrets, and all objects from encrypted files.
@@ -63,7 +55,13 @@ fn render_each_set(cluster: &Cluster, places: &RenderContext, known: &KnownChart
         let mut chart = None;
         let (all, error) = match source::render_with_input(set, cluster, places, known, &mut chart) {
             Ok(all) => (all, None),
-            Err(why) => (Vec::new(), Some(nix8s_engine::redaction::redact(&why.message).into_owned())),
+            Err(why) => (
+                Vec::new(),
+                Some(
+                    nix8s_engine::redaction::redact(&places.project.name_originals(&why.message))
+                        .into_owned(),
+                ),
+            ),
         };
         let generated = all.iter().map(|made| made.generated.clone()).enumerate();
         sets.push(PrintedSet {

@@ -26,6 +26,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::chart_download::fetch_chart;
+use crate::context::object_files::is_left_by_tool;
 use crate::operations::objects::source::RenderContext;
 use crate::operations::objects::source::RenderedObject;
 use crate::operations::objects::source::SetError;
@@ -39,7 +40,7 @@ use crate::operations::objects::source::verify_digest;
 pub fn prepare_input(chart: &Chart, places: &RenderContext) -> Result<ChartInput, SetError> {
     let path = match Remote::for_chart(chart) {
         Some(remote) => fetch_chart(chart, &remote, places)?,
-        None => places.resolve_path(&chart.chart),
+        None => places.project.resolve_path(&chart.chart)?,
     };
     if !path.exists() {
         let missing = format!("the chart {} does not exist", path.display());
@@ -57,7 +58,7 @@ pub fn prepare_input(chart: &Chart, places: &RenderContext) -> Result<ChartInput
     let (merged, is_secret) = merge_values(chart, places)?;
     let (values, values_file) = (
         merged.values.unwrap_or_else(|| json!({})),
-        merged.values_file.map(|file| places.resolve_path(&file)),
+        merged.values_file.map(|file| places.project.resolve_path(&file)).transpose()?,
     );
     let in_file = values_file.as_deref().map(read_and_decrypt).transpose()?;
     // The digest covers the parsed values, so that a changed comment does not cause an upgrade.
@@ -74,17 +75,6 @@ pub fn prepare_input(chart: &Chart, places: &RenderContext) -> Result<ChartInput
         is_secret,
         prerequisites: Vec::new(),
     })
-}
-
-/// Whether a file belongs to an editor, a file manager or Git. Such files differ between the clones of a project. Other hidden files
-/// count, because a template can read them.
-fn is_left_by_tool(name: &str) -> bool {
-    let is_swap_file =
-        name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, end)| ["swp", "swo"].contains(&end));
-    [".git", ".jj", ".direnv", ".idea", ".vscode", ".DS_Store"].contains(&name)
-        || name.starts_with(".#")
-        || name.ends_with('~')
-        || is_swap_file
 }
 
 /// A digest of an archive or a directory.
@@ -152,7 +142,7 @@ fn merge_values(chart: &Chart, places: &RenderContext) -> Result<(Chart, bool), 
     let mut is_secret = false;
     let mut values = chart.usual.clone().unwrap_or_else(|| json!({}));
     if let Some(file) = &chart.values_file {
-        let path = places.resolve_path(file);
+        let path = places.project.resolve_path(file)?;
         let (content, was_encrypted) = read_and_decrypt(&path)?;
         if chart.usual.is_none() && !was_encrypted && !content.expose().contains("${secret:") {
             manifest_limits::ensure_within_limits(content.expose())
@@ -187,7 +177,7 @@ mod tests {
 
     fn places(directory: &Path) -> RenderContext {
         RenderContext {
-            project: directory.to_owned(),
+            project: crate::context::snapshot::ObjectFiles { project: directory.to_owned(), copy: None },
             charts: directory.to_owned(),
             secrets: crate::context::vault::references::Resolver::default(),
         }

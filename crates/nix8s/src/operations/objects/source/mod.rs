@@ -35,7 +35,8 @@ use nix8s_engine::port::ExecError;
 use serde_json::Value;
 
 use crate::computer::real_time;
-use crate::computer::user_file;
+use crate::context::object_files::list_manifests;
+use crate::context::snapshot::ObjectFiles;
 use crate::context::vault;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
@@ -46,8 +47,8 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The directories and secrets that objects are made from.
 pub struct RenderContext {
-    /// The project directory, to which paths are relative.
-    pub project: PathBuf,
+    /// The project's files.
+    pub project: ObjectFiles,
     /// The directory for downloaded charts.
     pub charts: PathBuf,
     /// The user's secrets.
@@ -130,8 +131,8 @@ pub fn render_with_input(
 ) -> Result<Vec<RenderedObject>, SetError> {
     let plain = |objects: Vec<Value>| objects.into_iter().map(RenderedObject::from).collect();
     let mut all: Vec<RenderedObject> = match &set.source {
-        ObjectSource::File(path) => read_manifest(&places.resolve_path(path))?,
-        ObjectSource::Directory(path) => read_directory(&places.resolve_path(path))?,
+        ObjectSource::File(path) => read_manifest(&places.project.resolve_path(path)?)?,
+        ObjectSource::Directory(path) => read_directory(&places.project.resolve_path(path)?)?,
         ObjectSource::Url { url, sha256 } => {
             let content = run_download(&build_download(
                 places.secrets.resolve_with(url, reference::resolve_url)?.expose(),
@@ -141,7 +142,7 @@ pub fn render_with_input(
             plain(parse_text(url, &content)?)
         }
         ObjectSource::Kustomization(path) => {
-            let path = places.resolve_path(path);
+            let path = places.project.resolve_path(path)?;
             kustomization::refuse_emptied_files(&path)?;
             plain(parse_text(
                 "the kustomization",
@@ -196,8 +197,8 @@ pub fn render_with_input(
 
 /// Lists the secrets that the configuration, its manifest files and its values files refer to. Unreadable files are skipped,
 /// because rendering reports them.
-pub fn list_referenced_secrets(cluster: &Cluster, project: &Path) -> BTreeSet<String> {
-    let locate = |path: &str| user_file::resolve_in_project(project, path);
+pub fn list_referenced_secrets(cluster: &Cluster, project: &ObjectFiles) -> BTreeSet<String> {
+    let locate = |path: &str| project.resolve_path(path).unwrap_or_default();
     let mut names = cluster.secrets.references.clone();
     for set in &cluster.objects {
         let documents = match &set.source {
@@ -225,11 +226,6 @@ impl RenderContext {
             self.secrets.resolve_with(text, reference::resolve_text)?.expose().clone_into(text);
         }
         Ok(has_secret)
-    }
-
-    /// Resolves a path from the configuration against the project directory.
-    pub fn resolve_path(&self, path: &str) -> PathBuf {
-        user_file::resolve_in_project(&self.project, path)
     }
 }
 
@@ -326,18 +322,8 @@ pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), Str
     ))
 }
 
-/// Reads the manifests in a directory as kubectl does: sorted by name, and without subdirectories.
 fn read_directory(path: &Path) -> Result<Vec<RenderedObject>, SetError> {
-    let list = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<PathBuf>>>();
-    let mut files = list().map_err(|why| explain_read_error(path, &why))?;
-    let is_manifest = |file: &PathBuf| {
-        let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        let has_objects =
-            [".yaml", ".yml", ".json", ".age"].iter().any(|extension| name.ends_with(extension));
-        has_objects && name != ".sops.yaml" && !file.is_dir()
-    };
-    files.retain(is_manifest);
-    files.sort();
+    let files = list_manifests(path).map_err(|why| why.to_string())?;
     if files.iter().any(|file| file.file_stem().is_some_and(|name| name == "kustomization")) {
         return Err(format!("{} has a kustomization: use the key `kustomize` for it", path.display()).into());
     }
