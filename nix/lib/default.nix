@@ -156,7 +156,7 @@ in
     // {
       nix8s = plain all.fleet.document;
       nix8sTracked = all.tracked // {
-        # Another process may have replaced the directory since nix8s read these files.
+        # Nix itself rewrites a lock file that does not fit the inputs.
         state = builtins.hashString "sha256" (read "sources.json" + read "flake.lock");
       };
     };

@@ -45,6 +45,8 @@ pub struct World {
     pub ports: Ports,
     /// The flake reference that the systems are evaluated from.
     pub flake: String,
+    /// Nix's answer if the flake could not be read when the run began. That answer replaces every evaluation.
+    pub flake_failure: Option<Output>,
     /// The user's approval.
     pub approval: Approval,
     /// The id of this run.
@@ -78,6 +80,7 @@ impl World {
             former,
             supplies: Supplies::default(),
             saved_plan: None,
+            flake_failure: None,
             membership,
             objects,
         })

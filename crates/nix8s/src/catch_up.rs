@@ -173,7 +173,7 @@ fn observe_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &StateDir) -> Res
     let Some(state) = state_dir::try_open_locked(cx, &cluster.name, "status")? else { return Ok(()) };
     cx.out.print_message(&format!("Reading the state of {} from its machines.", cluster.name));
     // Without Nix, everything but the wanted systems is still known.
-    if let Err(error) = systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?) {
+    if let Err(error) = systems::prepare_systems(cx, cluster, &*state_dir::open_to_read(cx, &cluster.name)?) {
         warn(cx, &error.to_string());
     }
     environment::build_runtime(cx.global)?.block_on(async {

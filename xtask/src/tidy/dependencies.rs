@@ -148,6 +148,7 @@ const ALLOWED: &[Allowed] = &[
             "mimalloc",
             "notify",
             "prometheus-client",
+            "rnix",
             "rustix",
             "rusty-s3",
             "sd-notify",

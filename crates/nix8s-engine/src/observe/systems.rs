@@ -159,6 +159,7 @@ async fn request_systems(
         command.timeout.max(TIMEOUT_PER_MACHINE * u32::try_from(what.machines.len()).unwrap_or(u32::MAX));
     let answer = tokio::select! {
         biased;
+        Some(failure) = async { world.flake_failure.clone().filter(|_| !what.machines.is_empty()) } => Ok(failure),
         // A dropped evaluation ends its evaluators, and keeps the systems that they have finished.
         answer = world.ports.exec.evaluate_systems(&request) => answer,
         () = world.sleep(timeout) => Err(ExecError::TimedOut),

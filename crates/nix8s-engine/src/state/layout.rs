@@ -75,7 +75,9 @@ pub const EVALUATED: &str = "evaluated.json";
 pub const EVALUATIONS: &str = "evaluations";
 /// The NixOS release that each machine was installed with.
 pub const RELEASES: &str = "releases.json";
-/// The flake that nix8s builds systems from if the project has none.
+/// The generated flakes, each in a directory that is named by its digest.
+pub const FLAKES: &str = "flakes";
+/// The only generated flake of earlier releases.
 pub const FLAKE: &str = "flake";
 
 /// The status of a user's own reconciler.

@@ -35,7 +35,7 @@ pub struct ImagesArgs {
 pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "images")?;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, args.cluster.as_deref())?;
-    let images = list_images(cx, &cluster, &open_flake(cx, &cluster)?, locate_chart_cache(cx)?)?;
+    let images = list_images(cx, &cluster, &open_flake(cx, &cluster)?.reference, locate_chart_cache(cx)?)?;
     match cx.out.format {
         Format::Json => cx.out.print_json(&ImagesOutput { cluster: &cluster.name, images: &images }),
         Format::Text => images.iter().for_each(|image| cx.out.print_data(&format!("{image}\n"))),

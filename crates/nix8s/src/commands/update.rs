@@ -4,7 +4,7 @@ use clap::Args;
 use nix8s_core::project_flake::LOCK_FILE;
 
 use crate::context::Cx;
-use crate::context::systems;
+use crate::context::systems::generated;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::update::update_lock;
@@ -20,13 +20,13 @@ pub fn run(cx: &Cx<'_>, _: &UpdateArgs) -> Result<Exit, CliError> {
     let (before, text) = update_lock(cx)?;
     cx.out.print_message(&match before {
         Some(before) if before == text => {
-            format!("{LOCK_FILE} is up to date: {}.", systems::describe_lock(&text))
+            format!("{LOCK_FILE} is up to date: {}.", generated::describe_lock(&text))
         }
         Some(before) => {
-            let (had, has) = (systems::describe_lock(&before), systems::describe_lock(&text));
+            let (had, has) = (generated::describe_lock(&before), generated::describe_lock(&text));
             format!("{LOCK_FILE} had {had}.\nThe file now has {has}. Run `nix8s plan` to see the resulting changes.")
         }
-        None => format!("Wrote {LOCK_FILE}: {}.", systems::describe_lock(&text)),
+        None => format!("Wrote {LOCK_FILE}: {}.", generated::describe_lock(&text)),
     });
     Ok(Exit::Done)
 }

@@ -153,7 +153,7 @@ fn open_real_world(
 ) -> Result<World, CliError> {
     let unreadable = |error| state_dir::explain_io_error(state, error);
     let directory = sources::find_project_directory(cx)?;
-    let flake = systems::find_flake_reference(cx, cluster)?;
+
     let env = build_child_env(cx, state.root().parent())?;
     let servers = nix8s_engine::kubeconfig::list_api_urls(cluster);
     known_hosts::update_addresses(state.root(), cluster)?;
@@ -165,7 +165,19 @@ fn open_real_world(
         gather_credentials(cx, cluster),
         servers,
     );
-    World::new(Arc::clone(cluster), ports, flake, approval).map_err(unreadable)
+    let mut world = World::new(Arc::clone(cluster), ports, String::new(), approval).map_err(unreadable)?;
+    (world.flake, world.flake_failure) = match systems::find_prepared_flake(cx, cluster) {
+        Some(flake) => (flake.reference.clone(), flake.failure.clone()),
+        None => (
+            String::new(),
+            Some(nix8s_core::tool::Output {
+                status: 1,
+                stdout: String::new(),
+                stderr: "there is no flake".to_owned(),
+            }),
+        ),
+    };
+    Ok(world)
 }
 
 /// The environment variables that pass this process's settings and its project to a child nix8s process.

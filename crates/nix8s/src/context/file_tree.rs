@@ -45,6 +45,16 @@ impl Entry {
             Self::Link(_) | Self::Directory => &[],
         }
     }
+
+    /// Bytes that differ between different entries. For a plain file, they are its content.
+    pub fn to_fingerprint(&self) -> Vec<u8> {
+        match self {
+            Self::Plain(bytes) => bytes.clone(),
+            Self::Executable(bytes) => [bytes, b"\0executable".as_slice()].concat(),
+            Self::Link(to) => [to.as_os_str().as_encoded_bytes(), b"\0link"].concat(),
+            Self::Directory => b"\0directory".to_vec(),
+        }
+    }
 }
 
 /// Adds a path to the message of an error.
@@ -63,6 +73,14 @@ pub fn list_directory(path: &Path) -> io::Result<Vec<PathBuf>> {
         !(name == ".git" || name.starts_with(".#") || (name.starts_with('.') && name.ends_with(".swp")))
     });
     Ok(names)
+}
+
+/// One digest for all names, kinds and contents.
+pub fn digest_tree(files: &FileTree) -> String {
+    let lines = files
+        .iter()
+        .map(|(path, entry)| format!("{} {}\n", digest::sha256(&entry.to_fingerprint()), path.display()));
+    digest::short_sha256(lines.collect::<String>().as_bytes())
 }
 
 /// Writes the entries that a directory lacks. An entry that is already right is not touched, because another process may be reading it.

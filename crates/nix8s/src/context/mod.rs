@@ -22,7 +22,7 @@ pub mod owner;
 pub mod parallel;
 pub mod project;
 pub mod read_once;
-pub mod scratch_flake;
+
 pub mod selection;
 mod simulated_members;
 pub mod snapshot;

@@ -4,20 +4,26 @@
 //! directory are not among the parts, because runs write them or must notice their rotation.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::OnceLock;
 use std::sync::PoisonError;
 
+use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Loaded;
 use nix8s_core::input::Source;
+use nix8s_core::model::ClusterName;
+use nix8s_core::tool::Output;
 use nix8s_engine::real::private::PrivateDir;
 use nix8s_engine::source::ConfigLocation;
 use nix8s_engine::source::FoundConfiguration;
 use serde::Deserialize;
 use serde::Serialize;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use super::file_tree::FileTree;
 
@@ -37,8 +43,35 @@ pub struct Project {
     /// The directory for the snapshot.
     pub(super) private: ReadOnce<PrivateDir>,
     pub(super) is_written: ReadOnce<()>,
+    /// The directory of the project's own flake, if that flake has the systems.
+    pub(super) user_flake: ReadOnce<Option<PathBuf>>,
+    /// The text of nix8s.lock.
+    pub(super) lock: ReadOnce<String>,
+    pub(super) modules: Mutex<BTreeMap<ClusterName, Arc<FileTree>>>,
+    /// The flakes from which runs take their systems.
+    pub(super) flakes: Mutex<BTreeMap<ClusterName, Arc<Flake>>>,
     /// The snapshot of the parent process, which this process reads instead of the project.
     pub(super) inherited: Option<(PathBuf, SnapshotIndex)>,
+}
+
+/// A flake with a cluster's systems.
+pub struct Flake {
+    /// The flake reference for Nix.
+    pub reference: String,
+    /// The directory of a generated flake.
+    pub directory: Option<PathBuf>,
+    /// The state of the user's flake when it was pinned.
+    pub origin: Option<Origin>,
+    /// Nix's answer if the user's flake could not be pinned. No run may evaluate the flake then.
+    pub failure: Option<Output>,
+    /// Keeps a generated flake from being deleted.
+    pub(super) _in_use: Option<(File, Option<TempDir>)>,
+}
+
+impl Flake {
+    pub(super) fn new(reference: String) -> Self {
+        Self { reference, directory: None, origin: None, failure: None, _in_use: None }
+    }
 }
 
 /// What a subprocess needs to know about a snapshot.

@@ -43,14 +43,13 @@ pub fn build_images(
         CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
     })?;
     for (cluster, configuration, name) in wanted {
-        systems::prepare_flake(
+        let flake = systems::open_flake(
             cx,
             &cluster,
-            &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+            systems::Purpose::Image(&*state_dir::open_to_read(cx, &cluster.name)?),
         )?;
-        systems::add_node_programs(cx, &cluster)?;
         cx.out.print_message(&format!("Building the image {name}. This takes several minutes."));
-        build_image(&systems::find_flake_reference(cx, &cluster)?, &configuration, &directory.join(&name))?;
+        build_image(&flake.reference, &configuration, &directory.join(&name))?;
         cx.out.print_message(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
     }
     Ok(())

@@ -173,7 +173,7 @@ impl Job {
         catch_up::prepare_run(cx, &cluster, &state)?;
         let history = state_dir::read_history(&state)?;
         own_authority::ensure_authority_is_usable(cx, &cluster, &history)?;
-        systems::prepare_systems(cx, &cluster, &history)?;
+        systems::prepare_systems(cx, &cluster, &state)?;
         let denied = match asked {
             Approver::Policy => approval::list_denied_risks(fleet.policy, approval, &history),
             Approver::Person | Approver::NoTerminal => BTreeSet::new(),

@@ -98,6 +98,28 @@ fn list_managed_machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError
     }
 }
 
+/// The directory of the flake, because colmena accepts no other flake reference.
+fn find_hive_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+    match systems::find_source_flake(cx, cluster)? {
+        _ if cluster.systems_from.is_some() => Err(CliError::new(
+            ErrorKind::Usage,
+            "nix8s cannot create a colmena hive for systems that your own flake defines",
+        )
+        .hint("Use `nix8s apply`.")),
+        Some(directory) if directory.starts_with('/') => Ok(directory),
+        Some(remote) => Err(CliError::new(
+            ErrorKind::Configuration,
+            format!("the systems are in {remote}, which is not a local directory"),
+        )
+        .hint("Clone the flake, and set `provisioning.nixos-rebuild.flakeRef` to the directory.")),
+        None => Ok(systems::find_prepared_flake(cx, cluster)
+            .and_then(|flake| flake.directory.clone())
+            .unwrap_or_default()
+            .display()
+            .to_string()),
+    }
+}
+
 /// Runs `colmena build` or `colmena apply` on the systems of a cluster.
 pub fn run_colmena(
     cx: &Cx<'_>,
@@ -108,8 +130,8 @@ pub fn run_colmena(
     // The state directory holds the lock, so no other nix8s process works on these machines while colmena runs.
     let state = state_dir::open_locked(cx, &cluster.name, "hive")?;
     catch_up::import_latest_record(cx, cluster, &state)?;
-    systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
-    let flake = systems::find_flake_directory(cx, cluster)?;
+    systems::prepare_systems(cx, cluster, &state)?;
+    let flake = find_hive_directory(cx, cluster)?;
     if let ("apply", Some(machine)) =
         (verb, cluster.machines.values().find(|it| !it.skip && has_runtime_address(it)))
     {
@@ -131,7 +153,7 @@ pub fn run_colmena(
     let version = real_time::block_on(real_time::open_local_exec().run(&colmena::print_version()))?
         .map_err(missing)?
         .stdout;
-    let flake = flake.display().to_string();
+
     let command = colmena::run_on_hive(&version, &flake, verb, &list_managed_machines(cluster)?, args);
     let (program, words) = command.argv.split_first().expect("it has a program");
     let mut colmena = Command::new(program);

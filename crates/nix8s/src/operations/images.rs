@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix8s_core::images::ImageName;
@@ -11,6 +12,7 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 
 use crate::context::Cx;
+use crate::context::read_once::Flake;
 use crate::context::snapshot::ObjectFiles;
 use crate::context::state_dir;
 use crate::context::systems;
@@ -22,8 +24,8 @@ use crate::operations::objects::source::RenderContext;
 use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::SetErrorCause;
 
-/// Prepares the flake from which `apply` would build the systems, and returns its reference.
-pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+/// Prepares the flake from which `apply` would build the systems.
+pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<Arc<Flake>, CliError> {
     if cluster.has_own_kubernetes() {
         let message = format!(
             "nix8s cannot list the images that {} needs, because your own flake configures Kubernetes",
@@ -32,9 +34,7 @@ pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
         return Err(CliError::new(ErrorKind::Usage, message)
             .hint("`nix8s objects` prints the charts and manifests, with their images."));
     }
-    let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    systems::prepare_flake(cx, cluster, &history)?;
-    systems::find_flake_reference(cx, cluster)
+    systems::open_flake(cx, cluster, systems::Purpose::Systems(&*state_dir::open_to_read(cx, &cluster.name)?))
 }
 
 /// Lists the images. Charts are downloaded into the directory `charts`.

@@ -292,7 +292,7 @@ fn prepare_evaluation(
 ) -> Result<Vec<String>, CliError> {
     let history = state_dir::read_history(state)?;
     own_authority::ensure_authority_is_usable(cx, cluster, &history)?;
-    systems::prepare_systems(cx, cluster, &history)?;
+    systems::prepare_systems(cx, cluster, state)?;
     changed::list_config_changes(cx, &cluster.name, state)
 }
 

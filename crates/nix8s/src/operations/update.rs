@@ -1,16 +1,12 @@
 //! Updates nixpkgs and disko in the lock file of a YAML project.
 
-use std::fs;
-
-use nix8s_core::project_flake::LOCK_FILE;
 use nix8s_core::tool::nix;
 
 use crate::computer::nix_failure;
-use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::project;
-use crate::context::state_dir;
 use crate::context::systems;
+use crate::context::systems::generated;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -29,19 +25,8 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
         ));
     };
     nix_failure::ensure_version(nix::OLDEST_SUPPORTED)?;
-    let project = systems::require_project_directory(cx)?;
-    let dir = systems::locate_generated_flake(cx, &cluster.name)?;
-    let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    systems::write_flake(cx, cluster, &history, &project, &dir)?;
-    let lock = project.join(LOCK_FILE);
-    let before = fs::read_to_string(&lock).ok();
-    systems::run_nix(
-        &nix::update_inputs(&nix::format_directory_url(&dir.display().to_string())),
-        "could not look up newer inputs",
-    )?;
-    let made = dir.join("flake.lock");
-    let text = fs::read_to_string(&made)
-        .map_err(|error| systems::explain_file_error(format!("could not read {}", made.display()), error))?;
-    user_file::replace_file(&lock, text.as_bytes())?;
-    Ok((before, text))
+    Ok((
+        generated::read_lock(cx, cluster)?,
+        generated::write_lock(cx, cluster, nix::update_inputs, "could not look up newer inputs")?,
+    ))
 }

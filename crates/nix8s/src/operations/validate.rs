@@ -21,7 +21,6 @@ use serde_json::Value;
 use crate::computer::nix_failure;
 use crate::computer::real_time;
 use crate::context::Cx;
-use crate::context::scratch_flake::ScratchFlake;
 use crate::context::snapshot::ObjectFiles;
 use crate::context::systems;
 use crate::context::vault::references::Resolver;
@@ -95,7 +94,7 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
             cluster.name
         ));
     }
-    let flake = ScratchFlake::create(cx, cluster)?;
+    let flake = systems::open_flake(cx, cluster, systems::Purpose::Check)?;
     let systems = SystemEvaluation::for_cluster(&flake.reference, cluster, &cluster.version);
     let mut checks = Vec::new();
     for group in names.chunks(MACHINES_PER_EVALUATOR) {

@@ -1,6 +1,7 @@
 //! A keeper's thread, which runs the loop of `nix8s run` for one cluster and saves the state in the API server.
 
 mod own_flake;
+mod poll;
 mod procedure;
 
 use std::collections::BTreeMap;
@@ -116,9 +117,6 @@ pub struct Worker {
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(2);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 
-/// How often a repository is polled for new commits.
-const GIT_POLL_INTERVAL: Duration = Duration::from_secs(120);
-
 impl Worker {
     /// Manages the cluster, and retries after failures, until the machines are released or the keeper is stopped.
     pub fn run_until_stopped(self, mut stop: Stop) {
@@ -209,7 +207,7 @@ impl Worker {
                     (unknown_approvals, None, Vec::new());
             });
             if !order.is_leaving() || cluster.systems_from.is_none() {
-                systems::prepare_systems(&cx, &cluster, &history)?;
+                systems::prepare_systems(&cx, &cluster, &state)?;
             }
             kept.save().map_err(|error| state_dir::explain_io_error(&state, error))?;
             let follows = order.repository.as_ref().zip(commit.as_deref());
@@ -326,24 +324,6 @@ impl Worker {
             kept.map_err(|error| state_dir::explain_io_error(work.state, error))
         })?;
         Ok(kept == LoopEnd::Stopped)
-    }
-
-    /// Polls the repository, and requests a reload when its reference points to another commit.
-    async fn poll_repository(&self, work: &Work<'_>) -> std::io::Result<LoopEnd> {
-        let Some((repository, commit)) = work.follows else { return std::future::pending().await };
-        loop {
-            tokio::time::sleep(GIT_POLL_INTERVAL).await;
-            let (repository, directory) = (repository.clone(), self.beginning.workspace.project.clone());
-            let Ok(asked) = tokio::task::spawn_blocking(move || repository.resolve_commit(&directory)).await
-            else {
-                continue;
-            };
-            self.report_outage(asked.as_ref().err());
-            if asked.is_ok_and(|now| now != commit) {
-                self.caller.request_reload();
-                return std::future::pending().await;
-            }
-        }
     }
 
     /// Releases the machines of a deleted resource. A machine with `onRemoveFlake` gets that system first. Always returns true,

@@ -175,7 +175,7 @@ impl<'o> Order<'o> {
         approved: &PreparedProcedure,
     ) -> Result<(), CliError> {
         if self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey) {
-            systems::prepare_systems(self.cx, &self.cluster, &state_dir::read_history(state)?)?;
+            systems::prepare_systems(self.cx, &self.cluster, state)?;
         }
         // Renew the user's kubeconfig first, because the next step removes the CA that signed it.
         if self.request == Request::RotateAuthorities(Goal::NewAlone) && approved.procedure.record.is_some() {

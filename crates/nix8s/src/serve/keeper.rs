@@ -104,7 +104,7 @@ pub fn keep_cluster(
     let mut state = state_dir::open_locked(cx, &wanted.name, state_dir::SERVICE_COMMAND)?;
     handover::offer_handover(&state).map_err(|error| state_dir::explain_io_error(&state, error))?;
     catch_up::prepare_run(cx, &wanted, &state)?;
-    systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
+    systems::prepare_systems(cx, &wanted, &state)?;
     let patience = wanted.reconciler.timeout + LIVENESS_MARGIN;
     let board = SharedBoard::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
     let caller = WakeSender::new();
@@ -160,7 +160,10 @@ pub fn keep_cluster(
             LoopEnd::Reconfigured => {
                 let next = cx.reload();
                 let watched = sources::list_files(&next).and_then(|files| keeper.watch_config_files(files));
-                match watched.map(|now| _watcher = now).and_then(|()| keeper.reload_config(&next, &cluster)) {
+                match watched
+                    .map(|now| _watcher = now)
+                    .and_then(|()| keeper.reload_config(&next, &cluster, &state))
+                {
                     Ok(None) => keeper.schedule_reload(REMOVAL_DELAY),
                     Ok(Some(taken)) => {
                         (keeper.cx, (cluster, policy)) = (next, taken);
@@ -306,6 +309,7 @@ impl Keeper<'_> {
         &self,
         cx: &Cx<'_>,
         before: &Cluster,
+        state: &StateDir,
     ) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
         let fleet = project::load_fleet(cx)?;
         let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
@@ -323,7 +327,11 @@ impl Keeper<'_> {
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
         }
-        systems::prepare_systems(cx, found, &state_dir::read_history(&self.state)?)?;
+        systems::prepare_systems(cx, found, state)?;
+        if let Some(answer) = systems::find_prepared_flake(cx, found).and_then(|flake| flake.failure.clone())
+        {
+            return Err(systems::explain_nix_failure("could not read the flake with the systems", &answer));
+        }
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

@@ -216,5 +216,7 @@ fn doctor_asks_nix_for_the_needs_and_changes_no_file() {
     let output = Ran::from(doctor.env("PATH", path).env("HOME", project.path()).output().unwrap()).all();
     assert!(output.contains("the hardware of prod-w1 fits its system"), "{output}");
     assert!(output.contains("prod-w2 has Secure Boot enabled"), "{output}");
-    assert!(!project.path().join("nix8s.lock").exists() && !project.path().join("state/prod/flake").exists());
+    assert!(
+        !project.path().join("nix8s.lock").exists() && !project.path().join("state/prod/flakes").exists()
+    );
 }

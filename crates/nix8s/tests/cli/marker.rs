@@ -112,6 +112,7 @@ fn assert_marker_stays_secret(credential: &str, value: &str) {
     // The first plan shows the change of every credential.
     desk.project.write("nix8s.yaml", yaml.replace("CREDENTIAL", "MARKER-former").as_bytes());
     desk.set_secret("marker", value);
+    desk.project.write("nix8s.lock", b"{}");
     let mut output = desk.well(&["apply", "--simulate", "--yes"]).all();
     desk.project.write("nix8s.yaml", yaml.replace("CREDENTIAL", credential).as_bytes());
     assert_eq!(
@@ -142,7 +143,7 @@ fn assert_marker_stays_secret(credential: &str, value: &str) {
     }
     desk.project.write("printed", output.as_bytes());
     assert!(
-        desk.project.path().join("state/prod/flake/document.json").exists()
+        desk.project.find_flake().join("document.json").exists()
             && desk.home.path().join("arguments").exists()
     );
     let mut grep = Command::new("grep");

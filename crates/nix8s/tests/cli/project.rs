@@ -256,3 +256,12 @@ fn steady_word(word: &str) -> String {
         word.to_owned()
     }
 }
+
+impl Project {
+    /// The only generated flake of the cluster `prod`.
+    pub fn find_flake(&self) -> PathBuf {
+        let flakes = std::fs::read_dir(self.path().join("state/prod/flakes")).unwrap();
+        let [flake] = Vec::from_iter(flakes.map(|entry| entry.unwrap().path())).try_into().unwrap();
+        flake
+    }
+}

@@ -54,7 +54,7 @@ fn asked(project: &Project) -> Vec<String> {
 }
 
 fn document(project: &Project) -> Value {
-    let text = std::fs::read(project.path().join("state/prod/flake/document.json")).unwrap();
+    let text = std::fs::read(project.find_flake().join("document.json")).unwrap();
     serde_json::from_slice(&text).unwrap()
 }
 
@@ -70,24 +70,20 @@ fn a_project_in_yaml_gets_a_flake_and_a_lock_and_is_evaluated_when_it_changes() 
     let first = run(&project, &["plan", "prod"]);
     assert_eq!(first.code, 0, "{}", first.all());
     assert!(first.stderr.contains("Wrote nix8s.lock: nixpkgs aaaa of 1970-01-02"), "{}", first.all());
-    let flake = "path:HERE/state/prod/flake";
+    let flake =
+        format!("path:HERE/state/prod/flakes/{}", project.find_flake().file_name().unwrap().display());
     let metadata = format!("flake metadata --json --no-write-lock-file {flake}");
     let eval = format!(
         "eval --json {flake}#nix8sSystems.prod.\"1.30\" --option eval-cache false --apply all: {{ inherit (all) \"prod-cp1\" \"prod-w1\" \"prod-w2\" ; }}"
     );
-    assert_eq!(asked(&project), [format!("flake lock {flake}"), metadata.clone(), eval, metadata.clone()]);
+    assert_eq!(asked(&project)[1..], [metadata.clone(), eval, metadata.clone()]);
 
     let files = project.state("prod");
     let has = |name: &str| files.keys().any(|path| path.ends_with(name));
-    for name in [
-        "flake/flake.nix",
-        "flake/nix/lib/default.nix",
-        "flake/project/modules/shelf.nix",
-        "flake/flake.lock",
-    ] {
+    for name in ["flake.nix", "nix/lib/default.nix", "project/modules/shelf.nix", "flake.lock"] {
         assert!(has(name), "{name}: {:?}", files.keys());
     }
-    assert!(!has("flake/nix/tests/default.nix"));
+    assert!(!has("nix/tests/default.nix"));
     let secret = b"hunter2hunter2hunter2";
     let leaky: Vec<_> =
         files.iter().filter(|(_, bytes)| bytes.windows(secret.len()).any(|part| part == secret)).collect();
@@ -130,7 +126,7 @@ fn only_update_changes_the_lock() {
     asked(&project);
     assert_eq!(run(&project, &["plan"]).code, 0);
     assert!(!asked(&project).iter().any(|words| words.contains("flake lock")));
-    let used = std::fs::read_to_string(project.path().join("state/prod/flake/flake.lock")).unwrap();
+    let used = std::fs::read_to_string(project.find_flake().join("flake.lock")).unwrap();
     assert_eq!(used, lock("bbbb", 2));
 }
 
@@ -143,7 +139,7 @@ fn a_project_keeps_its_releases_until_it_names_others() {
     project.write("bin/lock", lock_of("nixos-26.05").as_bytes());
     // The project has neither a lock nor state that could say which releases its machines run.
     assert_eq!(run(&project, &["plan"]).code, 0);
-    assert!(read("state/prod/flake/flake.nix").contains("nixpkgs/nixos-26.05"));
+    assert!(read(project.find_flake().join("flake.nix").to_str().unwrap()).contains("nixpkgs/nixos-26.05"));
     assert!(asked(&project).iter().any(|words| words.contains("nix8sSystems.prod.\"1.34\"")));
 
     project.write("bin/lock", lock_of("nixos-26.11").as_bytes());
@@ -167,7 +163,7 @@ fn a_key_next_to_a_module_stays_out_of_the_nix_store() {
     }
     let ran = run(&project, &["plan"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    let copied = std::fs::read_dir(project.path().join("state/prod/flake/project/rack")).unwrap();
+    let copied = std::fs::read_dir(project.find_flake().join("project/rack")).unwrap();
     let copied: Vec<_> = copied.map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(copied, ["disks.nix"]);
 

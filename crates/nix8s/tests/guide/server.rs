@@ -19,7 +19,7 @@ fn boot_a_broken_system_once(user: &User<'_>, server: &mut Server) {
     user.run(&format!(
         r#"set -e
         broken=$(nix build --quiet --impure --no-link --print-out-paths --expr "
-          ((builtins.getFlake \"path:$HOME/.local/state/nix8s/home/flake\").nixosConfigurations.home-cp1.extendModules {{
+          ((builtins.getFlake \"path:$(echo ~/.local/state/nix8s/home/flakes/*)\").nixosConfigurations.home-cp1.extendModules {{
             modules = [{{ boot.kernelParams = [\"modprobe.blacklist=megaraid_sas\"]; }}]; }}).config.system.build.toplevel")
         added=$(nix-store --query --requisites $broken | grep -vxFf <(nix-store --query --requisites {}))
         nix-store --export $added | {ssh} nix-store --import

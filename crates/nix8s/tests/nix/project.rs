@@ -55,6 +55,17 @@ impl YamlProject {
         self.directory.path().canonicalize().expect("the directory exists").join(file)
     }
 
+    /// The flake of the last plan.
+    pub fn find_flake(&self) -> PathBuf {
+        fs::read_dir(self.path("state/prod/flakes"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .next()
+            .expect("a plan has written a flake")
+            .path()
+    }
+
     /// Writes a file.
     pub fn write(&self, file: &str, text: &str) {
         let path = self.path(file);
@@ -113,7 +124,9 @@ impl YamlProject {
         let read = |file: &str| {
             fs::read_to_string(self.path(&format!("state/prod/{file}"))).expect("a plan has written the file")
         };
-        let digest = digest::sha256((read("flake/sources.json") + &read("flake/flake.lock")).as_bytes());
+        let files = ["sources.json", "flake.lock"]
+            .map(|file| fs::read(self.find_flake().join(file)).expect("the flake has the file"));
+        let digest = digest::sha256(&files.concat());
         let index: Value = serde_json::from_str(&read("evaluated.json")).expect("the index is JSON");
         let mut states = index["states"].as_array().into_iter().flatten();
         let state = states
@@ -130,8 +143,7 @@ impl YamlProject {
     /// Evaluates the generated flake with Nix alone, as `nix build` and colmena do.
     pub fn evaluate_afresh(&self) -> BTreeMap<String, Value> {
         let mut nix = nix().expect("Nix was there before");
-        let attribute =
-            format!("path:{}#nix8sSystems.prod.\"1.34\"", self.path("state/prod/flake").display());
+        let attribute = format!("path:{}#nix8sSystems.prod.\"1.34\"", self.find_flake().display());
         let select = r#"builtins.mapAttrs (_: it: removeAttrs it [ "contents" "derivation" ])"#;
         nix.args(["eval", "--json", "--option", "eval-cache", "false", &attribute, "--apply", select]);
         serde_json::from_value(evaluated(nix)).expect("Nix prints a map")

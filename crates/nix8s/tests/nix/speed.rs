@@ -75,7 +75,7 @@ fn measure_colmena(project: &YamlProject) -> Option<f64> {
             let select = format!(
                 "{{ nodes, ... }}: map (name: nodes.${{name}}.config.system.build.toplevel.outPath) [ {names}]"
             );
-            let flake = project.path("state/prod/flake").display().to_string();
+            let flake = project.find_flake().display().to_string();
             let mut argv = nix8s_core::tool::colmena::run_on_hive(
                 &String::from_utf8_lossy(&version.stdout),
                 &flake,

@@ -20,8 +20,12 @@ pub struct PinnedFlake {
     pub reference: String,
 }
 
-/// Copies a flake's source to the store, and prints its path and hash.
-pub fn prefetch_flake(flake: &str) -> Command {
+/// Copies a flake's source to the store, and prints its path and hash. `metadata` is from [`super::print_flake_metadata`].
+pub fn prefetch_flake(flake: &str, metadata: &str) -> Command {
+    // This command does not read flake.nix, so it ignores `inputs.self.submodules` and `inputs.self.lfs`.
+    let metadata: Value = serde_json::from_str(metadata).unwrap_or_default();
+    let needs_more = ["submodules", "lfs"].iter().any(|key| metadata["locked"][key] == true);
+    let flake = metadata["url"].as_str().filter(|_| needs_more).unwrap_or(flake);
     Command::local(
         ["nix", "flake", "prefetch"].into_iter().chain(ENABLE_FLAKES).chain([
             "--option",
@@ -32,6 +36,20 @@ pub fn prefetch_flake(flake: &str) -> Command {
         ]),
         Duration::from_secs(600),
     )
+}
+
+/// Reads the locked reference of a remote flake, and its revision or hash, from its metadata. `None` for a directory that is not a commit.
+pub fn parse_locked_reference(metadata: &str) -> Option<(String, String)> {
+    let metadata: Value = serde_json::from_str(metadata).ok()?;
+    let locked = &metadata["locked"];
+    let revision =
+        locked["rev"].as_str().or(locked["narHash"].as_str().filter(|_| locked["type"] == "tarball"))?;
+    Some((metadata["url"].as_str()?.to_owned(), revision.to_owned()))
+}
+
+/// Whether [`super::print_flake_metadata`] had to lock inputs that the flake's lock file lacks.
+pub fn has_incomplete_lock(metadata: &crate::tool::Output) -> bool {
+    metadata.stderr.contains("not writing modified lock file")
 }
 
 /// Combines the output of [`prefetch_flake`] and [`super::print_flake_metadata`].

@@ -23,6 +23,7 @@ const LEFT_OUT: &[&str] = &[
     layout::EVALUATED,
     layout::EVALUATIONS,
     layout::FLAKE,
+    layout::FLAKES,
     layout::RUNNING,
     layout::RECONCILERS,
     layout::PASSWORDS,

@@ -33,7 +33,11 @@ impl LockedFlake {
         state: &Path,
         flake: &str,
     ) -> Result<Option<Self>, EvaluationError> {
-        let directory = std::path::absolute(state.join(layout::FLAKE)).unwrap_or_default();
+        let directory = state
+            .join(layout::FLAKES)
+            .canonicalize()
+            .unwrap_or_default()
+            .join(flake.rsplit('/').next().unwrap_or_default());
         let is_generated = nix::format_directory_url(&directory.display().to_string()) == flake;
         if is_generated && let Some(generated) = Self::read_generated(&directory) {
             return Ok(Some(generated));

@@ -38,10 +38,8 @@ pub fn read_hive(directory: &Path) -> Result<Source, CliError> {
 /// Copies a flake to the Nix store as it is now.
 pub fn pin_flake(directory: &Path) -> Result<nix::PinnedFlake, CliError> {
     let name = directory.display().to_string();
-    let (prefetched, metadata) = (
-        evaluate_json(&name, &nix::prefetch_flake(&name))?,
-        evaluate_json(&name, &nix::print_flake_metadata(&name))?,
-    );
+    let metadata = evaluate_json(&name, &nix::print_flake_metadata(&name))?;
+    let prefetched = evaluate_json(&name, &nix::prefetch_flake(&name, &metadata))?;
     nix::parse_pinned_flake(&prefetched, &metadata).ok_or_else(|| {
         CliError::new(
             ErrorKind::ProgramFailed,

@@ -39,7 +39,8 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
     let flake = images::open_flake(cx, cluster)?;
     prepare_directory(bundle)?;
     let charts = bundle.join("charts");
-    let mirrors = assign_mirrors(cluster, &images::list_images(cx, cluster, &flake, charts.clone())?)?;
+    let mirrors =
+        assign_mirrors(cluster, &images::list_images(cx, cluster, &flake.reference, charts.clone())?)?;
 
     mark_as_incomplete(bundle)?;
     let architectures: BTreeSet<_> = cluster.machines.values().map(|machine| machine.architecture).collect();
@@ -54,7 +55,7 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
         )?;
     }
 
-    let store_paths = build_systems(cx, cluster, &flake)?;
+    let store_paths = build_systems(cx, cluster, &flake.reference)?;
     cx.out.print_message(&format!("Copying {} store paths.", store_paths.len()));
     let export = nix::export_paths(&store_paths, &bundle.join("nix").display().to_string());
     run_program(

@@ -11,7 +11,7 @@ use nix8s_engine::world::World;
 use tokio::runtime::Runtime;
 
 use crate::context::Cx;
-use crate::context::scratch_flake::ScratchFlake;
+use crate::context::systems;
 
 /// Evaluates the hardware needs of the machines that are to be installed; the error says why the needs are unknown. Nix is not run
 /// if there is no such machine.
@@ -24,7 +24,8 @@ pub fn evaluate_hardware_needs(
     let machines = list_machines_to_install(&world.cluster, facts);
     let names: Vec<MachineName> = machines.iter().map(|(machine, _)| machine.name.clone()).collect();
     let is_real = !names.is_empty() && !cx.global.simulate;
-    let scratch = is_real.then(|| ScratchFlake::create(cx, &world.cluster)).transpose();
+    let scratch =
+        is_real.then(|| systems::open_flake(cx, &world.cluster, systems::Purpose::Check)).transpose();
     let scratch = scratch.map_err(|error| error.to_string())?;
     let flake = scratch.as_ref().map_or(&world.flake, |scratch| &scratch.reference).clone();
     runtime.block_on(async move { evaluate_needs(&world, &flake, &names).await })

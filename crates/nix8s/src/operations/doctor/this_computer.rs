@@ -16,7 +16,6 @@ use nix8s_engine::state::lock;
 
 use crate::computer::real_time;
 use crate::context::Cx;
-use crate::context::scratch_flake::ScratchFlake;
 use crate::context::sources;
 use crate::context::systems;
 use crate::error::CliError;
@@ -53,7 +52,7 @@ fn try_download(cx: &Cx<'_>, cluster: &Cluster) -> Option<DownloadFailure> {
     if cluster.machines.values().all(|machine| machine.skip) {
         return None;
     }
-    let flake = ScratchFlake::create(cx, cluster).ok()?;
+    let flake = systems::open_flake(cx, cluster, systems::Purpose::Check).ok()?;
     let output = real_time::block_on(real_time::open_local_exec().run(&nix::list_clusters(&flake.reference)))
         .ok()?
         .ok()?;

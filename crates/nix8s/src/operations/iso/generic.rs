@@ -1,7 +1,6 @@
 //! Builds the installer image that needs no configuration. It contains only the user's public SSH keys.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,17 +11,17 @@ use nix8s_core::project_flake::LOCK_FILE;
 use nix8s_core::setting::form;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::iso;
-use nix8s_core::tool::nix;
 use nix8s_engine::port::Exec;
 
 use super::run_build;
 use crate::computer::nix_failure;
 use crate::computer::real_time;
 use crate::context::Cx;
-use crate::context::flake_files::list_shipped_files;
-use crate::context::flake_files::replace_directory;
+use crate::context::file_tree::Entry;
+use crate::context::systems;
 use crate::context::systems::explain_file_error;
 use crate::context::systems::find_lock_file;
+use crate::context::systems::generated;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::init::read_template_value;
@@ -43,21 +42,16 @@ pub fn build_generic_image(
     let flake =
         iso::render_generic_flake(branch.as_deref().unwrap_or(read_template_value("nixpkgs")), system, &keys);
 
-    let mut files: BTreeMap<PathBuf, Vec<u8>> =
-        list_shipped_files().map(|(path, bytes)| (Path::new("nix").join(path), bytes.to_vec())).collect();
-    files.insert("flake.nix".into(), flake.into_bytes());
-    files.extend(lock.map(|lock| ("flake.lock".into(), lock.into_bytes())));
-    let explain = |error| explain_file_error("could not write the flake of the image", error);
-    let temporary = tempfile::Builder::new().prefix("nix8s-").tempdir().map_err(explain)?;
-    // Nix refuses a path with a symbolic link in it, such as /tmp on macOS.
-    let directory = temporary.path().canonicalize().map_err(explain)?.join("flake");
-    replace_directory(&directory, &files).map_err(explain)?;
+    let mut files = generated::list_own_files();
+    files.insert("flake.nix".into(), Entry::Plain(flake.into()));
+    files.extend(lock.map(|lock| ("flake.lock".into(), Entry::Plain(lock.into()))));
+    let flake = generated::store_flake(&files, systems::Purpose::Check)?;
 
     cx.out.print_message(&format!(
         "Building the installer for {system}. This takes several minutes. These SSH keys can log in as root:"
     ));
     keys.iter().for_each(|key| cx.out.print_message(&format!("  {}", escape_controls(&describe_key(key)))));
-    run_build(&nix::format_directory_url(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
+    run_build(&flake.reference, iso::GENERIC, iso::GENERIC)
 }
 
 fn describe_key(key: &str) -> String {

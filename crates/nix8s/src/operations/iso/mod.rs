@@ -54,16 +54,14 @@ impl ImageTarget {
 /// Builds the image of a machine or a cluster, and returns its path.
 pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError> {
     let cluster = &found.cluster;
-    systems::prepare_systems(
+    let flake = systems::open_flake(
         cx,
         cluster,
-        &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+        systems::Purpose::Image(&*state_dir::open_to_read(cx, &cluster.name)?),
     )?;
-    systems::add_node_programs(cx, cluster)?;
     cx.out.print_message(&format!("Building the image of {}. This takes several minutes.", found.name()));
-    let flake = systems::find_flake_reference(cx, cluster)?;
     run_build(
-        &flake,
+        &flake.reference,
         &iso::format_configuration_name(cluster.name.as_str(), found.machine.as_deref()),
         found.name(),
     )

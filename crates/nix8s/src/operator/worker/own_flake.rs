@@ -1,7 +1,6 @@
 //! The additional work for a cluster whose flake creates Kubernetes itself.
 
 use nix8s_core::approval::Risk;
-use nix8s_core::history::History;
 use nix8s_core::model::phase_name;
 use nix8s_core::secret::Secret;
 use nix8s_engine::state::file;
@@ -50,7 +49,7 @@ pub fn switch_to_minimal(worker: &Worker, work: &Work<'_>, stop: &mut Stop) -> R
         .build_flags(global, &document::write_release_config(workspace, global, work.order, counts)?);
     let cx = Cx::new(&flags, work.cx.out);
     let cluster = project::select_cluster(&project::load_fleet(&cx)?, Some(work.cluster.name.as_str()))?;
-    systems::prepare_flake(&cx, &cluster, &History::default())?;
+    systems::prepare_systems(&cx, &cluster, work.state)?;
     let approval =
         Approval { max_affected: Some(u32::MAX), denied: [Risk::Erases].into(), ..Approval::default() };
     // Only this phase runs, because a blank machine must not be installed now.
