@@ -14,6 +14,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::git::UserClone;
+use crate::serve::follower::reload_project;
 use crate::serve::keeper::keep_cluster;
 use crate::serve::systemd;
 use crate::serve::unit;
@@ -58,8 +59,9 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     // The signature is checked first, because reading a flake already evaluates its code.
     let open = |branch| UserClone::open(systems::require_project_directory(cx)?, branch, signers.clone());
     let clone = branch.as_deref().map(open).transpose()?;
-    let fleet = project::load_fleet(cx).or_else(|error| match &clone {
-        Some(clone) if clone.catch_up()? => project::load_fleet(cx),
+    let load = || reload_project(cx, clone.as_ref()).and_then(|cx| Ok((project::load_fleet(&cx)?, cx)));
+    let (fleet, cx) = load().or_else(|error| match &clone {
+        Some(clone) if clone.catch_up()? => load(),
         _ => Err(error),
     })?;
     let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
@@ -67,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
         cx.out.print_data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);
         return Ok(Exit::Done);
     }
-    keep_cluster(cx, &fleet, wanted, *listen, clone)
+    keep_cluster(&cx, &fleet, wanted, *listen, clone)
 }
 
 /// Refuses flags that do not work with a loop.

@@ -50,8 +50,35 @@ pub struct Project {
     pub(super) modules: Mutex<BTreeMap<ClusterName, Arc<FileTree>>>,
     /// The flakes from which runs take their systems.
     pub(super) flakes: Mutex<BTreeMap<ClusterName, Arc<Flake>>>,
+    /// The commit that is read instead of the working tree.
+    pub export: Option<Arc<Export>>,
     /// The snapshot of the parent process, which this process reads instead of the project.
     pub(super) inherited: Option<(PathBuf, SnapshotIndex)>,
+}
+
+impl Project {
+    /// A project that is read from a commit.
+    pub fn from_export(export: Export) -> Self {
+        Self { export: Some(export.into()), ..Self::default() }
+    }
+
+    /// Returns a project with the same configuration, which reads all files again.
+    pub fn reread_files(&self) -> Self {
+        Self {
+            sources: self.sources.get().cloned().map(ReadOnce::from).unwrap_or_default(),
+            export: self.export.clone(),
+            ..Self::default()
+        }
+    }
+}
+
+/// A clean checkout of a commit.
+pub struct Export {
+    pub commit: String,
+    /// The project directory in the checkout.
+    pub directory: PathBuf,
+    /// Deletes the checkout when it is dropped.
+    pub _root: PrivateDir,
 }
 
 /// A flake with a cluster's systems.

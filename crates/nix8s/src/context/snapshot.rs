@@ -100,6 +100,15 @@ pub fn write_snapshot(cx: &Cx<'_>) -> Result<Option<PathBuf>, CliError> {
     Ok(Some(directory.to_owned()))
 }
 
+/// Whether the snapshot has been deleted, as the runtime directory is when its user logs out.
+pub fn is_snapshot_gone(cx: &Cx<'_>) -> bool {
+    cx.project
+        .is_written
+        .get()
+        .and(cx.project.private.get())
+        .is_some_and(|directory| !directory.path().join(INDEX).exists())
+}
+
 /// A private directory that exists for as long as the project is in use. The configuration may have credentials.
 pub(super) fn open_private_directory<'c>(cx: &'c Cx<'_>) -> Result<&'c Path, CliError> {
     let create = || {

@@ -111,7 +111,14 @@ fn search_for_sources(cx: &Cx<'_>) -> Result<FoundConfiguration, CliError> {
     let from = std::env::current_dir().map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
-    let search = Search { config: cx.global.config.as_deref(), from: &from };
+    let config = cx.global.config.as_deref();
+    let search = match &cx.project.export {
+        None => Search { config, from: &from },
+        Some(export) => {
+            let file = config.filter(|path| !path.is_dir()).and_then(Path::file_name);
+            Search { config: Some(file.map_or(Path::new("."), Path::new)), from: &export.directory }
+        }
+    };
     let is_stdin = search.config == Some(Path::new("-"));
     if let (true, Some(found)) = (is_stdin, STDIN.get()) {
         return Ok(found.clone());
@@ -245,8 +252,9 @@ pub fn find_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 
 /// The directory with the modules, manifests and other files that are deployed.
 pub fn find_deployed_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
-    match &cx.project.inherited {
-        Some((_, index)) => Ok(index.deployed.clone()),
-        None => find_project_directory(cx),
+    match (&cx.project.inherited, &cx.project.export) {
+        (Some((_, index)), _) => Ok(index.deployed.clone()),
+        (None, Some(export)) => Ok(export.directory.clone()),
+        (None, None) => find_project_directory(cx),
     }
 }

@@ -12,6 +12,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::PoisonError;
 
+use nix8s_core::digest;
+use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
@@ -27,6 +29,7 @@ use nix8s_engine::real::programs::Programs;
 use nix8s_engine::source;
 use nix8s_engine::state::dir::StateDir;
 
+use super::file_tree::digest_tree;
 use super::read_once::Flake;
 use super::state_dir;
 use crate::computer::nix_failure;
@@ -132,6 +135,29 @@ pub fn find_source_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<Option<String
         }
     };
     directory.map(resolve).transpose()
+}
+
+/// A digest of everything that a cluster's run reads from the project. Parts that have not been read yet are read now.
+pub fn digest_project(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+    let found = sources::find_sources(cx)?;
+    let mut parts = Vec::from_iter(found.texts.iter().map(|text| digest::sha256(&text.bytes)));
+    parts.push(digest_tree(super::snapshot::read_snapshot(cx)?));
+    if let Some(source) = find_source_flake(cx, cluster)? {
+        let ask = || {
+            Origin::from_metadata(&pinned::ask_nix(&nix::print_flake_metadata(&source)).ok()?.stdout, false)
+        };
+        parts.push(format!(
+            "{:?}",
+            find_prepared_flake(cx, cluster).map_or_else(ask, |flake| flake.origin.clone())
+        ));
+    } else {
+        parts.push(digest_tree(&*generated::read_modules(cx, cluster)?));
+        parts.extend(match cx.project.lock.get() {
+            Some(text) => Some(text.clone()),
+            None => generated::read_lock(cx, cluster)?,
+        });
+    }
+    Ok(digest::sha256(parts.concat().as_bytes()))
 }
 
 /// Names the unusable keys, certificates and passphrases that the cluster's machines need. Another computer may have them, so they stop

@@ -4,9 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
+use nix8s_engine::real::private::PrivateDir;
+
 use super::COMMAND_TIMEOUT;
 use super::FETCH_TIMEOUT;
 use super::Repository;
+use crate::context::read_once::Export;
+use crate::context::read_once::Project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -151,11 +155,33 @@ impl UserClone {
 
     /// Checks a commit out into a new directory, and returns the project directory there.
     pub fn check_out_copy(&self, commit: &str, copy: &Path) -> Result<PathBuf, CliError> {
-        // Unlike a second clone, a worktree also works for a shallow or partial clone. Earlier copies have been deleted.
+        let directory = self.add_worktree(commit, copy)?;
+        self.repository.run(copy, UPDATE_SUBMODULES, FETCH_TIMEOUT).map(|_| directory)
+    }
+
+    /// Exports the commit that is checked out, so that neither an untracked file nor a later edit in the clone is deployed.
+    pub fn export_head(&self) -> Result<Project, CliError> {
+        let commit = self.read_head()?;
+        self.verify_signature(&commit)?;
+        let failed =
+            |error| CliError::new(ErrorKind::File, "could not create a temporary directory").because(error);
+        let root = PrivateDir::new().map_err(failed)?;
+        let copy = root.path().canonicalize().map_err(failed)?.join("commit");
+        let directory = self.add_worktree(&commit, &copy)?;
+        // The submodules come from the clone, because the Git server may be down.
+        let each = format!(
+            r#"git worktree prune && git worktree add --quiet --detach {}/"$displaypath" "$sha1""#,
+            super::quote_path(&directory)
+        );
+        self.run(&["submodule", "--quiet", "foreach", "--recursive", &each])?;
+        Ok(Project::from_export(Export { commit, directory, _root: root }))
+    }
+
+    fn add_worktree(&self, commit: &str, copy: &Path) -> Result<PathBuf, CliError> {
+        // Unlike a second clone, a worktree also works for a shallow or partial clone.
         self.run(&["worktree", "prune"])?;
         self.run(&["worktree", "add", "--quiet", "--detach", &copy.to_string_lossy(), commit])?;
-        self.repository.run(copy, UPDATE_SUBMODULES, FETCH_TIMEOUT)?;
-        Ok(copy.join(self.run(&["rev-parse", "--show-prefix"])?))
+        Ok(copy.join(self.run(&["rev-parse", "--show-prefix"])?).components().collect())
     }
 
     /// Moves the working tree to a commit. Git refuses to overwrite local changes.

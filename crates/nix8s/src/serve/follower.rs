@@ -33,7 +33,7 @@ use crate::report::failure::print_error;
 
 /// The part of the follower that the loop holds. The thread ends when the follower is dropped.
 pub struct Follower {
-    clone: UserClone,
+    pub clone: UserClone,
     news: Arc<Mutex<FollowerState>>,
 }
 
@@ -104,8 +104,7 @@ impl Follower {
     }
 
     /// Records the commit for `status` and the metrics. The next observation repeats a failed write.
-    pub fn write_status(&self, state: &StateDir) {
-        let Ok(commit) = self.clone.read_head() else { return };
+    pub fn write_status(&self, state: &StateDir, commit: String) {
         let news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
         let problem = news.problem.clone().or_else(|| news.obstacle.clone());
         let status = GitStatus { branch: self.clone.branch.clone(), commit, problem };
@@ -178,4 +177,12 @@ fn validate_commit(cx: &Cx<'_>, clone: &UserClone, commit: &str, name: &ClusterN
         }
         None => Ok(()),
     }
+}
+
+/// Returns a context that reads the project again: the current commit of the clone, or else the working tree.
+pub fn reload_project<'a>(cx: &Cx<'a>, clone: Option<&UserClone>) -> Result<Cx<'a>, CliError> {
+    Ok(Cx {
+        project: clone.map(UserClone::export_head).transpose()?.unwrap_or_default().into(),
+        ..cx.reload()
+    })
 }

@@ -33,6 +33,7 @@ use notify::RecommendedWatcher;
 use serde_json::json;
 
 use super::follower::Follower;
+use super::follower::reload_project;
 use crate::catch_up;
 use crate::computer::signal;
 use crate::context::Cx;
@@ -42,6 +43,7 @@ use crate::context::changed;
 use crate::context::environment;
 use crate::context::handover;
 use crate::context::project;
+use crate::context::snapshot;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::context::suggest;
@@ -131,12 +133,12 @@ pub fn keep_cluster(
         cx.out.print_message(&site.describe_access());
     }
     // The watch starts before the configuration is read again, so that no change is missed.
-    let mut _watcher = keeper.watch_config_files(sources::list_files(cx)?)?;
+    let mut _watcher = keeper.watch_config_files()?;
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
     systemd::notify_ready_and_start_watchdog(&keeper.board);
     let runtime = environment::build_runtime(cx.global)?;
-    let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, first_wake);
+    let (mut cluster, mut policy, mut wake, mut digest) = (wanted, fleet.policy, first_wake, None);
     loop {
         // The receiver is created before the configuration is read: a change in between causes another read.
         let kept = if handover::is_handover_requested(&state) {
@@ -145,7 +147,9 @@ pub fn keep_cluster(
             state = locked;
             LoopEnd::Reconfigured
         } else {
-            runtime.block_on(keeper.run_loop(&state, (&cluster, policy), &wake, &screen, &mut stop))?
+            let run =
+                || runtime.block_on(keeper.run_loop(&state, (&cluster, policy), &wake, &screen, &mut stop));
+            watcher::poll_project(&keeper.cx, (&cluster, &keeper.caller), &mut digest, run)?
         };
         wake = keeper.caller.subscribe();
         match kept {
@@ -158,15 +162,14 @@ pub fn keep_cluster(
                 if keeper.follower.as_ref().is_some_and(|it| !it.update_working_tree(cx)) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
-                let next = cx.reload();
-                let watched = sources::list_files(&next).and_then(|files| keeper.watch_config_files(files));
-                match watched
+                match keeper
+                    .watch_config_files()
                     .map(|now| _watcher = now)
-                    .and_then(|()| keeper.reload_config(&next, &cluster, &state))
+                    .and_then(|()| keeper.reload_config(&cluster, &state))
                 {
                     Ok(None) => keeper.schedule_reload(REMOVAL_DELAY),
                     Ok(Some(taken)) => {
-                        (keeper.cx, (cluster, policy)) = (next, taken);
+                        ((cluster, policy), digest) = (taken, None);
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
                         cx.out.print_message("The new configuration is now in use.");
                     }
@@ -264,9 +267,12 @@ impl Keeper<'_> {
         })
     }
 
-    /// Watches these configuration files and the project's lock file.
-    fn watch_config_files(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
-        let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(&self.cx)).collect();
+    /// Watches the configuration files and the project's lock file.
+    fn watch_config_files(&self) -> Result<RecommendedWatcher, CliError> {
+        let files: Vec<PathBuf> = sources::list_files(&self.cx.reload())?
+            .into_iter()
+            .chain(systems::find_lock_file(&self.cx))
+            .collect();
         watcher::watch_config(&files, self.state.root(), &self.caller)
     }
 
@@ -280,7 +286,9 @@ impl Keeper<'_> {
         {
             changed::save_converged_config(&self.cx, &configured, state);
         }
-        self.follower.iter().for_each(|follower| follower.write_status(state));
+        if let Some((follower, export)) = self.follower.as_ref().zip(self.cx.project.export.as_ref()) {
+            follower.write_status(state, export.commit.clone());
+        }
         let sign = json!({
             "schema": 1,
             "at": board.probed,
@@ -306,11 +314,11 @@ impl Keeper<'_> {
     /// Reads the configuration again. Returns `None` if machines have only just disappeared from it, because a file may be half
     /// written.
     fn reload_config(
-        &self,
-        cx: &Cx<'_>,
+        &mut self,
         before: &Cluster,
         state: &StateDir,
     ) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
+        let cx = &reload_project(&self.cx, self.follower.as_ref().map(|follower| &follower.clone))?;
         let fleet = project::load_fleet(cx)?;
         let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
         let Some(found) = found else {
@@ -332,6 +340,8 @@ impl Keeper<'_> {
         {
             return Err(systems::explain_nix_failure("could not read the flake with the systems", &answer));
         }
+        snapshot::write_snapshot(cx)?;
+        self.cx.project = Arc::clone(&cx.project);
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

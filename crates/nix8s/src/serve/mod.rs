@@ -3,7 +3,7 @@
 pub mod apply;
 pub mod board;
 pub mod boot_server;
-mod follower;
+pub mod follower;
 pub mod http;
 pub mod keeper;
 pub mod listener;

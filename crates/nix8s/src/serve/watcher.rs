@@ -17,6 +17,9 @@ use notify::RecommendedWatcher;
 use notify::RecursiveMode;
 use notify::Watcher as _;
 
+use crate::context::Cx;
+use crate::context::snapshot;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -77,6 +80,34 @@ pub fn watch_config(
         }
     });
     Ok(watcher)
+}
+
+/// Runs `work`, and requests a reload if the project's digest changes meanwhile. The watchers only make that faster for some files.
+/// `seen` has the latest digest, so a change that cannot be loaded is reported only once.
+pub fn poll_project<T>(
+    cx: &Cx<'_>,
+    (cluster, caller): (&Cluster, &WakeSender),
+    seen: &mut Option<String>,
+    work: impl FnOnce() -> T,
+) -> T {
+    // A simulation reads nothing but the configuration.
+    if cx.global.simulate {
+        return work();
+    }
+    let digest = |cx: &Cx<'_>| systems::digest_project(cx, cluster).unwrap_or_else(|error| error.to_string());
+    let seen = seen.get_or_insert_with(|| digest(cx));
+    thread::scope(|scope| {
+        let (_working, ended) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while ended.recv_timeout(cluster.reconciler.interval) == Err(mpsc::RecvTimeoutError::Timeout) {
+                let now = digest(&Cx { project: cx.project.reread_files().into(), ..cx.reload() });
+                if std::mem::replace(seen, now) != *seen || snapshot::is_snapshot_gone(cx) {
+                    caller.request_reload();
+                }
+            }
+        });
+        work()
+    })
 }
 
 fn locate_watched_path(path: &str, project: &Path, state: &Path) -> PathBuf {
