@@ -94,7 +94,8 @@ impl SshOptions {
     fn write_pinned_host_key(&self, name: &MachineName, key: &str) -> io::Result<PathBuf> {
         let directory = self.state.join(layout::HOST_KEYS);
         create_private_directory(&directory)?;
-        let path = directory.join(name.as_str());
+        // A command that reads a draft may pin another key at the same time.
+        let path = directory.join(format!("{name}-{}", nix8s_core::digest::short_sha256(key.as_bytes())));
         let line = known_hosts::render_single_key_file(key);
         // Another command may be reading the file, whose content depends only on the configuration.
         if std::fs::read_to_string(&path).ok().as_ref() != Some(&line) {

@@ -17,6 +17,7 @@ pub struct UpdateArgs {}
 
 /// Updates the inputs.
 pub fn run(cx: &Cx<'_>, _: &UpdateArgs) -> Result<Exit, CliError> {
+    crate::context::access::refuse_simulated(cx, "update")?;
     let (before, text) = update_lock(cx)?;
     cx.out.print_message(&match before {
         Some(before) if before == text => {

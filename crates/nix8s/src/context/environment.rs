@@ -156,7 +156,10 @@ fn open_real_world(
 
     let env = build_child_env(cx, state.root().parent())?;
     let servers = nix8s_engine::kubeconfig::list_api_urls(cluster);
-    known_hosts::update_addresses(state.root(), cluster)?;
+    match state.is_locked() {
+        true => known_hosts::update_addresses(state.root(), cluster)?,
+        false => known_hosts::update_addresses_unless_in_use(state.root(), cluster)?,
+    }
     let ports = nix8s_engine::real::create_ports(
         directory,
         state.root().to_owned(),
@@ -209,7 +212,7 @@ fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
 pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliError> {
     let base = state_dir::find_state_base(cx.global)?;
     let state = base.join(StateKind::Real.directory_name(&cluster.name));
-    known_hosts::update_addresses(&state, cluster)?;
+    known_hosts::update_addresses_unless_in_use(&state, cluster)?;
     let machines = Machines::new(Processes::in_directory(sources::find_project_directory(cx)?), state);
     Ok(machines
         .with_environment(build_child_env(cx, Some(&base))?)

@@ -9,7 +9,9 @@ use nix8s_core::syntax::text::decode;
 use nix8s_core::syntax::text::decode_lossy;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
+use nix8s_engine::state::layout;
 use nix8s_engine::state::layout::KNOWN_HOSTS;
+use nix8s_engine::state::lock::describe_current_holder;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -35,6 +37,15 @@ pub fn update_addresses(state: &Path, cluster: &Cluster) -> Result<(), CliError>
     let rename = |existing: &str| known_hosts::update_host_names(existing, cluster);
     let (existing, is_read_by_ssh) = read_known_hosts(state)?;
     if rename(&existing) == existing && is_read_by_ssh { Ok(()) } else { edit_known_hosts(state, rename) }
+}
+
+/// Like [`update_addresses`], for a command whose configuration may be a draft. A run that is using the file keeps its addresses, and a
+/// later run writes its own.
+pub fn update_addresses_unless_in_use(state: &Path, cluster: &Cluster) -> Result<(), CliError> {
+    let (existing, is_read_by_ssh) = read_known_hosts(state)?;
+    let is_current = is_read_by_ssh && known_hosts::update_host_names(&existing, cluster) == existing;
+    let is_in_use = || matches!(describe_current_holder(&state.join(layout::LOCK)), Ok(Some(_)));
+    if is_current || is_in_use() { Ok(()) } else { update_addresses(state, cluster) }
 }
 
 /// The content of the file, and whether OpenSSH can read it: OpenSSH does not support byte-order marks, but allows any
