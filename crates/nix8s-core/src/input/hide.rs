@@ -4,7 +4,9 @@ use serde_json::Value;
 
 use crate::redacted::MARK;
 use crate::redacted::credential::find_credentials;
+use crate::redacted::credential::name_value;
 use crate::redacted::credential::replace_ranges;
+use crate::redacted::word::is_credential;
 use crate::redacted::word::is_secret;
 use crate::syntax::report::Path;
 
@@ -36,6 +38,18 @@ fn replace_credentials_below(
     replacement: &str,
     paths: &mut Vec<String>,
 ) {
+    let is_secret_as_a_whole = match &*value {
+        Value::Number(_) => is_credential(name),
+        Value::String(text) => text
+            .split("kind")
+            .skip(1)
+            .any(|rest| rest.trim_start_matches([':', ' ', '"', '\'']).starts_with("Secret")),
+        _ => false,
+    };
+    if is_secret_as_a_whole {
+        *value = replacement.into();
+        return paths.push(path.to_string());
+    }
     match value {
         Value::String(text) => {
             let found = find_credentials(name, text);
@@ -67,7 +81,7 @@ fn replace_credentials_below(
                     _ if name == SECRET_DATA => SECRET_DATA,
                     "data" | "stringData" if is_secret => SECRET_DATA,
                     "value" => &variable,
-                    other => other,
+                    other => name_value(name, other),
                 };
                 replace_credentials_below(value, name, &path.key(key), replacement, paths);
             }
@@ -141,5 +155,16 @@ mod tests {
         assert_eq!(cluster.pointer("/manifests/resources/a/content/1/data/b"), Some(&json!("c")));
         assert_eq!(cluster.pointer("/helm/charts/d/values/size"), Some(&json!(1)));
         assert!(!cluster.to_string().contains("hunter2"), "{cluster}");
+    }
+
+    #[test]
+    fn webhooks_numbers_private_keys_and_secrets_in_text_are_credentials() {
+        let key = "-----BEGIN EC PRIVATE KEY-----\n4711\n-----END EC PRIVATE KEY-----\n";
+        let mut cluster = serde_json::json!({ "notify": { "url": "https://chat.example.com/4711" }, "content": "kind: Secret\nstringData: { uri: a4711 }", "values": { "password": 4711, "tls": { "key": key }, "port": 80 } });
+        assert_eq!(
+            replace_credentials(&mut cluster, "X"),
+            ["content", "notify.url", "values.password", "values.tls.key"]
+        );
+        assert!(!cluster.to_string().contains("4711"), "{cluster}");
     }
 }

@@ -52,12 +52,23 @@ pub fn find_url_passwords(text: &str) -> Vec<Range<usize>> {
     found
 }
 
+/// The name under which the value of `key` in the map `parent` is judged. The URL of a webhook is usually its only credential.
+pub fn name_value<'n>(parent: &str, key: &'n str) -> &'n str {
+    if (parent, key) == ("notify", "url") { "token" } else { key }
+}
+
 /// The credentials in a string that is stored under this name, in order. The ranges may overlap.
 pub fn find_credentials(name: &str, text: &str) -> Vec<Range<usize>> {
     if is_credential(name) {
         return is_literal(text).then_some(0..text.len()).into_iter().collect();
     }
     let mut found = find_url_passwords(text);
+    found.extend(text.match_indices("PRIVATE KEY-----").filter_map(|(at, label)| {
+        text[..at].rsplit("-----").next()?.starts_with("BEGIN ").then_some(())?;
+        let start = at + label.len();
+        Some(start..text[start..].find("-----END").map_or(text.len(), |length| start + length))
+            .filter(|body| is_literal(text[body.clone()].trim()))
+    }));
     // Most strings have no assignment, and the pattern is slow.
     if ["=", ": ", ":\"", "--"].iter().any(|sign| text.contains(sign)) {
         found.extend(ASSIGNMENT.captures_iter(text).filter_map(|captures| {

@@ -40,6 +40,8 @@ pub fn ensure_valid<T>(
     sources: &[Source],
 ) -> Result<T, CliError> {
     let Some(value) = value else {
+        // The messages quote lines of the configuration.
+        let _ = sources::load_configuration(cx);
         let errors: Vec<_> = problems.into_iter().filter(|p| p.severity == Severity::Error).collect();
         cx.out
             .print_message(diagnostic::render(&errors, sources, cx.out.detail, cx.out.paint_err).trim_end());

@@ -2,6 +2,7 @@
 
 use crate::redacted::Redacted;
 use crate::redacted::credential::find_credentials;
+use crate::redacted::credential::name_value;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -31,7 +32,12 @@ pub fn visit_strings(tree: &Tree, name: &str, path: &Path<'_>, visit: &mut impl 
     }
     for entry in tree.entries() {
         let variable = (&*entry.key == "value").then(|| tree.get("name")?.text()).flatten();
-        visit_strings(&entry.tree, variable.as_deref().unwrap_or(&entry.key), &path.key(&entry.key), visit);
+        visit_strings(
+            &entry.tree,
+            variable.as_deref().unwrap_or_else(|| name_value(name, &entry.key)),
+            &path.key(&entry.key),
+            visit,
+        );
     }
 }
 
