@@ -3,6 +3,7 @@
 //! Before Nix evaluates a flake, it copies the files that Git knows if the flake is in a Git repository, and otherwise
 //! the whole directory.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
 use std::path::Path;
@@ -17,21 +18,38 @@ const SECRET_FILE_KEYS: [&str; 2] = ["keyFile", "passwordFile"];
 const SCAN_BYTES_MAX: u64 = 1 << 20;
 
 /// Finds the private keys that Nix would copy from a flake outside a Git repository: files that look like a key, and files that
-/// the flake's own source names as a key.
+/// the flake's own source names as a key. In a repository, finds the tracked keys that the source names.
 pub fn find_exposed_keys(flake: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     if is_copied_whole(flake) {
         search_below(flake, flake, &mut found);
-        found.sort();
-        found.dedup();
+    } else {
+        // A repository may have harmless test keys, so only the keys that its Nix files use count.
+        let tracked = list_tracked_files(flake);
+        let read = |path: &PathBuf| decode_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+        for file in tracked.iter().filter(|file| file.extension().is_some_and(|end| end == "nix")) {
+            let text = read(file);
+            let values = text
+                .split("keyFile")
+                .skip(1)
+                .filter_map(|rest| rest.trim_start_matches([' ', '=', '"']).split([';', '"']).next());
+            let paths = values
+                .flat_map(|name| [file.with_file_name(name), flake.join(name)])
+                .filter_map(|path| resolve_inside(flake, &path));
+            found.extend(paths.filter(|path| tracked.contains(path) && contains_private_key(&read(path))));
+        }
     }
+    found.sort();
+    found.dedup();
     found
 }
 
 /// The key files named in a configuration that are in the part of a flake's directory that Nix copies.
 pub fn find_exposed_named_keys<'a>(flake: &Path, names: impl IntoIterator<Item = &'a str>) -> Vec<PathBuf> {
-    let names = names.into_iter().filter(|_| is_copied_whole(flake));
-    let mut found: Vec<PathBuf> = names.filter_map(|name| resolve_inside(flake, &flake.join(name))).collect();
+    let tracked = std::cell::LazyCell::new(|| list_tracked_files(flake));
+    let paths = names.into_iter().filter_map(|name| resolve_inside(flake, &flake.join(name)));
+    let mut found: Vec<PathBuf> =
+        paths.filter(|path| is_copied_whole(flake) || tracked.contains(path)).collect();
     found.sort();
     found.dedup();
     found
@@ -58,6 +76,17 @@ pub fn contains_private_key(text: &str) -> bool {
             // "-----BEGIN" in base64.
             || line.starts_with("client-key-data: LS0tLS1CRUdJTi")
     })
+}
+
+/// The files below a directory that Git tracks, except for the key that the operator adds to a NICO flake with a warning of its own.
+fn list_tracked_files(directory: &Path) -> BTreeSet<PathBuf> {
+    let listed = std::process::Command::new("git").args(["ls-files", "-z"]).current_dir(directory).output();
+    let names = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    names
+        .split_terminator('\0')
+        .filter(|name| !name.starts_with("machine-ssh-"))
+        .map(|name| directory.join(name))
+        .collect()
 }
 
 fn is_copied_whole(flake: &Path) -> bool {
@@ -154,5 +183,30 @@ mod tests {
             names(directory.path(), &find_exposed_named_keys(directory.path(), files)),
             ["keys/admin", "keys/disk"]
         );
+    }
+
+    #[test]
+    fn a_key_that_git_tracks_is_found_if_the_flake_uses_it() {
+        let directory = directory();
+        let git = |words: &[&str]| {
+            assert!(
+                std::process::Command::new("git")
+                    .args(words)
+                    .current_dir(&directory)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        fs::write(directory.path().join("flake.nix"), "{ ssh.keyFile = ./keys/id; }").unwrap();
+        git(&["init", "--quiet"]);
+        git(&["add", "flake.nix", "keys/age"]);
+        let find = || {
+            [find_exposed_keys(directory.path()), find_exposed_named_keys(directory.path(), ["keys/disk"])]
+                .concat()
+        };
+        assert_eq!(find(), Vec::<PathBuf>::new());
+        git(&["add", "keys"]);
+        assert_eq!(names(directory.path(), &find()), ["keys/id", "keys/disk"]);
     }
 }

@@ -79,7 +79,7 @@ pub enum SourceError {
         source: EvaluateError,
     },
     /// Private keys would be copied to the Nix store.
-    #[error("every user of this computer could read {}: without a Git repository, Nix copies the whole directory of a flake to its store", names.join(", "))]
+    #[error("every user of this computer could read {}: Nix copies all tracked files of a flake to its store, or the whole directory if there is no Git repository", names.join(", "))]
     Exposed {
         /// The files, as the user would name them.
         names: Vec<String>,

@@ -169,7 +169,7 @@ pub fn explain_source_error(error: SourceError) -> CliError {
         SourceError::Exposed { .. } => {
             let hints = [
                 "Move the keys to another directory. Or use Git, so that Nix sees only tracked files: run `git init`, \
-                 then `git add` every file that is not secret.",
+                 then `git add` every file that is not secret. `git rm --cached` untracks a key.",
                 "If the keys were already copied into the Nix store, every user of this computer could \
                  read them. `nix-collect-garbage` removes the copies.",
             ];
