@@ -71,7 +71,7 @@ pub const ACTIONS: &[(u64, Action)] = &[
 const READ_ONLY: &str = "validate, doctor, config show, config export, config schema, rehearse, status, events, monitoring, report, graph, \
     explain, node list, node show, pxe images, pxe settings, discover, lima status, iso build, hive build, logs, kubeconfig, objects, images, \
     bundle create, operator manifests, operator chart, operator plan, secrets check, secrets show, backup list, backup show, certs check, \
-    support, completions, man, version";
+    state clean, support, completions, man, version";
 
 /// The commands that change something and have no action, with the reason. docs/concepts/testing.md has the same list.
 const NOT_EXPLORED: &[(&str, &str)] = &[

@@ -1,5 +1,6 @@
 //! `nix8s state`: imports the state of another tool, or hands a cluster over to the operator.
 
+mod clean;
 mod push;
 
 use std::path::Path;
@@ -41,7 +42,7 @@ Examples:
 The other tool's directory is not changed. After the import, nix8s knows which machines were installed and that the cluster exists; the next `plan` \
 reads everything else from the machines.";
 
-/// Import the state of another tool, or hand a cluster over to the operator
+/// Import another tool's state, hand a cluster over to the operator, or delete caches
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct StateArgs {
@@ -53,6 +54,7 @@ pub struct StateArgs {
 enum Verb {
     Migrate(MigrateArgs),
     Push(push::PushArgs),
+    Clean(clean::CleanArgs),
 }
 
 /// Preview the state of another tool, or import the state with --yes
@@ -74,6 +76,7 @@ struct MigrateArgs {
 pub fn run(cx: &Cx<'_>, args: &StateArgs) -> Result<Exit, CliError> {
     let MigrateArgs { cluster, from, yes } = match &args.verb {
         Verb::Migrate(args) => args,
+        Verb::Clean(_) => return clean::run(cx),
         Verb::Push(args) => return push::run(cx, args),
     };
     let fleet = project::load_fleet(cx)?;
