@@ -57,6 +57,23 @@ fn a_fault_at_any_step_does_no_harm() {
     assert_all_pass(&take_slice(all, 25));
 }
 
+/// An action that is always refused does no harm either, and would leave its command unexplored.
+#[test]
+fn the_actions_work_on_a_healthy_cluster() {
+    let (site, mut refused) = (&mut Site::new(), Vec::new());
+    for single in sequence::list_single_actions().iter().filter(|single| single.0.control_planes == 3) {
+        let mut play = Play::new(site, single);
+        play.make_moves(single).unwrap();
+        let commands = play.log.iter().filter_map(|line| line.strip_prefix("$ nix8s "));
+        refused.extend(
+            commands
+                .filter(|line| !line.ends_with(": 0"))
+                .map(|line| format!("{} => {line}", single.1[0].action)),
+        );
+    }
+    insta::assert_snapshot!(refused.join("\n"));
+}
+
 /// Each line of `found.jsonl` once showed a bug. `NIX8S_SEQUENCE` replaces that file, and prints the output of every command.
 #[test]
 fn earlier_findings_stay_fixed() {

@@ -129,7 +129,11 @@ pub fn list_single_actions() -> Vec<Sequence> {
     let list = |control_planes: u8| {
         list_actions(control_planes).into_iter().enumerate().map(move |(row, action)| {
             let action = if needs_apply(&action) { format!("{action}; {APPLY}") } else { action };
-            Sequence(Shape { kubeadm: row % 2 == 0, control_planes }, vec![Move::new(action)])
+            // Only k3s has a token to rotate.
+            Sequence(
+                Shape { kubeadm: row % 2 == 0 && !action.contains("token"), control_planes },
+                vec![Move::new(action)],
+            )
         })
     };
     list(3).chain(list(1)).collect()

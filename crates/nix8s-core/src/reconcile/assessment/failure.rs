@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use super::bootstrap::hook;
 use super::machines::Machines;
 use super::view::MachineView;
+use crate::approval::Task;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
 use crate::effect::FailureClass;
@@ -58,7 +59,8 @@ pub fn find_blocker(cx: &Machines<'_>, machine: Option<&MachineName>, kind: Effe
         return Some(reason.into());
     }
     if let (Some(name), EffectKind::Init | EffectKind::Join | EffectKind::Switch) = (machine, kind)
-        && let Some(refusal) = await_secret_files(cx, name, kind)
+        // A rollback delivers no files, and its systems have run with the files that are there.
+&& cx.approval.task != Some(Task::Rollback) && let Some(refusal) = await_secret_files(cx, name, kind)
     {
         return Some(refusal);
     }
