@@ -54,6 +54,18 @@ impl Play<'_> {
                 self.alter_world(alter::power_on, &name);
             }
         }
+        // Simulated time does not pass between commands, but a user would wait for a machine that is booting.
+        if let Some(up_at) = self
+            .world
+            .hosts
+            .values()
+            .map(|host| host.up_at)
+            .filter(|at| (self.world.now..self.world.now + 600_000).contains(at))
+            .max()
+        {
+            self.world.advance(up_at);
+            self.site.write_world(&self.world);
+        }
         Ok(())
     }
 
