@@ -1,4 +1,4 @@
-//! Takes earlier fixes out of the binary, one at a time, and shows that random sequences of commands find each bug again.
+//! Takes earlier fixes out of the binary, and shows that random sequences of commands find each bug again.
 //!
 //! All mutations go into one copy of the sources, which is compiled once. `NIX8S_MUTANT` chooses among them when the binary runs.
 
@@ -15,8 +15,8 @@ use crate::repository::Repository;
 
 const TABLE: &str = include_str!("fixes.txt");
 
-/// The search for a bug ends at its first finding, or after this many sequences.
-const SEQUENCES_MAX: &str = "10000";
+/// The search ends after this many sequences.
+const SEQUENCES_MAX: u64 = 10_000;
 
 /// The sequence that once erased a whole cluster.
 const MISSED_OBSERVATION: &str = r#"[{"kubeadm":false,"control_planes":3},[{"action":"node reinstall cp1; node reinstall cp2; node reinstall cp3; apply --yes","fault":{"AtStep":["miss-api",0]}}]]"#;
@@ -40,32 +40,56 @@ fn try_mutants(names: &[&str]) -> io::Result<bool> {
         return Err(io::Error::other(format!("{name} is not one of {}", all.join(", "))));
     }
     let binary = build_mutants()?;
-    let replay =
-        |mutant, sequence: &str| search(&binary, mutant, "earlier_findings", ("NIX8S_SEQUENCE", sequence));
-    let mut is_good = replay("wrong-planner", MISSED_OBSERVATION)?.is_none()
-        && replay("erased-member", MISSED_OBSERVATION)?.is_some();
+    let fails = |mutant: &str, sequence: &str| {
+        search(&binary, mutant, "earlier_findings", &[("NIX8S_SEQUENCE", sequence)])
+            .map(|(_, found)| !found.is_empty())
+    };
+    let mut is_good =
+        !fails("wrong-planner", MISSED_OBSERVATION)? && fails("erased-member", MISSED_OBSERVATION)?;
     println!(
         "With a wrong planner, the guard on the machines {} the cluster.",
         if is_good { "saves" } else { "DOES NOT SAVE" }
     );
-    for name in
-        all.iter().filter(|name| **name != "wrong-planner" && (names.is_empty() || names.contains(name)))
-    {
-        let finding = search(&binary, name, "random_sequences", ("NIX8S_SEQUENCES", SEQUENCES_MAX))?;
-        println!("{name}: {}", finding.as_deref().unwrap_or("NOT FOUND"));
-        let sequence =
-            finding.as_deref().and_then(|line| line.split_once("SEQUENCE='")?.1.strip_suffix('\''));
-        let is_other_bug = sequence.map_or(Ok(None), |sequence| replay("none", sequence))?.is_some();
-        if is_other_bug {
-            println!("{name}: that sequence FAILS WITH THE FIX TOO");
+    // One search serves all remaining mutants. A finding counts for each mutant that fails on it alone.
+    let mut remaining = Vec::from_iter(
+        all.into_iter().filter(|name| *name != "wrong-planner" && (names.is_empty() || names.contains(name))),
+    );
+    let mut played = 0;
+    while !remaining.is_empty() && played < SEQUENCES_MAX {
+        let [first, count] = [played, SEQUENCES_MAX - played].map(|number| number.to_string());
+        let (more, findings) = search(
+            &binary,
+            &remaining.join(","),
+            "random_sequences",
+            &[("NIX8S_FIRST_SEED", &first), ("NIX8S_SEQUENCES", &count)],
+        )?;
+        played += more;
+        for finding in findings {
+            let sequence = finding.trim_end_matches('\'').rsplit('\'').next().unwrap_or_default();
+            if fails("none", sequence)? {
+                println!("WITH ALL FIXES: {finding}");
+                is_good = false;
+                continue;
+            }
+            for name in remaining.clone() {
+                if fails(name, sequence)? {
+                    println!("{name}, after {played} sequences: {finding}");
+                    remaining.retain(|other| *other != name);
+                }
+            }
         }
-        is_good &= sequence.is_some() && !is_other_bug;
     }
-    Ok(is_good)
+    remaining.iter().for_each(|name| println!("{name}: NOT FOUND"));
+    Ok(is_good && remaining.is_empty())
 }
 
-/// Runs one test of the explorer, and returns its first finding.
-fn search(binary: &Path, mutant: &str, test: &str, setting: (&str, &str)) -> io::Result<Option<String>> {
+/// Runs one test of the explorer, which stops at a finding. Returns the number of sequences, and the findings.
+fn search(
+    binary: &Path,
+    mutant: &str,
+    test: &str,
+    settings: &[(&str, &str)],
+) -> io::Result<(u64, Vec<String>)> {
     let mut cargo = prepare_cargo();
     cargo.args([
         "test",
@@ -80,13 +104,14 @@ fn search(binary: &Path, mutant: &str, test: &str, setting: (&str, &str)) -> io:
     ]);
     let output = cargo
         .env("NIX8S_BINARY", binary)
-        .envs([("NIX8S_MUTANT", mutant), setting])
+        .env("NIX8S_MUTANT", mutant)
+        .envs(settings.iter().copied())
         .stdin(Stdio::null())
         .output()?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let played = text.lines().find(|line| line.ends_with("were played."));
+    let played = text.lines().find_map(|line| line.strip_suffix(" sequences were played.")?.parse().ok());
     let played = played.ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))?;
-    Ok(text.lines().find(|line| line.starts_with("FOUND ")).map(|found| format!("{played} {found}")))
+    Ok((played, text.lines().filter(|line| line.starts_with("FOUND ")).map(str::to_owned).collect()))
 }
 
 fn build_mutants() -> io::Result<PathBuf> {
@@ -135,7 +160,7 @@ fn mutate_sources(repository: &Repository) -> Result<BTreeMap<String, String>, S
         if let Some(names) = line.strip_prefix("== ") {
             let names = Vec::from_iter(names.split(' '));
             is_off = format!(
-                "std::env::var(\"NIX8S_MUTANT\").is_ok_and(|name| {names:?}.contains(&name.as_str()))"
+                "std::env::var(\"NIX8S_MUTANT\").is_ok_and(|all| all.split(',').any(|name| {names:?}.contains(&name)))"
             );
             continue;
         }
