@@ -217,3 +217,43 @@ fn a_module_outside_of_the_project_is_refused() {
     assert_eq!(ran.code, 3, "{}", ran.all());
     assert!(ran.stderr.contains("../rack.nix is not in the project directory"), "{}", ran.all());
 }
+
+#[test]
+fn no_read_only_or_simulated_command_changes_the_input_of_a_run() {
+    let yaml = SMALL.replace("interface: eth0 }", "interface: eth0 }\n    nixosModules: [./base.nix]");
+    let project = project(&yaml);
+    project.write("base.nix", b"{ }");
+    assert_eq!(run(&project, &["plan"]).code, 0);
+    project.write("state/prod/known_hosts", b"prod-w1,10.0.0.21 ssh-ed25519 AAAA nix8s:prod-w1\n");
+    project.write("state/prod/releases.json", br#"{"prod-w1":"25.11"}"#);
+    project.write("bin/lock", lock("bbbb", 2).as_bytes());
+    // A run holds these locks.
+    let run_lock = std::fs::File::create(project.path().join("state/prod/lock")).unwrap();
+    run_lock.lock().unwrap();
+    let flake = project.find_flake();
+    let in_use = std::fs::File::open(&flake).unwrap();
+    in_use.lock_shared().unwrap();
+    let read_input = || {
+        let mut files = project.state("prod");
+        let has =
+            |path: &std::path::Path, part: &str| path.iter().any(|it| it.to_string_lossy().starts_with(part));
+        files.retain(|path, _| {
+            !has(path, "evaluat")
+                && (!has(path, "flakes") || has(path, flake.file_name().unwrap().to_str().unwrap()))
+        });
+        (
+            files,
+            std::fs::read(project.path().join("nix8s.lock")).unwrap(),
+            project.path().join("secrets").exists(),
+        )
+    };
+    let before = read_input();
+    project.write("base.nix", b"{ draft = true; }");
+    project.write("nix8s.yaml", yaml.replace("10.0.0.21", "10.0.0.31").as_bytes());
+    for line in include_str!("read-only.txt").lines().chain(["state clean"]) {
+        let ran = run(&project, &Vec::from_iter(line.split(' ')));
+        assert!(!ran.stderr.contains("Usage:") && ran.code != 101, "{line}: {}", ran.all());
+        assert!(read_input() == before, "`nix8s {line}` has changed the input");
+    }
+    assert_eq!(project.find_flake(), flake);
+}

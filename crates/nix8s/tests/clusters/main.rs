@@ -7,6 +7,7 @@ mod alone;
 mod api;
 mod authorities;
 mod background;
+mod branch;
 mod chart;
 mod chart_speed;
 mod cilium;
