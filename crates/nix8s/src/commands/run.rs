@@ -14,6 +14,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::git::UserClone;
+use crate::serve::follower::refuse_untracked_parts;
 use crate::serve::follower::reload_project;
 use crate::serve::keeper::keep_cluster;
 use crate::serve::systemd;
@@ -69,6 +70,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
         cx.out.print_data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);
         return Ok(Exit::Done);
     }
+    clone.iter().try_for_each(|clone| refuse_untracked_parts(&cx, clone, &wanted))?;
     keep_cluster(&cx, &fleet, wanted, *listen, clone)
 }
 

@@ -10,6 +10,7 @@ use nix8s_core::input::load;
 use nix8s_core::model::Machine;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::layout;
 
 use crate::context::Cx;
 use crate::context::project;
@@ -42,7 +43,10 @@ pub fn render_member_file(cx: &Cx<'_>, file: &MemberFile<'_>) -> Result<Rendered
     let directory = sources::find_project_directory(cx)?;
     if !sources::list_files(cx)?.iter().any(|path| path.ends_with("flake.nix")) {
         let path = directory.join(format!("{FRAGMENTS}/{}.yaml", file.member));
-        return Ok(RenderedFile { path, text: file.render_yaml(), advice: None });
+        let follows_branch = state_dir::open_to_read(cx, file.cluster)?.root().join(layout::GIT).exists();
+        let advice =
+            follows_branch.then(|| "Commit and push the file: the service deploys only commits.".to_owned());
+        return Ok(RenderedFile { path, text: file.render_yaml(), advice });
     }
     let name = format!("{FRAGMENTS}/{}.nix", file.member);
     let advice =

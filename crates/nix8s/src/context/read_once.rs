@@ -11,7 +11,6 @@ use std::sync::Mutex;
 use std::sync::OnceLock;
 use std::sync::PoisonError;
 
-use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::input::DocumentPart;
 use nix8s_core::input::Loaded;
 use nix8s_core::input::Source;
@@ -88,7 +87,7 @@ pub struct Flake {
     /// The directory of a generated flake.
     pub directory: Option<PathBuf>,
     /// The state of the user's flake when it was pinned.
-    pub origin: Option<Origin>,
+    pub origin: Option<String>,
     /// Nix's answer if the user's flake could not be pinned. No run may evaluate the flake then.
     pub failure: Option<Output>,
     /// Keeps a generated flake from being deleted.

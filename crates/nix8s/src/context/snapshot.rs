@@ -101,11 +101,11 @@ pub fn write_snapshot(cx: &Cx<'_>) -> Result<Option<PathBuf>, CliError> {
 }
 
 /// Whether the snapshot has been deleted, as the runtime directory is when its user logs out.
-pub fn is_snapshot_gone(cx: &Cx<'_>) -> bool {
-    cx.project
+pub fn is_snapshot_gone(project: &Project) -> bool {
+    project
         .is_written
         .get()
-        .and(cx.project.private.get())
+        .and(project.private.get())
         .is_some_and(|directory| !directory.path().join(INDEX).exists())
 }
 

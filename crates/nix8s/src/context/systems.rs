@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::sync::PoisonError;
 
 use nix8s_core::digest;
-use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
@@ -143,13 +142,13 @@ pub fn digest_project(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError
     let mut parts = Vec::from_iter(found.texts.iter().map(|text| digest::sha256(&text.bytes)));
     parts.push(digest_tree(super::snapshot::read_snapshot(cx)?));
     if let Some(source) = find_source_flake(cx, cluster)? {
-        let ask = || {
-            Origin::from_metadata(&pinned::ask_nix(&nix::print_flake_metadata(&source)).ok()?.stdout, false)
-        };
-        parts.push(format!(
-            "{:?}",
-            find_prepared_flake(cx, cluster).map_or_else(ask, |flake| flake.origin.clone())
-        ));
+        let ask =
+            || pinned::identify_source(&pinned::ask_nix(&nix::print_flake_metadata(&source)).ok()?.stdout);
+        let origin = find_prepared_flake(cx, cluster).map_or_else(ask, |flake| flake.origin.clone());
+        // A commit never changes, but Nix may have failed to read it.
+        parts.extend(origin.map(|origin| {
+            if cx.project.export.is_some() && source.starts_with('/') { source } else { origin }
+        }));
     } else {
         parts.push(digest_tree(&*generated::read_modules(cx, cluster)?));
         parts.extend(match cx.project.lock.get() {

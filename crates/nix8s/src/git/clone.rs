@@ -117,6 +117,15 @@ impl UserClone {
             .hint(hint))
     }
 
+    /// Lists the files in the project directory that Git does not track, including the ignored files.
+    pub fn list_untracked_files(&self) -> Result<Vec<PathBuf>, CliError> {
+        Ok(self
+            .run(&["ls-files", "--others", "-z"])?
+            .split_terminator('\0')
+            .map(|name| self.directory.join(name))
+            .collect())
+    }
+
     /// The commit that is checked out.
     pub fn read_head(&self) -> Result<String, CliError> {
         self.run(&["rev-parse", "HEAD"])

@@ -3,6 +3,7 @@
 //! A thread fetches the branch, and validates a copy of each new commit. The loop checks an accepted commit out between two steps, so no
 //! step ever sees the files of two commits.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -11,6 +12,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::List;
 use nix8s_core::secret::list_wanted;
+use nix8s_core::setting::file::FileKind;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
@@ -18,7 +20,9 @@ use nix8s_engine::state::overview::GitStatus;
 use nix8s_engine::wake::WakeSender;
 
 use crate::context::Cx;
+use crate::context::object_files::list_manifests;
 use crate::context::project;
+use crate::context::sources;
 use crate::context::systems;
 use crate::context::vault;
 use crate::error::CliError;
@@ -185,4 +189,34 @@ pub fn reload_project<'a>(cx: &Cx<'a>, clone: Option<&UserClone>) -> Result<Cx<'
         project: clone.map(UserClone::export_head).transpose()?.unwrap_or_default().into(),
         ..cx.reload()
     })
+}
+
+/// Refuses to start in a clone with untracked files that `apply` or an earlier release may have deployed. The commit lacks them without
+/// any error, so their machines and objects would count as removed.
+pub fn refuse_untracked_parts(cx: &Cx<'_>, clone: &UserClone, cluster: &Cluster) -> Result<(), CliError> {
+    let project = sources::find_project_directory(cx)?;
+    let mut parts = sources::list_files(&cx.reload())?;
+    parts.extend(
+        cluster.machines.values().flat_map(|machine| &machine.hardware).map(|file| project.join(file)),
+    );
+    for (kind, name) in &sources::load_configuration(cx)?.files {
+        let directory = match kind {
+            FileKind::Manifests => project.join(name),
+            FileKind::Chart => project.join(name).join("templates"),
+            _ => continue,
+        };
+        parts.extend(list_manifests(&directory).unwrap_or_default());
+    }
+    let parts = BTreeSet::from_iter(parts.iter().flat_map(|path| path.canonicalize()));
+    let mut untracked = clone.list_untracked_files()?;
+    untracked.retain(|path| path.canonicalize().is_ok_and(|path| parts.contains(&path)));
+    if untracked.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::new(
+        ErrorKind::Configuration,
+        "the Git clone has untracked files that belong to the project",
+    )
+    .with_output(untracked.iter().map(|path| path.display().to_string()).collect())
+    .hint("Commit and push these files, or delete them: the service deploys only commits."))
 }

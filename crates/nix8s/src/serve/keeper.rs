@@ -138,7 +138,7 @@ pub fn keep_cluster(
     let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
     systemd::notify_ready_and_start_watchdog(&keeper.board);
     let runtime = environment::build_runtime(cx.global)?;
-    let (mut cluster, mut policy, mut wake, mut digest) = (wanted, fleet.policy, first_wake, None);
+    let (mut cluster, mut policy, mut wake, mut digest) = (wanted, fleet.policy, first_wake, Arc::default());
     loop {
         // The receiver is created before the configuration is read: a change in between causes another read.
         let kept = if handover::is_handover_requested(&state) {
@@ -149,7 +149,7 @@ pub fn keep_cluster(
         } else {
             let run =
                 || runtime.block_on(keeper.run_loop(&state, (&cluster, policy), &wake, &screen, &mut stop));
-            watcher::poll_project(&keeper.cx, (&cluster, &keeper.caller), &mut digest, run)?
+            watcher::poll_project(&keeper.cx, (&cluster, &keeper.caller), &digest, run)?
         };
         wake = keeper.caller.subscribe();
         match kept {
@@ -169,7 +169,7 @@ pub fn keep_cluster(
                 {
                     Ok(None) => keeper.schedule_reload(REMOVAL_DELAY),
                     Ok(Some(taken)) => {
-                        ((cluster, policy), digest) = (taken, None);
+                        ((cluster, policy), digest) = (taken, Arc::default());
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
                         cx.out.print_message("The new configuration is now in use.");
                     }

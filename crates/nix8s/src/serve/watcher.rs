@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -87,27 +90,35 @@ pub fn watch_config(
 pub fn poll_project<T>(
     cx: &Cx<'_>,
     (cluster, caller): (&Cluster, &WakeSender),
-    seen: &mut Option<String>,
+    seen: &Arc<Mutex<Option<String>>>,
     work: impl FnOnce() -> T,
 ) -> T {
     // A simulation reads nothing but the configuration.
     if cx.global.simulate {
         return work();
     }
-    let digest = |cx: &Cx<'_>| systems::digest_project(cx, cluster).unwrap_or_else(|error| error.to_string());
-    let seen = seen.get_or_insert_with(|| digest(cx));
-    thread::scope(|scope| {
-        let (_working, ended) = mpsc::channel::<()>();
-        scope.spawn(move || {
-            while ended.recv_timeout(cluster.reconciler.interval) == Err(mpsc::RecvTimeoutError::Timeout) {
-                let now = digest(&Cx { project: cx.project.reread_files().into(), ..cx.reload() });
-                if std::mem::replace(seen, now) != *seen || snapshot::is_snapshot_gone(cx) {
-                    caller.request_reload();
-                }
+    let digest = |cx: &Cx<'_>, cluster: &Cluster| {
+        systems::digest_project(cx, cluster).unwrap_or_else(|error| error.to_string())
+    };
+    seen.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(|| digest(cx, cluster));
+    let (global, out, project) = (cx.global.clone(), cx.out.fork_collecting(), Arc::downgrade(&cx.project));
+    let (cluster, caller, seen) = (cluster.clone(), caller.clone(), Arc::clone(seen));
+    let (_working, ended) = mpsc::channel::<()>();
+    // The thread is not joined, because Nix may wait for a server for minutes.
+    thread::spawn(move || {
+        while ended.recv_timeout(cluster.reconciler.interval) == Err(mpsc::RecvTimeoutError::Timeout)
+            && let Some((is_gone, project)) =
+                project.upgrade().map(|it| (snapshot::is_snapshot_gone(&it), it.reread_files().into()))
+        {
+            let now = digest(&Cx { global: &global, out: &out, project }, &cluster);
+            if seen.lock().unwrap_or_else(PoisonError::into_inner).replace(now.clone()) != Some(now)
+                || is_gone
+            {
+                caller.request_reload();
             }
-        });
-        work()
-    })
+        }
+    });
+    work()
 }
 
 fn locate_watched_path(path: &str, project: &Path, state: &Path) -> PathBuf {

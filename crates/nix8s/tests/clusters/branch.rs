@@ -51,8 +51,7 @@ fn a_service_deploys_only_signed_commits_next_to_drafts() {
         lab,
         &format!(
             "ssh-keygen -q -t ed25519 -N '' -f ~/signer; echo a@example.com $(cat ~/signer.pub) > ~/signers
-        git init -qb main; {COMMIT}; git clone -q . ~/service
-        sed s/note/untracked/ app/note.yaml > ~/service/app/untracked.yaml"
+        git init -qb main; {COMMIT}; git clone -q . ~/service"
         ),
     );
     let _service = Server::start(
@@ -64,6 +63,7 @@ fn a_service_deploys_only_signed_commits_next_to_drafts() {
     );
     await_backup(lab);
 
+    sh(lab, "sed s/note/untracked/ app/note.yaml > ~/service/app/untracked.yaml");
     write_release(lab, "99.99");
     for mistake in ["", "typo: 1\n"] {
         edit(lab, |text| text + mistake);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nix8s_core::digest;
-use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::evaluation::sources::SOURCES_FILE;
 use nix8s_core::evaluation::sources::Sources;
 use nix8s_core::evaluation::sources::digest_files;
@@ -58,10 +57,7 @@ pub(super) fn wrap_own_flake(
         Entry::Plain(serde_json::to_vec(&sources).expect("digests are plain data")),
     );
     files.insert("flake.nix".into(), Entry::Plain(wrapper));
-    Ok(Flake {
-        origin: Origin::from_metadata(&metadata.stdout, false),
-        ..generated::store_flake(&files, purpose)?
-    })
+    Ok(Flake { origin: identify_source(&metadata.stdout), ..generated::store_flake(&files, purpose)? })
 }
 
 fn pin_remote(cx: &Cx<'_>, source: &str) -> Result<Flake, Output> {
@@ -73,12 +69,12 @@ fn pin_remote(cx: &Cx<'_>, source: &str) -> Result<Flake, Output> {
         return pin_directory(cx, source);
     };
     cx.out.print_message(&format!("The systems come from {source} at revision {revision:.12}."));
-    Ok(Flake { origin: Origin::from_metadata(&metadata, false), ..Flake::new(reference) })
+    Ok(Flake { origin: identify_source(&metadata), ..Flake::new(reference) })
 }
 
 fn pin_directory(cx: &Cx<'_>, source: &str) -> Result<Flake, Output> {
     let (source, metadata) = complete_lock(cx, source)?;
-    let origin = Origin::from_metadata(&metadata.stdout, false);
+    let origin = identify_source(&metadata.stdout);
     // Nix would try to complete the lock file of the copy, inside its store.
     let copy = match nix::has_incomplete_lock(&metadata) {
         true => None,
@@ -118,6 +114,13 @@ fn keep_source(cx: &Cx<'_>, copy: &nix::PinnedFlake) {
         let link = directory.join(digest::short_sha256(copy.source.as_bytes()));
         let _ = ask_nix(&nix::keep_source(copy, &link.display().to_string()));
     }
+}
+
+/// Identifies the files and the revision of a flake by its metadata.
+pub(super) fn identify_source(metadata: &str) -> Option<String> {
+    let metadata: serde_json::Value = serde_json::from_str(metadata).ok()?;
+    let locked = &metadata["locked"];
+    Some(format!("{} {}", locked.get("narHash").unwrap_or(&metadata["fingerprint"]), locked["rev"]))
 }
 
 pub(super) fn ask_nix(command: &Command) -> Result<Output, Output> {
