@@ -10,6 +10,9 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::roster::Roster;
+use nix8s_core::roster::Standing;
+use nix8s_core::value::List;
 use nix8s_engine::converge::Report;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::export;
@@ -60,6 +63,16 @@ pub fn describe_destruction(cluster: &Cluster, state: &StateDir) -> Result<Vec<S
     }
     if machines.len() > MACHINES_MAX {
         lines.push(format!("  and {} more", machines.len() - MACHINES_MAX));
+    }
+    let roster = Roster::from_history(cluster, &history);
+    let lost = List::new(
+        roster
+            .list_standings()
+            .filter(|(_, it)| matches!(it, Standing::Lost | Standing::LeftBehind))
+            .map(|(name, _)| name),
+    );
+    if !lost.is_empty() {
+        lines.push(format!("Lost machines that do not answer keep their data, and a later `apply` may start them: erase {lost} first."));
     }
     lines.push(
         "NixOS and data disks are not touched. The cluster's recorded state is moved aside.".to_owned(),
