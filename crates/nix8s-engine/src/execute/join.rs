@@ -12,7 +12,9 @@ use nix8s_core::observed::Probe;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference::has_reference;
 use nix8s_core::redacted::reference::resolve_text;
+use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::File;
+use nix8s_core::secret::delivery::SECRETS_DIR;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::journal;
 use nix8s_core::tool::k0s;
@@ -23,6 +25,7 @@ use nix8s_core::tool::on_node;
 use super::POLL;
 use super::StepResult;
 use super::access::find_machine;
+use super::failure::from_exec_error;
 use super::failure::permanent;
 use super::failure::run_checked;
 use super::failure::transient;
@@ -203,6 +206,9 @@ pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &M
     }
     match world.cluster.distribution {
         Distribution::K3s => {
+            if role == Role::ControlPlane {
+                copy_server_token(world, machine, via).await?;
+            }
             let command = k3s::join_cluster(machine, &require_api_address(via)?);
             run_checked(world, "telling k3s which server to join", &command).await?;
         }
@@ -347,4 +353,28 @@ async fn wait_for_node(world: &World, name: &MachineName, first: Option<&Machine
         let is_control_plane = world.machine(name).is_some_and(|machine| machine.role == Role::ControlPlane);
         world.sleep(if is_control_plane && first.is_none() { JOIN_POLL } else { POLL }).await;
     }
+}
+
+/// Gives a new k3s server the token of the running servers. Its installation has written the newest token, which the cluster does not
+/// accept between `secrets rotate` and `secrets deliver`.
+async fn copy_server_token(world: &World, machine: &Machine, via: &Machine) -> Result<(), Failure> {
+    let path = format!("{SECRETS_DIR}/{}", Secret::Token);
+    let mut tokens = Vec::new();
+    for holder in [machine, via] {
+        let answer = world.exec(&on_node::read_file(holder, &format!("/{path}"))).await;
+        let output = answer.map_err(|error| from_exec_error("reading the server token", &error))?;
+        // A server from the user's own flake may keep its token elsewhere.
+        tokens.extend((output.status == 0).then(|| File::private(output.stdout)));
+    }
+    if let [own, accepted] = tokens.as_slice()
+        && own != accepted
+    {
+        run_checked(
+            world,
+            "writing the server token",
+            &on_node::deliver_secrets(machine, &[(path, accepted.clone())].into()),
+        )
+        .await?;
+    }
+    Ok(())
 }

@@ -79,6 +79,9 @@ impl SimExec {
             }
             // The simulated k3s does not read labels.
             ["sh", "-c", k3s::FORGET_LABELS, _] => Ok(succeed_with("")),
+            ["nix8s", "on-node", "read", "/var/lib/nix8s/secrets/token"] => Ok(succeed_with(
+                self.shared.with_world(|w| render_value(&Secret::Token, w.read_token_file(&to.name))),
+            )),
             ["nix8s", "on-node", "read", path] => {
                 self.run_effect(&to, (0, 2), |w, m| read_file(w, m, path)).await
             }
