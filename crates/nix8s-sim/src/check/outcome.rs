@@ -56,7 +56,9 @@ impl World {
                 && self.hosts.get(*voter).is_some_and(|host| host.power && host.kube.datastore.is_some())
         };
         let running: Vec<_> = etcd.former_voters.iter().filter(runs_former_etcd).collect();
-        if running.contains(&name) && running.len() * 2 > etcd.former_voters.len() {
+        // Once the data of the cluster is gone, the former etcd would be the only one.
+        let has_other_cluster = etcd.members.keys().any(|member| self.find_log_end(member).is_some());
+        if has_other_cluster && running.contains(&name) && running.len() * 2 > etcd.former_voters.len() {
             self.record_violation(
                 "r20",
                 name,

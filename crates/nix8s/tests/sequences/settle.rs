@@ -48,7 +48,10 @@ impl Play<'_> {
             if host.operator_cut.max(host.peers_cut).max(host.full).max(host.skewed) > self.world.now {
                 self.alter_world(alter::repair_machine, &name);
             }
-            if !host.power && self.intent.lost.contains(&name) {
+            // The simulation cannot run a former etcd.
+            let has_former_etcd = host.kube.datastore.is_some()
+                && self.world.common.etcd.as_ref().is_some_and(|etcd| !etcd.members.contains_key(&name));
+            if (!host.power || has_former_etcd) && self.intent.lost.contains(&name) {
                 self.run(&format!("simulate new-disk {name}"))?;
             } else if !host.power || (host.os == Running::Installer && host.installed.is_some()) {
                 self.alter_world(alter::power_on, &name);
