@@ -122,6 +122,13 @@ impl<'a> Order<'a> {
                 Some(who) => Some(Reason::VersionsGoToControlPlanes { name, other: who.clone() }),
                 None => self.check_version_skew(cx, c),
             },
+            // A restore can leave a worker newer than the control planes, which then catch up first.
+            (Disruption::System(_), false) if self.check_newer_version(c).is_some() => {
+                match self.control_plane_to_upgrade {
+                    Some(who) => Some(Reason::VersionsGoToControlPlanes { name, other: who.clone() }),
+                    None => self.check_newer_version(c),
+                }
+            }
             (Disruption::System(_) | Disruption::Reboot, _) if c.begun => None,
             (Disruption::System(_) | Disruption::Reboot, true) => {
                 let workers = self.worker_to_update.filter(|_| !self.updates_control_planes_first(cx));
@@ -149,6 +156,11 @@ impl<'a> Order<'a> {
         if let Some(who) = self.control_plane_in_doubt.filter(|_| !cx.foresee) {
             return Some(Reason::WaitsForCertainVersion { name, other: who.clone() });
         }
+        self.check_newer_version(c)
+    }
+
+    fn check_newer_version(&self, c: &Candidate<'_, '_>) -> Option<Reason> {
+        let name = c.view.name.clone();
         let wanted = c.view.wanted.and_then(|w| w.version.as_ref())?;
         let lowest = self.lowest_control_plane.filter(|lowest| wanted > *lowest)?;
         Some(Reason::WouldBeNewer { name, wanted: wanted.clone(), lowest: lowest.clone() })
