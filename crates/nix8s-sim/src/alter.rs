@@ -164,9 +164,13 @@ pub fn replace_system_disk(world: &mut World, machine: &nix8s_core::model::Machi
     let Some(before) = world.hosts.get(&machine.name).cloned() else { return };
     replace_with_blank_machine(world, machine);
     if let Some(host) = world.host_mut(&machine.name) {
-        let is_new = |disk: &crate::world::host::SimDisk| !disk.data;
-        let new = host.disks.iter().filter(|disk| is_new(disk)).cloned();
-        host.disks = new.chain(before.disks.into_iter().filter(|disk| disk.data)).collect();
+        let (data, system): (Vec<_>, Vec<_>) = before.disks.into_iter().partition(|disk| disk.data);
+        host.disks.retain(|disk| !disk.data);
+        // The kernel names a disk by its slot.
+        for (new, old) in host.disks.iter_mut().zip(system) {
+            new.paths[0].clone_from(&old.paths[0]);
+        }
+        host.disks.extend(data);
         (host.uuid, host.macs) = (before.uuid, before.macs);
     }
 }

@@ -17,13 +17,14 @@ use crate::site::Answer;
 
 /// A remedy that is offered a third time, with no new remedy in between, leads in a circle.
 const TRIES_MAX: u32 = 2;
+const APPLIES_MAX: u32 = 100;
 
 impl Play<'_> {
     pub fn settle(&mut self) -> Result<(), Problem> {
         self.log.push("The hardware is repaired, and the remedies are followed.".to_owned());
         self.repair_hardware()?;
         let mut tries: BTreeMap<String, u32> = BTreeMap::new();
-        loop {
+        for _ in 0..APPLIES_MAX {
             let answer = self.run(APPLY)?;
             if answer.code == Some(0) {
                 return if self.world.has_quorum() {
@@ -40,6 +41,7 @@ impl Play<'_> {
                 return Err(format!("no remedy leads out of {}", Vec::from_iter(kinds).join(", ")));
             }
         }
+        Err("the remedies never end".to_owned())
     }
 
     fn repair_hardware(&mut self) -> Result<(), Problem> {
