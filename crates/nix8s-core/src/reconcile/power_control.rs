@@ -65,6 +65,9 @@ fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Planned
     let purpose = match view.situation {
         _ if was_tried || !is_unreachable(view) => return None,
         Situation::NotThereYet if is_started_without_state(cx) => Purpose::StartWasRequested,
+        Situation::NotThereYet if view.is_configured_as_control_plane() && is_roster_unknown(cx) => {
+            return None;
+        }
         Situation::NotThereYet if cx.approval.task.is_none() => Purpose::IsToBeInstalled,
         Situation::Silent | Situation::Leave if view.history.is_powered_off || is_start => {
             Purpose::StartWasRequested
@@ -75,6 +78,14 @@ fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Planned
         && machine.provisioner == Provisioner::Pxe
         && machine.bmc().is_some();
     Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
+}
+
+/// Whether a worker shows that the cluster exists, while no control plane can say which members were declared lost. Lost control
+/// planes that are switched on can form a second cluster.
+fn is_roster_unknown(cx: &PlanContext<'_>) -> bool {
+    let members =
+        || cx.views.values().filter(|view| view.probe.is_some_and(|probe| probe.distribution_state));
+    members().next().is_some() && !members().any(|view| view.is_configured_as_control_plane())
 }
 
 /// Whether `nix8s start` runs on a computer whose history has no control plane. The machines can report their state only once they
