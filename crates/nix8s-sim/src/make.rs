@@ -89,6 +89,7 @@ pub fn create_host(seed: u64, machine: &Machine) -> Host {
         health: Health { well: false, since: 0 },
         lived: false,
         held: None,
+        rejected: None,
         lost: None,
         failed: Default::default(),
     }

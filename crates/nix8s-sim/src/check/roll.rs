@@ -247,6 +247,7 @@ impl World {
             && !self.is_leaving(name)
             && host.failed.is_empty()
             && host.held.as_ref() != Some(&wanted.system.path)
+            && host.rejected.as_ref() != Some(&wanted.system.path)
             && !self.check.trouble.contains_key(name)
             && host.running().is_some_and(|p| *p != wanted.system.path)
             && host

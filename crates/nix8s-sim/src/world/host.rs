@@ -71,6 +71,9 @@ pub struct Host {
     /// The system that the user wants activated or undone by the next reboot.
     #[serde(default)]
     pub held: Option<StorePath>,
+    /// The configured system, if the last switch went to another one, as with `nix8s rollback`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<StorePath>,
     /// The system that was lost with the last switch, for example in a power failure.
     #[serde(default)]
     pub lost: Option<StorePath>,

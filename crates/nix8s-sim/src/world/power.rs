@@ -105,6 +105,7 @@ impl World {
         let test = action == Action::Test;
         let reboots = self.needs_reboot(name, to, reboot);
         let activates = self.random_duration("activate", 8, 25);
+        let configured = self.system_of(name, &self.fleet.version).map(|kind| kind.system.path);
         let Some(host) = self.host_mut(name) else { return };
         let Some(installed) = &host.installed else { return };
         let back = installed.running.clone();
@@ -118,6 +119,7 @@ impl World {
             has_booted: false,
         });
         host.held = test.then(|| to.clone());
+        host.rejected = configured.filter(|path| path != to);
         let limit = if reboots { BOOT_CONFIRM_TIMEOUT_S } else { LIVE_CONFIRM_TIMEOUT_S } as i64 * SECOND;
         self.schedule_event(activates, Due::Activate(name.clone(), nonce.to_owned()));
         self.schedule_event(activates + limit, Due::GoBack(name.clone(), nonce.to_owned()));
