@@ -25,6 +25,7 @@ impl Play<'_> {
         self.repair_hardware()?;
         let mut tries: BTreeMap<String, u32> = BTreeMap::new();
         for _ in 0..APPLIES_MAX {
+            self.await_boots();
             let answer = self.run(APPLY)?;
             if answer.code == Some(0) {
                 return if self.world.has_quorum() {
@@ -59,19 +60,23 @@ impl Play<'_> {
                 self.alter_world(alter::power_on, &name);
             }
         }
-        // Simulated time does not pass between commands, but a user would wait for a machine that is booting.
+        Ok(())
+    }
+
+    /// Simulated time does not pass between commands, but a user would wait for a machine or an API server that is starting.
+    fn await_boots(&mut self) {
         if let Some(up_at) = self
             .world
             .hosts
             .values()
             .map(|host| host.up_at)
+            .chain([self.world.common.api_failing])
             .filter(|at| (self.world.now..self.world.now + 600_000).contains(at))
             .max()
         {
             self.world.advance(up_at);
             self.site.write_world(&self.world);
         }
-        Ok(())
     }
 
     /// Corrects a wrong network card or wrong disk names, once `apply` has had the chance to stumble over them.
