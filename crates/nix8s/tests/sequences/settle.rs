@@ -24,6 +24,7 @@ impl Play<'_> {
         self.log.push("The hardware is repaired, and the remedies are followed.".to_owned());
         self.repair_hardware()?;
         let mut tries: BTreeMap<String, u32> = BTreeMap::new();
+        let mut situations = BTreeSet::new();
         for _ in 0..APPLIES_MAX {
             self.await_boots();
             let answer = self.run(APPLY)?;
@@ -34,11 +35,15 @@ impl Play<'_> {
                     Err("false success: there is no cluster".to_owned())
                 };
             }
+            let open = answer.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
+            let kinds: BTreeSet<String> = open.map(|wait| format!("{:?}", wait.kind)).collect();
+            // A remedy that came too early deserves another try in a new situation.
+            if situations.insert(kinds.clone()) {
+                tries.values_mut().for_each(|count| *count = 1);
+            }
             // After a rollback or a failed step, `apply` has no wait and asks to be run again.
             let may_repeat = answer.waits.is_empty() && tries.insert(APPLY.to_owned(), 1).is_none();
             if !self.undo_mistakes() && !self.follow_remedy(APPLY, &answer, &mut tries)? && !may_repeat {
-                let open = answer.waits.iter().filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info);
-                let kinds: BTreeSet<String> = open.map(|wait| format!("{:?}", wait.kind)).collect();
                 return Err(format!("no remedy leads out of {}", Vec::from_iter(kinds).join(", ")));
             }
         }
@@ -97,11 +102,15 @@ impl Play<'_> {
         answer: &Answer,
         tries: &mut BTreeMap<String, u32>,
     ) -> Result<bool, Problem> {
+        // The data is on a machine that was declared lost by mistake.
+        let needs_removed =
+            self.world.has_quorum() && answer.waits.iter().any(|wait| wait.kind == ReasonKind::DataIsGone);
         // A paused machine is no problem in itself, but other machines may wait for it.
-        let open = answer
-            .waits
-            .iter()
-            .filter(|wait| wait.cause.resolved_by() != ResolvedBy::Info || wait.kind == ReasonKind::IsPaused);
+        let open = answer.waits.iter().filter(|wait| {
+            wait.cause.resolved_by() != ResolvedBy::Info
+                || wait.kind == ReasonKind::IsPaused
+                || (needs_removed && wait.kind == ReasonKind::WasRemoved)
+        });
         let remedies = open.flat_map(|wait| &wait.remedies).chain(&answer.remedies);
         let mut commands: Vec<String> =
             remedies.filter_map(|remedy| self.choose_command(line, remedy)).collect();
