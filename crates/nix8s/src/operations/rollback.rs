@@ -38,6 +38,9 @@ pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
 pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> Result<Arc<Hold>, CliError> {
     let LockedCluster { cluster, state, history } = locked;
     locked.ensure_not_shut_down()?;
+    let events = read_all_events(state)?;
+    let runs = list_earlier_runs(&events);
+    let number = number.or_else(|| find_partly_held_run(locked, &runs));
     if let Some(hold) = history.hold.as_ref().filter(|_| number.is_none()) {
         cx.out.print_message(&format!(
             "{} is already held at run {}. To choose another run, use `--to`.",
@@ -45,8 +48,6 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         ));
         return Ok(Arc::clone(hold));
     }
-    let events = read_all_events(state)?;
-    let runs = list_earlier_runs(&events);
     let run = match number {
         Some(number) => runs.iter().find(|run| run.number == number),
         None => find_previous_run(&runs, history),
@@ -89,6 +90,23 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         }
     }
     Ok(Arc::new(hold))
+}
+
+/// Finds the held run if its hold lacks a machine that runs another system, because that machine was skipped during the rollback.
+fn find_partly_held_run(locked: &LockedCluster, runs: &[EarlierRun]) -> Option<u32> {
+    let LockedCluster { cluster, history, .. } = locked;
+    let hold = history.hold.as_ref()?;
+    let run = runs.iter().find(|run| (run.number, run.at) == (hold.run, hold.at))?;
+    let lacks_machine = run.systems.iter().any(|(name, earlier)| {
+        !hold.machines.contains_key(name)
+            && cluster.machines.get(name).is_some_and(|machine| !machine.skip)
+            && history
+                .machines
+                .get(name)
+                .and_then(|known| known.good.as_ref())
+                .is_some_and(|runs| runs != earlier)
+    });
+    lacks_machine.then_some(run.number)
 }
 
 fn explain_refusal(run: &EarlierRun, error: &HoldError) -> CliError {
