@@ -1,5 +1,6 @@
 //! Platforms and applications on top of Kubernetes: Cozystack, storage, MetalLB, monitoring, charts and manifests.
 
+use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Scope;
 use crate::setting::deprecated_key;
@@ -196,18 +197,9 @@ pub const CHART: Kind = Kind::Table(&[&[
         "10m",
         "How long to wait until the objects are ready.",
     ),
-    key_with_default("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
-    key_with_default(
-        "handOver",
-        Kind::Flag,
-        "false",
-        "Install the objects once, and then leave them to another tool such as Flux or Argo CD.",
-    ),
-    key(
-        "ignoreFields",
-        Kind::List(&IGNORED_FIELDS),
-        "Fields that another controller manages. nix8s sets these fields only when it creates the object.",
-    ),
+    ROLLBACK_KEY,
+    HAND_OVER_KEY,
+    IGNORE_FIELDS_KEY,
 ]]);
 
 const IGNORED_FIELDS: Kind = Kind::Table(&[&[
@@ -268,16 +260,22 @@ pub const MANIFEST: Kind = Kind::Table(&[&[
         "5m",
         "How long to wait until the objects are ready.",
     ),
-    key_with_default("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
-    key_with_default(
-        "handOver",
-        Kind::Flag,
-        "false",
-        "Install the objects once, and then leave them to another tool such as Flux or Argo CD.",
-    ),
-    key(
-        "ignoreFields",
-        Kind::List(&IGNORED_FIELDS),
-        "Fields that another controller manages. nix8s sets these fields only when it creates the object.",
-    ),
+    ROLLBACK_KEY,
+    HAND_OVER_KEY,
+    IGNORE_FIELDS_KEY,
 ]]);
+
+// Charts and manifests share these keys.
+const ROLLBACK_KEY: Key =
+    key_with_default("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time.");
+const HAND_OVER_KEY: Key = key_with_default(
+    "handOver",
+    Kind::Flag,
+    "false",
+    "Install the objects once, and then leave them to another tool such as Flux or Argo CD.",
+);
+const IGNORE_FIELDS_KEY: Key = key(
+    "ignoreFields",
+    Kind::List(&IGNORED_FIELDS),
+    "Fields that another controller manages. nix8s sets these fields only when it creates the object.",
+);
