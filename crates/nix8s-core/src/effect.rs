@@ -167,6 +167,9 @@ pub enum Effect {
         role: Role,
         /// The healthy control plane through which it joins.
         via: MachineName,
+        /// Whether k3s or k0s still runs from an earlier attempt. A kubelet registers its Node only once, so it has to be restarted.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        restarts: bool,
     },
     /// Builds a system, on this computer or on its machine.
     Build {

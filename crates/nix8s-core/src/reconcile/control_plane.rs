@@ -293,7 +293,11 @@ fn plan_joins(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         {
             let reason = Purpose::ControlPlaneJoins { via: via.name.clone() };
             let (machine, via) = (view.name.clone(), via.name.clone());
-            out.add_step(Risk::None, Effect::Join { machine, role: Role::ControlPlane, via }, reason);
+            out.add_step(
+                Risk::None,
+                Effect::Join { machine, role: Role::ControlPlane, via, restarts: false },
+                reason,
+            );
             continue;
         }
         match find_blocker(cx, Some(view.name), EffectKind::Join) {

@@ -110,5 +110,6 @@ fn plan_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder
     }
     let reason = Purpose::WorkerJoins { via: via.name.clone() };
     let (machine, via) = (name.clone(), via.name.clone());
-    out.add_step(Risk::None, Effect::Join { machine, role: Role::Worker, via }, reason);
+    let restarts = view.probe.is_some_and(|probe| probe.kubelet);
+    out.add_step(Risk::None, Effect::Join { machine, role: Role::Worker, via, restarts }, reason);
 }

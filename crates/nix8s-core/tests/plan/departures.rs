@@ -13,7 +13,7 @@ use crate::world::*;
 fn leaves(hooks: Vec<Script>) -> World {
     let mut world = with(ready(K3s, &["cp1", "w1"]), hooks);
     world.now += jiff::SignedDuration::from_secs(1);
-    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1") };
+    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1"), restarts: false };
     done(&mut world, join);
     world.history("w1").joined.as_mut().unwrap().uid = Some("uid-w1".to_owned());
     world

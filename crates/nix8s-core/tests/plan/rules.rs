@@ -223,7 +223,7 @@ fn rule_8_a_switch_or_join_out_of_order_is_refused() {
     // A machine that joins while a control plane rolls back may end up newer than it.
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
     world.not_joined("w2");
-    let join = || Effect::Join { machine: name("w2"), role: Role::Worker, via: name("cp1") };
+    let join = || Effect::Join { machine: name("w2"), role: Role::Worker, via: name("cp1"), restarts: false };
     let back =
         Effect::Rollback { machine: name("cp1"), to: StorePath::new("/nix/store/before"), live: false };
     assert_eq!(broken(&world, vec![join()]), []);

@@ -263,7 +263,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
 #[test]
 fn new_hooks_do_not_run_for_earlier_events() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1") };
+    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1"), restarts: false };
     done(&mut world, join.clone());
     world.now += SignedDuration::from_secs(1);
     let mut world = with(world, vec![of_machines(script("post", after(Transition::Join)))]);

@@ -197,8 +197,13 @@ async fn keep_k3s_running(world: &World, machine: &Machine, token: Option<&File>
     Ok(())
 }
 
-/// Joins a machine. Join tokens of kubeadm and k0s are created, used and dropped in this function (rule 13).
-pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &MachineName) -> StepResult {
+/// Tells a machine to join. Join tokens of kubeadm and k0s are created, used and dropped in this function (rule 13).
+pub async fn begin_join(
+    world: &World,
+    name: &MachineName,
+    role: Role,
+    via: &MachineName,
+) -> Result<(), Failure> {
     let (machine, via) = (find_machine(world, name)?, find_machine(world, via)?);
     ensure_images_are_reachable(world, machine).await?;
     if role == Role::ControlPlane {
@@ -215,7 +220,19 @@ pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &M
         Distribution::Kubeadm => join_kubeadm(world, machine, role, via).await?,
         Distribution::K0s => join_k0s(world, machine, role, via).await?,
     }
-    wait_for_node(world, name, None).await
+    Ok(())
+}
+
+/// Restarts the k3s or k0s of an earlier attempt to join, which reads its server's address only when it starts.
+pub async fn restart_worker(world: &World, name: &MachineName) -> Result<(), Failure> {
+    let machine = find_machine(world, name)?;
+    let command = match world.cluster.distribution {
+        Distribution::K3s => k3s::restart(machine),
+        Distribution::K0s => k0s::restart(machine),
+        // `kubeadm join` has restarted the kubelet.
+        Distribution::Kubeadm => return Ok(()),
+    };
+    run_checked(world, "restarting its kubelet", &command).await.map(drop)
 }
 
 fn require_api_address(server: &Machine) -> Result<String, Failure> {
@@ -310,7 +327,7 @@ fn choose_join_hint(world: &World, name: &MachineName, refusal: &str) -> String 
 /// Waits until the API server shows the node.
 ///
 /// `first` is set if this node is the control plane that initialises the cluster.
-async fn wait_for_node(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
+pub async fn wait_for_node(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
     let (deadline, mut observation) = (begun + REGISTER_TIMEOUT, begun + JOIN_ERROR_INTERVAL);
     let mut last = String::new();

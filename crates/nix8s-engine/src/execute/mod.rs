@@ -322,7 +322,13 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
             cluster::write_membership(world, machine, digest, server.as_ref()).await
         }
         Effect::Init { machine } => join::init_cluster(world, machine).await,
-        Effect::Join { machine, role, via } => join::join_machine(world, machine, *role, via).await,
+        Effect::Join { machine, role, via, restarts } => {
+            join::begin_join(world, machine, *role, via).await?;
+            if *restarts {
+                join::restart_worker(world, machine).await?;
+            }
+            join::wait_for_node(world, machine, None).await
+        }
         Effect::Build { machine, system, version, remote: false } => {
             system::build_system(world, machine, system, version).await
         }

@@ -334,6 +334,7 @@ mod tests {
             machine: machine.clone(),
             role: Role::Worker,
             via: via.parse().unwrap(),
+            restarts: false,
         };
         let workers = cluster.machines.values().filter(|machine| machine.role == Role::Worker);
         workers

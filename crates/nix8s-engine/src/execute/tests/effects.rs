@@ -116,7 +116,7 @@ async fn a_k3s_that_is_taken_over_keeps_running_unless_its_cluster_has_another_t
 #[tokio::test(start_paused = true)]
 async fn a_join_waits_until_the_node_appears_and_then_gives_up() {
     let fakes = Fakes::new();
-    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1") };
+    let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1"), restarts: false };
     let failure = failure(run(&fakes, Distribution::K3s, join.clone()).await);
     assert_eq!(failure.class, FailureClass::Transient);
     assert!(failure.message.contains("10 minutes"), "{failure:?}");
@@ -132,7 +132,8 @@ async fn join_tokens_are_created_for_every_join_and_are_in_no_argument() {
     fakes.exec.on("token create", [succeed_with("kubeadm join 10.0.0.1:6443 --token secret.token\n")]);
     fakes.exec.on("probe", [succeed_with(serde_json::to_string(&probe("cp1")).unwrap())]);
     fakes.api.set_node("w1", node("u1"));
-    let join = Effect::Join { machine: name("w1"), role: Role::ControlPlane, via: name("cp1") };
+    let join =
+        Effect::Join { machine: name("w1"), role: Role::ControlPlane, via: name("cp1"), restarts: false };
     assert_eq!(run(&fakes, Distribution::Kubeadm, join.clone()).await, Ok(None));
     assert_eq!(run(&fakes, Distribution::Kubeadm, join).await, Ok(None));
     assert_eq!(fakes.exec.list_commands_with("token create").len(), 2);

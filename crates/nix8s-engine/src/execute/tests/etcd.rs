@@ -132,7 +132,7 @@ async fn a_token_of_k0s_is_made_for_a_join_and_in_no_argument() {
     fakes.exec.on("on-node probe", [asked("cp1", Some(vec![member("cp1", true), left]))]);
     fakes.exec.on("token create", [succeed_with("H4sIsecret\n"), succeed_with("Error: not now")]);
     fakes.api.set_node("w1", node("u1"));
-    let join = |role| Effect::Join { machine: name("w1"), role, via: name("cp1") };
+    let join = |role| Effect::Join { machine: name("w1"), role, via: name("cp1"), restarts: false };
     assert_eq!(run(&fakes, Distribution::K0s, join(Role::ControlPlane)).await, Ok(None));
     assert_eq!(fakes.exec.list_commands_with("--role controller --expiry 10m").len(), 1);
     assert_eq!(
