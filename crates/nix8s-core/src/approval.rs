@@ -85,6 +85,9 @@ pub struct Approval {
     /// The only job of this run. Such a run evaluates no systems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<Task>,
+    /// The control plane that `nix8s start --on` has named as a member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_on: Option<MachineName>,
     /// Whether the run was started automatically, not by a person. Such a run keeps to the maintenance windows, and leaves no
     /// machine waiting at its console.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -10,7 +10,7 @@ const ROWS: &[(&str, &[&str])] = &[
     // These modules are used by reconcilers, or forecast their next plans.
     (
         "crates/nix8s-core/src/reconcile",
-        &["builder", "forecast", "heal", "power_control", "rollout", "unlock"],
+        &["builder", "forecast", "former_etcd", "heal", "power_control", "rollout", "unlock"],
     ),
 ];
 

@@ -22,6 +22,7 @@ sentences! {
     Activate { machine: String } "`nix8s node rebuild {machine} --action switch`";
     Reboot { machine: String } "`nix8s reboot {machine}`";
     Start { cluster: String } "`nix8s start {cluster}`";
+    StartOn { cluster: String } "`nix8s start {cluster} --on NODE`";
     ShutDown { cluster: String } "`nix8s shutdown {cluster}`";
     ReleaseHold { cluster: String } "`nix8s rollback {cluster} --release`";
     Restore { cluster: String } "`nix8s restore {cluster} --from newest`";

@@ -85,6 +85,16 @@ macro_rules! add_upkeep_reasons {
         "{name} may still be running, because nix8s could not log in: switch the machine off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
     [Silent] MayBeSwitchedOff { name: MachineName } "{name} does not answer yet: switch the machine on if it is still off";
+    [Silent] LostMembersAreUnknown { name: MachineName, cluster: String }
+        "{name} stays off: no control plane answers, so nix8s cannot tell whether another computer has declared some of them lost. Name a \
+         control plane that is still a member: {}" => StartOn { cluster: cluster };
+    [Silent] AwaitsChosenControlPlane { name: MachineName, chosen: MachineName } "{name} is switched on once {chosen} answers";
+    [NotThereYet] MayBeLostControlPlane { name: MachineName }
+        "{name} stays off until another machine shows that it is not a lost member with former etcd data. If the machine is new, you can \
+         switch it on yourself";
+    [Refused] LostMembersWouldStart { name: MachineName, cluster: String }
+        "{name} was declared lost, and a later `apply` would switch it on with its former etcd data: give it a new disk and start it, or \
+         remove it from the configuration; then run {} again" => Destroy { cluster: cluster };
     [Earlier] AwaitsOtherNodes { name: MachineName, other: MachineName }
         "{name} stays cordoned until {other} is Ready, for at most 10 minutes, so that pods spread over all nodes";
 

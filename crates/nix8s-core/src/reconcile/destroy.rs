@@ -27,11 +27,30 @@ pub(super) fn plan(cx: &Machines<'_>) -> Plan {
     for view in workers {
         plan_machine_cleanup(cx, view, &[], &mut steps, &mut waits);
     }
+    report_lost_control_planes(cx, &mut waits);
     let after: Vec<String> = steps.iter().map(|step| step.id.clone()).collect();
     for view in control_planes {
         plan_machine_cleanup(cx, view, &after, &mut steps, &mut waits);
     }
     Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps, waits }
+}
+
+/// Keeps the cluster's record while it is all that stops a later `apply` from switching on a quorum of the former etcd.
+fn report_lost_control_planes(cx: &Machines<'_>, waits: &mut Vec<Wait>) {
+    let would_start = |view: &&MachineView<'_>| {
+        let was_cleaned = view.history.removed && view.history.provisioned.is_some();
+        view.standing.is_gone()
+            && !was_cleaned
+            && view.probe.is_none()
+            && view.is_configured_as_control_plane()
+            && view.machine.is_some_and(|machine| machine.power.is_some())
+    };
+    let lost: Vec<&MachineView<'_>> = cx.views.values().filter(would_start).collect();
+    for view in lost.iter().filter(|_| lost.len() > 1) {
+        let reason =
+            Reason::LostMembersWouldStart { name: view.name.clone(), cluster: cx.cluster.name.to_string() };
+        waits.push(Wait::new(Some(view.name.clone()), reason, None));
+    }
 }
 
 fn plan_machine_cleanup(

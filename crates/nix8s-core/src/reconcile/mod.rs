@@ -13,6 +13,7 @@ mod creation;
 mod datastore;
 mod destroy;
 mod forecast;
+mod former_etcd;
 mod heal;
 mod kubeconfig;
 mod machine;

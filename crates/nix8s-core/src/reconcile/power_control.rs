@@ -6,6 +6,8 @@ use super::assessment::context::PlanContext;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
+use super::former_etcd;
+use super::former_etcd::PowerOn;
 use crate::approval::Risk;
 use crate::approval::Task;
 use crate::effect::Effect;
@@ -36,11 +38,15 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in silent.iter().filter(|view| *view.reach == SshReachability::Locked) {
         out.add_step(Risk::None, Effect::Unlock { machine: view.name.clone() }, Purpose::WaitsForDiskKey);
     }
+    let mut wanted: Vec<PowerOn<'_, '_>> =
+        silent.iter().filter_map(|view| Some((*view, plan_power_on(cx, view)?))).collect();
+    former_etcd::hold_back_control_planes(cx, &mut wanted, out);
     // Workers need the control planes, so their turn comes in the next plan.
     for is_worker in [false, true] {
-        let is_in_turn =
-            |view: &&&MachineView<'_>| view.machine.is_some_and(|it| (it.role == Role::Worker) == is_worker);
-        for (effect, purpose) in silent.iter().filter(is_in_turn).filter_map(|view| plan_power_on(cx, view)) {
+        let is_in_turn = |(view, _): &mut PowerOn<'_, '_>| {
+            view.machine.is_some_and(|it| (it.role == Role::Worker) == is_worker)
+        };
+        for (_, (effect, purpose)) in wanted.extract_if(.., is_in_turn) {
             out.add_step(Risk::None, effect, purpose);
         }
         if out.has_step(EffectKind::PowerOn) {
@@ -65,9 +71,6 @@ fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Planned
     let purpose = match view.situation {
         _ if was_tried || !is_unreachable(view) => return None,
         Situation::NotThereYet if is_started_without_state(cx) => Purpose::StartWasRequested,
-        Situation::NotThereYet if view.is_configured_as_control_plane() && is_roster_unknown(cx) => {
-            return None;
-        }
         Situation::NotThereYet if cx.approval.task.is_none() => Purpose::IsToBeInstalled,
         Situation::Silent | Situation::Leave if view.history.is_powered_off || is_start => {
             Purpose::StartWasRequested
@@ -78,14 +81,6 @@ fn plan_power_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<Planned
         && machine.provisioner == Provisioner::Pxe
         && machine.bmc().is_some();
     Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
-}
-
-/// Whether a worker shows that the cluster exists, while no control plane can say which members were declared lost. Lost control
-/// planes that are switched on can form a second cluster.
-fn is_roster_unknown(cx: &PlanContext<'_>) -> bool {
-    let members =
-        || cx.views.values().filter(|view| view.probe.is_some_and(|probe| probe.distribution_state));
-    members().next().is_some() && !members().any(|view| view.is_configured_as_control_plane())
 }
 
 /// Whether `nix8s start` runs on a computer whose history has no control plane. The machines can report their state only once they

@@ -101,7 +101,13 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     let exit = run_task(
         cx,
         &locked,
-        TaskRequest { task: Task::Reboot, machines: Some(machines.clone()), events, closing_line },
+        TaskRequest {
+            task: Task::Reboot,
+            machines: Some(machines.clone()),
+            start_on: None,
+            events,
+            closing_line,
+        },
         *task,
     );
     let history = state_dir::read_history(&locked.state)?;

@@ -94,6 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &RollbackArgs) -> Result<Exit, CliError> {
         TaskRequest {
             task: Task::Rollback,
             machines: None,
+            start_on: None,
             events: vec![What::HoldBegan { hold }],
             closing_line,
         },

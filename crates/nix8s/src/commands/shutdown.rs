@@ -12,6 +12,7 @@ use crate::operations::task::TaskArgs;
 use crate::operations::task::TaskRequest;
 use crate::operations::task::lock_cluster;
 use crate::operations::task::run_task;
+use crate::procedures::find_control_plane;
 
 const SHUTDOWN_EXAMPLES: &str = "\
 Examples:
@@ -32,8 +33,9 @@ pub struct ShutdownArgs {
 }
 
 const START_EXAMPLES: &str = "\
-Example:
+Examples:
   nix8s start prod
+  nix8s start prod --on cp1    after a power failure, or on another computer
 
 The command waits until the nodes are Ready, and then uncordons the nodes.";
 
@@ -44,6 +46,9 @@ pub struct StartArgs {
     /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
+    /// A control plane that is still a member; nix8s asks it which machines were declared lost
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
+    on: Option<String>,
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -60,16 +65,24 @@ pub fn shut_down(cx: &Cx<'_>, args: &ShutdownArgs) -> Result<Exit, CliError> {
         "{0} is shut down. Before you cut the power, check that the machines have switched off. `nix8s start {0}` starts the cluster again.",
         cluster.name
     );
-    let request = TaskRequest { task: Task::Shutdown, machines: None, events: Vec::new(), closing_line };
+    let request = TaskRequest {
+        task: Task::Shutdown,
+        machines: None,
+        start_on: None,
+        events: Vec::new(),
+        closing_line,
+    };
     run_task(cx, &lock_cluster(cx, cluster, request.task)?, request, *task)
 }
 
 /// Starts a cluster.
 pub fn start(cx: &Cx<'_>, args: &StartArgs) -> Result<Exit, CliError> {
-    let StartArgs { cluster, dry_run, yes: _ } = args;
+    let StartArgs { cluster, on, dry_run, yes: _ } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
+    let start_on = on.as_deref().map(|name| find_control_plane(&cluster, name)).transpose()?;
     let closing_line = format!("{} is running.", cluster.name);
-    let request = TaskRequest { task: Task::Start, machines: None, events: Vec::new(), closing_line };
+    let request =
+        TaskRequest { task: Task::Start, machines: None, start_on, events: Vec::new(), closing_line };
     run_task(
         cx,
         &lock_cluster(cx, cluster, request.task)?,

@@ -72,7 +72,9 @@ pub fn describe_destruction(cluster: &Cluster, state: &StateDir) -> Result<Vec<S
             .map(|(name, _)| name),
     );
     if !lost.is_empty() {
-        lines.push(format!("Lost machines that do not answer keep their data, and a later `apply` may start them: erase {lost} first."));
+        lines.push(format!(
+            "Lost machines that do not answer keep their data: erase {lost} before you use them again."
+        ));
     }
     lines.push(
         "NixOS and data disks are not touched. The cluster's recorded state is moved aside.".to_owned(),

@@ -44,6 +44,8 @@ pub struct TaskRequest {
     pub task: Task,
     /// The only machines to work on.
     pub machines: Option<BTreeSet<MachineName>>,
+    /// The control plane that `start` switches on first.
+    pub start_on: Option<MachineName>,
     /// The events that are recorded once the user has confirmed the plan.
     pub events: Vec<What>,
     /// The last line of a successful run. A run succeeds only if its last observation shows the goal of the task.
@@ -104,9 +106,14 @@ pub fn run_task(
     args: TaskArgs,
 ) -> Result<Exit, CliError> {
     let LockedCluster { cluster, state, .. } = locked;
-    let TaskRequest { task, machines: selected, events, closing_line } = request;
-    let approval =
-        Approval { task: Some(task), nodes: selected, max_affected: Some(u32::MAX), ..Approval::default() };
+    let TaskRequest { task, machines: selected, start_on, events, closing_line } = request;
+    let approval = Approval {
+        task: Some(task),
+        nodes: selected,
+        start_on,
+        max_affected: Some(u32::MAX),
+        ..Approval::default()
+    };
     let planned = plan_task(cx, cluster, &approval, &events)?;
     if args.dry_run || !planned.plan.is_empty() {
         print_plans(cx, &[planned.view(cluster)]);

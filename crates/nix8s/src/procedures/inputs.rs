@@ -32,7 +32,7 @@ pub fn resolve_restart(cluster: &Cluster, lost: &[String], on: Option<&str>) -> 
 }
 
 /// The control plane that the user has named, by its machine name or its member name.
-fn find_control_plane(cluster: &Cluster, named: &str) -> Result<MachineName, CliError> {
+pub fn find_control_plane(cluster: &Cluster, named: &str) -> Result<MachineName, CliError> {
     let is_named = |machine: &&Machine| machine.name.as_str() == named || machine.member.as_str() == named;
     cluster.managed_control_planes().find(is_named).map(|machine| machine.name.clone()).ok_or_else(|| {
         let names = cluster.managed_control_planes().map(|machine| machine.name.to_string()).collect();

@@ -48,6 +48,7 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (1, "rollback --release"),
     (2, "shutdown --yes"),
     (2, "start"),
+    (1, "simulate power-off cp1; simulate power-off cp2; simulate power-off cp3; start --on cp1"),
     (1, "backup now; backup check"),
     (2, "restore c --from newest --confirm c"),
     (1, "edit version; apply --yes; edit undo; edit kernel; restore c --from newest --confirm c"),

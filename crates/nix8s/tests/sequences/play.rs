@@ -113,14 +113,6 @@ impl<'s> Play<'s> {
                 after: &self.world,
             })?;
         }
-        // `destroy` asks the user to erase the lost machines, which nix8s forgets together with the cluster.
-        for name in
-            self.intent.lost.clone().iter().filter(|_| line.starts_with("destroy") && answer.code == Some(0))
-        {
-            if self.world.hosts.get(name).is_some_and(|host| !host.power) {
-                self.run(&format!("simulate new-disk {name}"))?;
-            }
-        }
         Ok(answer)
     }
 }

@@ -172,6 +172,7 @@ impl Play<'_> {
                 return None;
             }
             Remedy::Apply
+            | Remedy::StartOn { .. }
             | Remedy::ShutDown { .. }
             | Remedy::EraseAll { .. }
             | Remedy::AllowByPolicy { .. }
