@@ -6,6 +6,8 @@ mod terraform;
 use super::assessment::context::PlanContext;
 use super::builder::PlanBuilder;
 use crate::model::MachineName;
+use crate::observed::NodeState;
+use crate::roster::Standing;
 
 /// Plans the steps for Terraform and Lima machines.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -13,9 +15,18 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     lima::plan(cx, out);
 }
 
-/// Whether a machine is in the cluster, or may be.
+/// Whether a machine is in the cluster, or may be. Destroying a virtual machine bypasses the machine's own guard.
 fn is_member(cx: &PlanContext<'_>, name: &MachineName) -> bool {
-    let joined =
-        cx.seen.history.machines.get(name).is_some_and(|history| history.joined.is_some() && !history.lost);
-    joined || cx.api.is_some_and(|api| api.nodes.contains_key(name))
+    let view = cx.find_view(name);
+    let runs_kubernetes = view.is_some_and(|view| {
+        view.standing != Standing::Removed && view.is_provisioned(cx.cluster) && view.holds_kubernetes()
+    });
+    let has_joined = view.is_some_and(|view| view.history.joined.is_some());
+    let is_lost = view.is_some_and(|view| view.is_lost());
+    let may_be_listed = match NodeState::look_up(&cx.seen.api, name) {
+        NodeState::Present(_) => true,
+        NodeState::Absent => has_joined && !is_lost,
+        NodeState::Unknown => has_joined && !(is_lost && cx.is_data_gone()),
+    };
+    may_be_listed || runs_kubernetes || cx.find_etcd_member(name).is_some()
 }

@@ -120,6 +120,23 @@ fn what_terraform_would_destroy_needs_its_name() {
     assert_snapshot!(about(&world), @"- Refused: Terraform would destroy the resource vm.old[0], which belongs to no machine: undo that change, or destroy the resource yourself and remove it from the state with `tofu -chdir=infra state rm 'vm.old[0]'`");
 }
 
+#[test]
+fn terraform_neither_destroys_nor_restarts_a_member_while_the_api_does_not_answer() {
+    for does in [ResourceAction::Replace, ResourceAction::Update] {
+        let mut world = created_by(ready(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
+        exist(&mut world, &["w1", "w2"]);
+        if does == ResourceAction::Replace {
+            let history = world.history("w1");
+            (history.delete, history.lost, history.replace) = (true, true, true);
+            world.approval.erase.insert(name("w1"), EraseScope::System);
+        }
+        world.seen.api = Known::Unknown;
+        answer(&mut world, &[("vm.m[\"w1\"]", does)], &["w1", "w2"]);
+        let kinds = Vec::from_iter(world.plan().steps.iter().map(|step| step.effect.kind()));
+        assert!(!kinds.contains(&EffectKind::ApplyMachines), "{does:?}: {}", world.planned());
+    }
+}
+
 /// Terraform was asked again about the same machines, and would do this instead.
 fn answer_again(world: &mut World, changes: &[(&str, ResourceAction)], known: &[&str]) {
     world.seen.created.planned = None;

@@ -43,7 +43,10 @@ impl Check<'_> {
                     format!("{name} would be destroyed without approval"),
                 );
             }
-            if self.node(name).is_some() {
+            let is_running = self.probe(name).is_some_and(|probe| probe.datastore || probe.kubelet)
+                && self.has_mark(name)
+                && self.seen.history.machines.get(name).is_some_and(|known| known.joined.is_some());
+            if self.node(name).is_some() || is_running {
                 self.report_violation(
                     Rule::LeaveBeforeDelete,
                     &step.id,

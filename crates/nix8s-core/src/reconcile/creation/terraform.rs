@@ -24,6 +24,7 @@ use crate::model::Provisioner;
 use crate::model::Role;
 use crate::model::Terraform;
 use crate::model::VmSettings;
+use crate::observed::NodeState;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -218,6 +219,9 @@ fn find_restart_obstacle(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Opti
         if let Some(reason) = restarts::check_etcd_quorum(cx, server) {
             return Some(reason);
         }
+    }
+    if let Some(worker) = views().find(|view| !is_server(view) && view.node == NodeState::Unknown) {
+        return Some(Reason::MembershipIsUnknown { name: worker.name.clone() });
     }
     let max = cx.cluster.upgrade.max_unavailable_workers();
     let workers = List::new(views().filter(|view| !is_server(view)).map(|view| view.name));
