@@ -1,6 +1,7 @@
 //! Who belongs to a cluster. The planner, the procedures and the commands all take the answer from here.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::history::History;
 use crate::history::MachineHistory;
@@ -85,6 +86,12 @@ impl<'a> Roster<'a> {
     pub fn is_gone(&self, name: &MachineName) -> bool {
         self.find_standing(name).is_some_and(Standing::is_gone)
     }
+}
+
+/// Lists the control planes that nix8s manages, without those that the cluster does without.
+pub fn list_current_control_planes<'c>(cluster: &'c Cluster, history: &History) -> Vec<&'c Arc<Machine>> {
+    let roster = Roster::from_history(cluster, history);
+    cluster.control_planes().filter(|machine| !machine.skip && !roster.is_gone(&machine.name)).collect()
 }
 
 fn decide_standing(machine: Option<&Machine>, known: &MachineHistory, node: NodeState<'_>) -> Standing {

@@ -19,6 +19,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::ObservedApi;
+use nix8s_core::roster::list_current_control_planes;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
@@ -30,6 +31,7 @@ use crate::port::Ports;
 use crate::redaction::redact_in_place;
 use crate::state::created;
 use crate::state::export;
+use crate::state::snapshot;
 use crate::supplies::Supplies;
 use crate::wanted::Wanted;
 
@@ -102,6 +104,15 @@ impl World {
     /// A machine, as it is configured or, if it has left the configuration, as it was.
     pub fn machine(&self, name: &MachineName) -> Option<&Arc<Machine>> {
         self.cluster.machines.get(name).or_else(|| self.former.get(name))
+    }
+
+    /// The control planes that may be asked about the cluster. A removed or lost control plane may run a former etcd.
+    ///
+    /// # Errors
+    /// When the history cannot be read.
+    pub fn list_current_control_planes(&self) -> io::Result<Vec<&Machine>> {
+        let history = snapshot::read_history(&*self.ports.store)?.history;
+        Ok(list_current_control_planes(&self.cluster, &history).into_iter().map(AsRef::as_ref).collect())
     }
 
     /// The cluster's membership data, the same for every machine, as of the last observation.

@@ -7,6 +7,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::model::Machine;
 use nix8s_core::selector::is_selector;
 use nix8s_engine::converge;
 use nix8s_engine::port::Store;
@@ -32,6 +33,7 @@ use crate::context::systems;
 use crate::context::vault;
 use crate::context::vm_records;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::output::escape_controls;
 
 fn open_journal(world: &World) -> io::Result<Journal> {
@@ -115,6 +117,14 @@ pub fn import_latest_record(
                 .await
         };
         import.await.map(drop).map_err(explain)
+    })
+}
+
+/// The control planes that a command may ask about the cluster.
+pub fn list_control_planes(world: &World) -> Result<Vec<&Machine>, CliError> {
+    world.list_current_control_planes().map_err(|error| {
+        CliError::new(ErrorKind::State, format!("could not read the history of {}", world.cluster.name))
+            .because(error)
     })
 }
 

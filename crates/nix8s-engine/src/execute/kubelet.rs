@@ -36,7 +36,7 @@ pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), F
 
 /// The control planes whose CA a worker may trust. A control plane that was off during a restore can have another CA, and has no quorum.
 async fn list_signers(world: &World) -> Vec<&Machine> {
-    let all: Vec<&Machine> = world.cluster.managed_control_planes().collect();
+    let all = world.list_current_control_planes().unwrap_or_default();
     let probes = join_all(all.iter().map(|machine| probe_machine(world, machine))).await;
     // No member has a quorum after all certificates have expired.
     if probes.iter().all(|probe| probe.as_ref().is_ok_and(|probe| !probe.sees_quorum())) {

@@ -312,7 +312,7 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
 /// Creates a k0s join token for a worker, on the first control plane where that succeeds.
 async fn create_worker_token(world: &World) -> Result<Redacted, Failure> {
     let mut failure = transient("no control plane can create a join token for the kubelet");
-    for via in world.cluster.managed_control_planes() {
+    for via in world.list_current_control_planes().unwrap_or_default() {
         match super::join::create_k0s_token(world, via, Role::Worker).await {
             Ok(token) => return Ok(token),
             Err(why) => failure = why,
@@ -353,7 +353,7 @@ pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
 
 /// Whether defragmenting would free space on another reachable etcd member.
 async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
-    for other in world.cluster.managed_control_planes().filter(|other| other.name != *name) {
+    for other in list_peers(world, name) {
         let status = world.exec(&etcd::print_status(other)).await;
         if status.is_ok_and(|status| etcd::parse_status(&status.stdout).is_ok_and(|it| it.is_fragmented)) {
             return true;
@@ -388,9 +388,18 @@ async fn find_reason_not_to_restart(
     }
 }
 
+/// The other control planes. Without a readable history, none of them is known to speak for the current etcd.
+fn list_peers<'w>(world: &'w World, name: &'w MachineName) -> impl Iterator<Item = &'w Machine> {
+    world
+        .list_current_control_planes()
+        .unwrap_or_default()
+        .into_iter()
+        .filter(move |other| other.name != *name)
+}
+
 /// Fetches the etcd member list from the first other control plane that reports one.
 pub async fn fetch_members_from_peer(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
-    let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
+    let others = list_peers(world, name);
     let asked: FuturesUnordered<_> = others.map(|machine| inspect_machine(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await
 }

@@ -17,7 +17,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::ObservedMachine;
 use nix8s_core::observed::Os;
-use nix8s_core::roster::Roster;
+use nix8s_core::roster::list_current_control_planes;
 use nix8s_core::shared_record;
 use nix8s_core::shared_record::SharedRecord;
 use nix8s_core::tool::on_node;
@@ -67,13 +67,7 @@ pub fn is_installed(world: &World, name: &MachineName, seen: &ObservedMachine) -
 }
 
 fn list_control_planes(world: &World, history: &History) -> Vec<Arc<Machine>> {
-    let roster = Roster::from_history(&world.cluster, history);
-    world
-        .cluster
-        .control_planes()
-        .filter(|machine| !machine.skip && !roster.is_gone(&machine.name))
-        .cloned()
-        .collect()
+    list_current_control_planes(&world.cluster, history).into_iter().cloned().collect()
 }
 
 /// Reads the record from every control plane that has one, for commands that do not observe the machines.

@@ -26,7 +26,9 @@ pub fn check_backup(cx: &Cx<'_>, cluster: &Arc<Cluster>, from: &str) -> Result<B
     let stdout = environment::build_runtime(cx.global)?.block_on(async {
         let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
         let mut causes = Vec::new();
-        for machine in cluster.managed_control_planes() {
+        for machine in
+            world.list_current_control_planes().map_err(|error| state_dir::explain_io_error(&state, error))?
+        {
             let test = async {
                 read_stdout(&world, &backup::send_archive(machine, Arc::clone(&archive))).await?;
                 read_stdout(&world, &backup::check_archive(machine)).await

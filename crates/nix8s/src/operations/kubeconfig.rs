@@ -20,6 +20,7 @@ use nix8s_engine::state::file;
 use nix8s_engine::state::layout::KUBECONFIG;
 use nix8s_engine::world::World;
 
+use crate::catch_up;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::environment;
@@ -59,7 +60,7 @@ pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> 
     let mut failures = Vec::new();
     let mut hints = Vec::new();
     let mut silent = None;
-    for machine in world.cluster.managed_control_planes() {
+    for machine in catch_up::list_control_planes(world)? {
         match runtime.block_on(execute::read_admin_kubeconfig(world, &machine.name)) {
             Ok(text) => {
                 let seen = runtime.block_on(real::check_kubeconfig(Some(text.as_bytes()), &world.cluster));

@@ -16,6 +16,7 @@ use nix8s_engine::world::World;
 use nix8s_node::certificate::request::create_request;
 use serde_json::json;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::environment;
 use crate::context::state_dir;
@@ -45,7 +46,7 @@ pub fn issue_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, user: &User<'_>) ->
     let doing = format!("could not issue a certificate for {}", user.name);
     let runtime = environment::build_runtime(cx.global)?;
     let mut failures = Vec::new();
-    for machine in cluster.managed_control_planes() {
+    for machine in catch_up::list_control_planes(&world)? {
         // Each attempt has its own key, because the name of the request comes from its content.
         let (request, key) = create_request(user.name, user.groups)
             .map_err(|error| CliError::new(ErrorKind::Computer, &doing).because(error))?;

@@ -127,3 +127,16 @@ fn contradictory_or_unknown_machines_are_refused_before_anything_changes() {
     }
     assert!(!run(&project, "plan --simulate").all().contains("unfinished"));
 }
+
+#[test]
+fn no_backup_is_made_from_a_control_plane_that_was_declared_lost() {
+    let project = lose_quorum("k3s");
+    run_checked(&project, RECOVER);
+    run_checked(&project, "simulate power-on cp3");
+    assert_eq!(
+        run(&project, "backup now --from cp3 --simulate").code,
+        run(&project, "backup now --from w1 --simulate").code
+    );
+    assert_ne!(run(&project, "backup now --from cp3 --simulate").code, 0);
+    run_checked(&project, "backup now --simulate");
+}

@@ -1,11 +1,14 @@
 //! `nix8s backup now`: makes a backup on a control plane, and copies the backup to every destination.
 
 use nix8s_core::model::Machine;
+use nix8s_core::roster::Roster;
 
 use super::ClusterArgument;
 use crate::backups;
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -36,15 +39,23 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let NowArgs { of, from } = args;
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, of.cluster.as_deref())?;
-    let candidates: Vec<&Machine> = match from {
-        Some(name) => {
-            let name = &project::find_machine(&fleet, name)?.machine.name;
-            cluster.control_planes().map(AsRef::as_ref).filter(|machine| machine.name == *name).collect()
-        }
-        None => cluster.managed_control_planes().collect(),
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    catch_up::import_latest_record(cx, &cluster, &state)?;
+    let history = state_dir::read_history(&state)?;
+    let roster = Roster::from_history(&cluster, &history);
+    let named = from.as_deref().map(|name| project::find_machine(&fleet, name)).transpose()?;
+    // The backup of a former etcd would become `newest`.
+    let is_candidate = |machine: &&Machine| {
+        !roster.is_gone(&machine.name)
+            && named.as_ref().map_or(!machine.skip, |it| it.machine.name == machine.name)
     };
+    let candidates: Vec<&Machine> =
+        cluster.control_planes().map(AsRef::as_ref).filter(is_candidate).collect();
     if candidates.is_empty() {
-        let message = format!("{} has no such control plane", cluster.name);
+        let message = format!(
+            "{} has no such control plane, apart from those that were removed or declared lost",
+            cluster.name
+        );
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     ensure_no_restore_is_unfinished(cx, &cluster)?;

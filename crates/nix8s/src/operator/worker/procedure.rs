@@ -15,6 +15,7 @@ use nix8s_core::operator::ticket::Ticket;
 use nix8s_core::operator::ticket::update_ticket;
 use nix8s_core::plan::Step;
 use nix8s_core::procedure_plan::Survey;
+use nix8s_core::roster::Roster;
 use nix8s_engine::observe::survey::survey_control_planes;
 use nix8s_engine::port::Rng;
 use nix8s_engine::port::Store;
@@ -213,7 +214,11 @@ impl Runner<'_> {
 
     fn try_resuming(&self, ticket: &mut Ticket, stop: &mut Stop) -> Result<(), CliError> {
         let Work { cx, cluster, state, .. } = *self.work;
-        let remaining = skip_lost_machines(cluster, &self.resolve_machines(ticket)?.lost);
+        let history = state_dir::read_history(state)?;
+        let roster = Roster::from_history(cluster, &history);
+        let mut absent = self.resolve_machines(ticket)?.lost;
+        absent.extend(cluster.machines.keys().filter(|name| roster.is_gone(name)).cloned());
+        let remaining = skip_lost_machines(cluster, &absent);
         let survey = environment::build_runtime(cx.global)?.block_on(async {
             let world = environment::open_read_only(cx, &remaining, state, Approval::default())?;
             Ok::<_, CliError>(survey_control_planes(&world).await)
