@@ -12,6 +12,8 @@ use super::sequence::Sequence;
 use super::survey::Survey;
 use super::survey::SurveyedMachine;
 use crate::model::Cluster;
+use crate::model::MachineName;
+use crate::plan::Remedy;
 use crate::plan::rule::Rule;
 use crate::procedure::Credentials;
 use crate::procedure::ProcedureAction as Action;
@@ -65,7 +67,9 @@ pub fn plan_delivery(
     let has_arrived = |secret: &&Secret| match secret {
         Secret::RecoveryKey(_) => false,
         Secret::HostKey(name) | Secret::InitrdKey(name) => machines().any(|present| present.name() == name),
-        Secret::DeployKey | Secret::Token | Secret::AgentToken => survey.unavailable.is_empty(),
+        Secret::DeployKey => survey.unavailable.is_empty() && survey.left_behind.is_empty(),
+        // A control plane gets the server token when it joins.
+        Secret::Token | Secret::AgentToken => survey.unavailable.is_empty(),
     };
     let delivered: BTreeSet<Secret> =
         changed.iter().filter(|secret| Rule::TrustIsKept.allows(has_arrived(secret))).cloned().collect();
@@ -75,7 +79,16 @@ pub fn plan_delivery(
     if !delivered.is_empty() {
         sequence.add_action(&Action::ForgetSecrets(delivered), machines().next());
     }
-    Ok(ProcedurePlan { postponed: survey.unavailable.clone(), ..sequence.into_plan() })
+    let mut postponed = survey.unavailable.clone();
+    let explain = |name: &MachineName| {
+        let remedy = Remedy::DeclareLost { machine: name.to_string() };
+        format!(
+            "it was declared lost, and has only the previous deploy key: let it join again, or run {remedy}"
+        )
+    };
+    let locked_out = survey.left_behind.iter().filter(|_| changed.contains(&Secret::DeployKey));
+    postponed.extend(locked_out.map(|name| (name.clone(), explain(name))));
+    Ok(ProcedurePlan { postponed, ..sequence.into_plan() })
 }
 
 /// Plans to write only the token files, if the datastore already has the new server token. The outdated files may be the very

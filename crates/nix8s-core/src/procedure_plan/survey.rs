@@ -75,6 +75,8 @@ pub struct Survey {
     pub unavailable: BTreeMap<MachineName, String>,
     /// The control planes that the user has named with `--lost`.
     pub lost: BTreeSet<MachineName>,
+    /// The silent control planes that an earlier procedure has left behind. They may return, and then need a login.
+    pub left_behind: BTreeSet<MachineName>,
     /// The configured machines that were removed from the cluster, and take no part.
     pub removed: BTreeSet<MachineName>,
 }

@@ -17,6 +17,7 @@ use nix8s_core::procedure_plan::RestoreRequest;
 use nix8s_core::procedure_plan::Survey;
 use nix8s_core::procedure_plan::ensure_no_member_is_left_out;
 use nix8s_core::roster::Roster;
+use nix8s_core::roster::Standing;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
@@ -192,6 +193,8 @@ async fn survey_for_delivery(
             survey.unavailable.insert(machine.name.clone(), "it is skipped".to_owned());
         }
     }
+    let may_return = |name: &&MachineName| roster.find_standing(name) == Some(Standing::LeftBehind);
+    survey.left_behind = survey.unavailable.keys().filter(may_return).cloned().collect();
     survey.unavailable.retain(|name, _| !roster.is_gone(name));
     if let Some(token) = secrets.values.get(&Secret::Token).filter(|token| token.before.is_some()) {
         for present in &mut survey.control_planes {

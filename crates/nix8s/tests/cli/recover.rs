@@ -140,3 +140,15 @@ fn no_backup_is_made_from_a_control_plane_that_was_declared_lost() {
     assert_ne!(run(&project, "backup now --from cp3 --simulate").code, 0);
     run_checked(&project, "backup now --simulate");
 }
+
+#[test]
+fn the_previous_deploy_key_is_kept_for_control_planes_that_were_left_behind() {
+    let project = lose_quorum("k3s");
+    run_checked(&project, RECOVER);
+    run_checked(&project, "secrets rotate --only deploy-key --simulate");
+    assert_ne!(run(&project, "secrets deliver --yes --simulate").code, 0);
+    for machine in ["cp3", "cp4", "cp5"] {
+        run_checked(&project, &format!("node delete --lost {machine} --simulate"));
+    }
+    run_checked(&project, "secrets deliver --yes --simulate");
+}

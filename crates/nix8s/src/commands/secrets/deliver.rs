@@ -82,6 +82,11 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
     procedures::ensure_secrets_are_writable(cx, &cluster)?;
     if cx.out.format == Format::Text {
         print_plan(cx, &cluster, &changed);
+    } else if !*yes {
+        // The result is the only JSON document, so the plan for the question goes to stderr.
+        cx.out.print_message(
+            format_next_steps(&rotation_plan::list_consequences(&cluster, &changed)).trim_end(),
+        );
     }
     confirm(if changed.iter().all(is_key) { Risk::None } else { Risk::Interrupts })?;
     let order = Order { cx, cluster, request: Request::DeliverSecrets, supplies };
