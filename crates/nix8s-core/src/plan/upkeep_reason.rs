@@ -70,6 +70,9 @@ macro_rules! add_upkeep_reasons {
         "the etcd member on {name} is not healthy, and nix8s leaves the machine alone: remove `skip`, or run {}" => Undrain { machine: name };
     [Refused] UnknownMemberIsUnhealthy { member: String, id: String }
         "the etcd member {member} is not healthy, and is not in the configuration: add the machine, or run `etcdctl member remove {id}`";
+    [Refused] MemberNeverStarted { id: String }
+        "etcd has a member that has never started, from a join that was given up: run `etcdctl member remove {id}` on a control plane";
+    [Unknown] EtcdHealthIsUnknown "no control plane reports the health of etcd: `nix8s doctor` shows why";
     [Refused] IsNotRebooted { name: MachineName } "{name} was not rebooted, because it is paused, or has other work that {} has to do first" => Apply;
     [Refused] IsNotRolledBack { name: MachineName }
         "{name} was not rolled back, because it is paused or skipped, or has other work that {} has to do first" => Apply;
@@ -83,6 +86,8 @@ macro_rules! add_upkeep_reasons {
          machines off" => Start { cluster: cluster }, ShutDown { cluster: cluster };
     [ShutDown] IsSilentInShutdown { name: MachineName }
         "{name} may still be running, because nix8s could not log in: switch the machine off by hand";
+    [ShutDown] IsUnrecognisedInShutdown { name: MachineName }
+        "{name} is still running, because it has other hardware or another system than nix8s installed: switch the machine off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
     [Silent] MayBeSwitchedOff { name: MachineName } "{name} does not answer yet: switch the machine on if it is still off";
     [Silent] LostMembersAreUnknown { name: MachineName, cluster: String }

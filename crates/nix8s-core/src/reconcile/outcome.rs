@@ -53,6 +53,17 @@ fn report_unhealthy_members(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>)
     if is_blocked && cx.api.is_none() {
         return;
     }
+    let is_whole_run = !is_blocked && cx.approval.nodes.is_none() && cx.approval.phase.is_none();
+    let holders = cx.control_planes().filter(|view| view.probe.is_some_and(|probe| probe.datastore));
+    // The API server answers as long as a majority of the members is healthy.
+    if is_whole_run && cx.etcd.is_none() && holders.count() > 1 {
+        out.add_wait(None, Reason::EtcdHealthIsUnknown);
+    }
+    for member in
+        cx.etcd.into_iter().flatten().filter(|it| it.name.is_empty() && (is_whole_run || !it.learner))
+    {
+        out.add_wait(None, Reason::MemberNeverStarted { id: member.id.clone() });
+    }
     for member in cx.etcd.into_iter().flatten().filter(|member| !member.healthy && !member.name.is_empty()) {
         let Some(view) = cx.views.values().find(|view| view.name.as_str() == member.name) else {
             out.add_wait(

@@ -96,6 +96,9 @@ fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in list_installed(cx).filter(|view| view.probe.is_none() && !view.history.is_powered_off) {
         out.add_wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
     }
+    for view in list_installed(cx).filter(|view| view.probe.is_some() && !is_ours(cx, view)) {
+        out.add_wait(Some(view.name), Reason::IsUnrecognisedInShutdown { name: view.name.clone() });
+    }
     for view in cx.views.values().filter(|view| view.situation == Situation::Skip && view.was_provisioned()) {
         out.add_wait(Some(view.name), Reason::IsSkippedInDestroy { name: view.name.clone() });
     }
@@ -145,5 +148,9 @@ fn list_installed<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c M
 /// Lists the installed machines that answer. A different machine at the same address is left out, so that it is never switched
 /// off.
 fn list_running<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c MachineView<'a>> {
-    list_installed(cx).filter(|view| view.is_provisioned(cx.cluster) && !view.is_other_hardware())
+    list_installed(cx).filter(|view| is_ours(cx, view))
+}
+
+fn is_ours(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
+    view.is_provisioned(cx.cluster) && !view.is_other_hardware()
 }

@@ -4,6 +4,7 @@ use nix8s_core::approval::Task;
 use nix8s_core::effect::Effect;
 use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::observed::EtcdMember;
 use nix8s_core::plan::Reason;
 
 use crate::reinstallations::list_reasons;
@@ -59,4 +60,29 @@ fn removed_control_planes_that_run_a_second_cluster_are_reported() {
         "{}",
         world.planned()
     );
+}
+
+#[test]
+fn a_cluster_is_not_as_configured_while_its_etcd_is_unknown_or_has_a_member_without_a_name() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    for machine in ["cp1", "cp2", "cp3"] {
+        let members = world.probe(machine).etcd.as_mut().unwrap();
+        members.push(EtcdMember {
+            name: String::new(),
+            id: "4d".to_owned(),
+            healthy: false,
+            ..members[0].clone()
+        });
+    }
+    assert_eq!(list_reasons(&world), [Reason::MemberNeverStarted { id: "4d".to_owned() }]);
+    ["cp1", "cp2", "cp3"].into_iter().for_each(|machine| world.probe(machine).etcd = None);
+    assert!(list_reasons(&world).contains(&Reason::EtcdHealthIsUnknown), "{}", world.planned());
+}
+
+#[test]
+fn a_cluster_is_not_shut_down_while_a_member_with_other_hardware_runs() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.probe("w1").hardware.uuid = "another-mainboard".to_owned();
+    (world.approval.task, world.seen.history.is_shut_down) = (Some(Task::Shutdown), true);
+    assert_eq!(list_reasons(&world), [Reason::IsUnrecognisedInShutdown { name: name("w1") }]);
 }

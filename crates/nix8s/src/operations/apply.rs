@@ -147,6 +147,9 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
     let name = &cluster.name;
     match &report.ending {
         Ending::Interrupted => Ok(Exit::Interrupted),
+        Ending::Refused { .. } if report.done > 0 && matches!(asked, Approver::Person) => {
+            Err(CliError::new(ErrorKind::NotApproved, "you did not approve the further steps"))
+        }
         Ending::Refused { .. } => Err(confirmation::explain_refusal(asked, confirmation::POLICY_HINT)),
         Ending::Outdated { differences } => Err(explain_outdated_plan(name, differences)),
         Ending::Bug { violations } => {
@@ -156,8 +159,10 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
                     format!("rule {} ({}), {}: {}", v.rule.row().number, v.rule.row().name, v.step, v.text)
                 })
                 .collect();
-            let message =
-                format!("the plan would break a safety rule, so no steps were run: {}", broken.join("; "));
+            let message = format!(
+                "the plan would break a safety rule, so none of its steps were run: {}",
+                broken.join("; ")
+            );
             Err(CliError::new(ErrorKind::Rule, message)
                 .hint("This is a bug in nix8s: please report it with the configuration."))
         }

@@ -51,6 +51,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::order::Wanted;
 use crate::computer::identity;
 use crate::context::Cx;
+use crate::context::confirmation::Approver;
 use crate::context::environment;
 use crate::context::project;
 use crate::context::state_dir;
@@ -60,6 +61,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::git::Repository;
 use crate::global::Global;
+use crate::operations::apply::choose_exit_code;
 use crate::operator::approvals;
 use crate::operator::counts::Counts;
 use crate::operator::document;
@@ -386,7 +388,7 @@ impl Worker {
             | Ending::TimedOut { waits }
             | Ending::InPart { waits } => waits.iter().map(|wait| wait.text.clone()).collect(),
             Ending::Refused { .. } | Ending::Outdated { .. } | Ending::Bug { .. } => {
-                vec![report.ending.as_str().to_owned()]
+                return choose_exit_code(&report, Approver::Policy, work.cluster).map(|_| false);
             }
         };
         Err(CliError::new(ErrorKind::NotConverged, "some machines have not been released yet")

@@ -76,6 +76,9 @@ fn render_summary(output: &Output, run: &Run<'_>) -> String {
         Ending::WaitsOutside { .. } => paint.yellow("is blocked"),
         Ending::TimedOut { .. } => paint.red("did not converge in time"),
         Ending::Interrupted => paint.yellow("was interrupted"),
+        Ending::Refused { .. } | Ending::Bug { .. } if report.done > 0 => {
+            paint.yellow("was changed only in part")
+        }
         Ending::Refused { .. } => paint.yellow("was left as it is"),
         Ending::Outdated { .. } => paint.yellow("does not match the saved plan"),
         Ending::Bug { .. } => paint.red("was left as it is"),
