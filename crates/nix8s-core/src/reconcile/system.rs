@@ -407,7 +407,10 @@ fn plan_rollback(
     let good = view.history.good.as_ref().filter(|path| view.probe.is_some_and(|p| p.copied.contains(path)));
     match good {
         Some(to) if cx.cluster.upgrade.rollback && *to != running.path => {
-            let runs_pods = view.current_role().is_some() && !view.is_down();
+            // A cordon of the user says nothing about the pods on the node.
+            let is_empty =
+                view.node.is_seen_as(|node| !node.ready || node.is_paused()) || view.is_our_cordon();
+            let runs_pods = view.current_role().is_some() && !is_empty;
             let live = runs_pods || cx.cluster.upgrade.reboot == Reboot::Never;
             let effect = Effect::Rollback { machine: name.clone(), to: to.clone(), live };
             out.add_step(Risk::None, effect, Purpose::SystemFailed { why });
