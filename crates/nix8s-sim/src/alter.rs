@@ -183,6 +183,14 @@ pub fn boot_installer(world: &mut World, name: &MachineName) {
     }
 }
 
+/// Boots a machine from a hoster's rescue system, which leaves its disks as they are.
+pub fn boot_rescue_system(world: &mut World, name: &MachineName) {
+    world.reboot(name);
+    if let Some(host) = world.host_mut(name) {
+        host.os = Running::Foreign("a rescue system".to_owned());
+    }
+}
+
 /// Lets the first two disks of a machine come up under each other's names. Their by-id paths stay.
 pub fn swap_disk_names(world: &mut World, name: &MachineName) {
     if let Some([first, second, ..]) = world.host_mut(name).map(|host| &mut host.disks[..]) {

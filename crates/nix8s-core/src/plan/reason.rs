@@ -181,13 +181,13 @@ add_upkeep_reasons! {
     [WrongSystem] JoinsAfterRestart { name: MachineName, system: String }
         "{name} joins once it runs {system}: restart it to boot that system";
     [WrongSystem] LeavesFromInstaller { name: MachineName }
-        "{name} is to be removed, and runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}"
+        "{name} is to be removed, and does not run its installed system: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}"
         => DeclareLost { machine: name };
     [WrongSystem] MayHideData { name: MachineName, os: String }
         "{name} runs {os}, and is not erased while the API server does not answer, because its disks may have the cluster's data: boot from its \
          disk, or give that data up with {}" => Replace { machine: name };
     [WrongSystem] InstallerInDestroy { name: MachineName, cluster: String }
-        "{name} runs an installer: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}; then run {} again"
+        "{name} does not run its installed system: boot from its disk so that it can be cleaned, or, if it is gone for good, run {}; then run {} again"
         => DeclareLost { machine: name }, Destroy { cluster: cluster };
     [NotOurMachine] AddressOfOther { name: MachineName, member: String, at: String }
         "{member} answers at {at}, which the configuration assigns to {name}: give {member} its configured address, or change the addresses \

@@ -40,7 +40,8 @@ macro_rules! add_upkeep_reasons {
          data, run {}" => Recover { cluster: cluster };
     [Refused] FirstWasRemoved { name: MachineName } "the cluster cannot be initialised, because {name} was removed: run {}" => Undelete { machine: name };
     [NeedsErase] MayHideUnrecordedData { name: MachineName }
-        "{name} runs an installer, and its disks may have the last copy of the cluster's data: boot from its disk, or give that data up with {}"
+        "{name} does not run its installed system, whose disks may have the last copy of the cluster's data: boot from its disk, or give that \
+         data up with {}"
         => EraseForeign { machine: name };
     [Refused] WasLeftBehind { name: MachineName }
         "{name} was declared lost, and must stay off while it has its old etcd data: give it a new disk and run {}, or remove it with {}"

@@ -112,7 +112,8 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
             return Some(Reason::IsSilentInDestroy { name, cluster });
         }
     }
-    // An installer hides the installed system. The mark on the disk shows that the machine may have been a member of this cluster.
-    let is_hidden = view.probe.is_some_and(|p| p.os == Os::Installer) && view.has_our_mark(cx.cluster);
+    // An installer or a rescue system hides the installed system. The mark on the disk shows that the machine may have been a member of this cluster.
+    let is_hidden =
+        view.probe.is_some_and(|p| !matches!(p.os, Os::NixOs { .. })) && view.has_our_mark(cx.cluster);
     (is_hidden && view.history.joined.is_some()).then_some(Reason::InstallerInDestroy { name, cluster })
 }

@@ -93,7 +93,9 @@ fn find_removal_obstacle(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
             false => Reason::LeavesWhenApiAnswers { name },
         });
     }
-    let in_installer = view.probe.is_some_and(|p| p.os == Os::Installer);
+    let in_installer = view
+        .probe
+        .is_some_and(|p| p.os == Os::Installer || matches!(p.os, Os::Foreign(_)) && p.mark.is_some());
     let is_hidden = in_installer && view.was_provisioned() && !view.is_lost();
     is_hidden.then_some(Reason::LeavesFromInstaller { name })
 }

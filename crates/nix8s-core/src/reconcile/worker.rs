@@ -64,8 +64,8 @@ fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     if view.standing == Standing::LeftBehind && probe.sees_quorum() {
         return out.add_wait(Some(name), Reason::RunsFormerCluster { name: name.clone() });
     }
-    // A working machine that nix8s never joined belongs to a cluster that the user created. A member that missed a recovery also
-    // works and has no Node, but its etcd has no quorum.
+    // A datastore on a machine that nix8s never joined belongs to another cluster. A member that missed a recovery also has a
+    // datastore and no Node, but its etcd has no quorum.
     let mut records =
         cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref()?.procedure.as_ref());
     let was_member = view.history.transitions.contains_key(&Transition::Join)
@@ -73,7 +73,7 @@ fn plan_cleanup(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuil
     let has_joined_before = was_member && !probe.sees_quorum();
     let is_known = view.history.joined.is_some() || view.history.joining || has_joined_before;
     // The members of the user's own flake are guessed, and may include a worker or a stopped server of another cluster.
-    if (probe.kubelet && probe.datastore || cx.cluster.has_own_kubernetes()) && !is_known {
+    if (probe.datastore || cx.cluster.has_own_kubernetes()) && !is_known {
         return out.add_wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.

@@ -65,6 +65,12 @@ pub const ACTIONS: &[(u64, Action)] = &[
     (2, "simulate new-disk NODE"),
     (1, "simulate new-disk cp2; simulate new-disk cp3"),
     (1, "simulate boot-installer NODE"),
+    (1, "simulate new-disk cp1; simulate boot-installer cp2; simulate boot-installer cp3"),
+    (1, "accident rescue NODE"),
+    (
+        1,
+        "accident rescue cp1; accident rescue cp2; accident rescue cp3; apply --yes --erase cp1 --erase cp2 --erase cp3",
+    ),
     (1, "accident crash-etcd cp2"),
 ];
 

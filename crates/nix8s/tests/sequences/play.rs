@@ -64,6 +64,9 @@ impl<'s> Play<'s> {
                 ["accident", "swap-disks", member] => {
                     self.alter_world(alter::swap_disk_names, &name_machine(member));
                 }
+                ["accident", "rescue", member] => {
+                    self.alter_world(alter::boot_rescue_system, &name_machine(member));
+                }
                 ["accident", "crash-etcd", member] => {
                     self.alter_world(alter::crash_etcd, &name_machine(member));
                 }

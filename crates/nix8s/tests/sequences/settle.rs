@@ -61,7 +61,9 @@ impl Play<'_> {
                 && self.world.common.etcd.as_ref().is_some_and(|etcd| !etcd.members.contains_key(&name));
             if (!host.power || has_former_etcd) && self.intent.lost.contains(&name) {
                 self.run(&format!("simulate new-disk {name}"))?;
-            } else if !host.power || (host.os == Running::Installer && host.installed.is_some()) {
+            } else if !host.power
+                || (matches!(host.os, Running::Installer | Running::Foreign(_)) && host.installed.is_some())
+            {
                 self.alter_world(alter::power_on, &name);
             }
         }

@@ -90,7 +90,7 @@ impl Check<'_> {
         {
             format!("{machine} is still an etcd member")
         } else if is_ours
-            && probe.os == Os::Installer
+            && !matches!(probe.os, Os::NixOs { .. })
             && self.api().is_none()
             && joined.is_some_and(|it| it.role == Role::ControlPlane)
         {

@@ -88,15 +88,20 @@ impl<'a> MachineFacts<'a> {
         self.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state || probe.datastore)
     }
 
-    /// Whether the machine has a datastore. An installer cannot look into the installation on the disks, so a control plane that has
-    /// booted an installer may still have the cluster's data.
+    /// Whether the machine has a datastore. An installer or a rescue system cannot look into the installation on the disks, so a
+    /// control plane that has booted one may still have the cluster's data.
     pub fn has_datastore(&self) -> Known<bool> {
         let Some(probe) = self.probe else { return Known::Unknown };
         let is_system_disk =
             |disk: &Disk| disk.content == DiskContent::Managed && !disk.details.has_data_partition;
         let is_hidden = !matches!(probe.os, Os::NixOs { .. })
             && (probe.mark.is_some() || probe.hardware.disks.iter().any(is_system_disk));
-        if is_hidden && self.joined_as_control_plane() {
+        // A computer without state has not seen the machine join.
+        let may_have_joined = self.is_configured_as_control_plane()
+            && !self.standing.is_gone()
+            && self.history.installing.is_none()
+            && probe.mark.as_ref().is_none_or(|mark| mark.booted && mark.machine == self.name.as_str());
+        if is_hidden && (self.joined_as_control_plane() || may_have_joined) {
             Known::Unknown
         } else {
             Known::Known(probe.datastore)

@@ -142,11 +142,11 @@ fn postpone_erasure(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Option<Situation
     Rule::MembersAreNotErased.refuses(row)
 }
 
-/// Whether an installer may hide the data of a control plane that this computer has never seen join, while no etcd member could tell.
+/// Whether another system may hide the data of a control plane that this computer has never seen join, while no etcd member could tell.
 /// The disks may just as well be left over from a destroyed cluster, so `--erase NODE:foreign` gives them up.
 pub fn may_hide_unrecorded_data(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let is_hidden = view.probe.is_some_and(|probe| {
-        probe.os == Os::Installer && probe.mark.as_ref().is_some_and(|mark| mark.booted)
+        !matches!(probe.os, Os::NixOs { .. }) && probe.mark.as_ref().is_some_and(|mark| mark.booted)
     });
     let is_given_up =
         view.standing.is_gone() || cx.approved_erase_scope(view.name) > Some(EraseScope::System);

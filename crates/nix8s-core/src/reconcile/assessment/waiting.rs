@@ -211,7 +211,7 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         return Reason::SystemDiskIsDataDisk { name, path: path.to_owned(), disk: disk.to_string() };
     }
     let is_named = cx.approved_erase_scope(view.name).is_some();
-    if is_named && may_hide_unrecorded_data(view, cx) {
+    if may_hide_unrecorded_data(view, cx) {
         return Reason::MayHideUnrecordedData { name };
     }
     let is_new = mark.is_none() && !view.was_provisioned();
@@ -221,6 +221,9 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         && let Some(path) = machine.disks.data.iter().find(|path| is_foreign(probe, path))
     {
         return Reason::DataDiskIsUsed { name, path: path.clone() };
+    }
+    if view.has_our_mark(cx.cluster) && !is_named {
+        return Reason::WasInstalled { name, os };
     }
     if let Some(mark) = mark.filter(|_| !is_named) {
         return Reason::IsInstalledAs { name, os, whose: format!("{}/{}", mark.cluster, mark.machine) };
@@ -274,6 +277,9 @@ fn explain_unmanaged_machine(view: &MachineView<'_>, cx: &Machines<'_>) -> Reaso
     let macs = view.probe.map(|probe| &probe.hardware.macs);
     let other_card = view.machine.and_then(|machine| machine.mac);
     let other_card = other_card.filter(|mac| macs.is_some_and(|macs| !macs.contains(mac)));
+    if view.has_our_mark(cx.cluster) && known.is_none() && other_card.is_none() {
+        return explain_needed_erasure(view, cx);
+    }
     let sign = match (mark, known, other_card) {
         (_, Some(had), _) => Sign::OtherUuid { name: name.clone(), is: uuid.to_owned(), had: had.to_owned() },
         (_, None, Some(mac)) => Sign::OtherNetworkCard { mac },
