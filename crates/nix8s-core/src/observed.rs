@@ -233,6 +233,9 @@ pub struct Probe {
     pub trusts_former_authority: bool,
     /// The etcd members, as the machine's local etcd reports them. `None` if the local etcd does not answer.
     pub etcd: Option<Vec<EtcdMember>>,
+    /// The id of the local etcd member, if etcd answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_id: Option<String>,
     /// The version of the local etcd, if etcd answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
@@ -309,6 +312,7 @@ impl Probe {
             authority_end: None,
             trusts_former_authority: false,
             etcd: None,
+            etcd_id: None,
             etcd_version: None,
             etcd_data: None,
             volumes: Vec::new(),

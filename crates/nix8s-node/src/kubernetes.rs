@@ -4,8 +4,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::io::Write;
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
+use std::net::Ipv6Addr;
+use std::net::SocketAddr;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::HttpGate;
@@ -271,11 +277,18 @@ etcd_ctl "$@""#;
 /// EX_UNAVAILABLE of sysexits(3), which etcdctl does not use.
 const ETCD_UNAVAILABLE: i32 = 69;
 
-/// A script that succeeds unless etcd is listening. curl exits with 28 if etcd does not answer in time.
-const ETCD_HAS_STOPPED: &str = r#"
-etcd_find "$1"
-etcd_curl --data '{}' "$etcd_url/v3/cluster/member/list" >/dev/null 2>&1
-case $? in 0 | 28) exit 1 ;; esac"#;
+/// The client ports of etcd. k3s serves HTTP on the second one.
+const ETCD_PORTS: [u16; 2] = [2379, 2382];
+
+/// Whether etcd may be running. This needs no certificate, because an expired one must not make etcd look stopped.
+fn is_etcd_listening() -> bool {
+    let hosts = [IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST)];
+    let mut addresses = hosts.into_iter().flat_map(|host| ETCD_PORTS.map(|port| SocketAddr::new(host, port)));
+    addresses.any(|address| match TcpStream::connect_timeout(&address, Duration::from_secs(3)) {
+        Ok(_) => true,
+        Err(error) => error.kind() == io::ErrorKind::TimedOut,
+    })
+}
 
 /// Refuses to go on while this machine runs as an etcd member, whatever the plan says.
 pub fn ensure_has_left_etcd(machine: &Machine, cleanup: Cleanup) -> Result<(), NodeError> {
@@ -287,15 +300,16 @@ pub fn ensure_has_left_etcd(machine: &Machine, cleanup: Cleanup) -> Result<(), N
         ));
     }
     // A removed member exits. An etcd that listens without answering is starting, or is waiting for a quorum.
-    if cleanup == Cleanup::Removal && probe.datastore && probe.etcd.is_none() {
-        let script = format!("{}{ETCD_HAS_STOPPED}", on_node::ETCD_SCRIPT);
-        let root = machine.resolve_path("/").display().to_string();
-        if machine.run_with_stdout(&["sh", "-c", &script, "etcd", &root])? != 0 {
-            return Err(failed(
-                "etcd is running on this machine and does not say whether it is still a member, so nothing was deleted; \
-                 check that the machine can reach the other control planes",
-            ));
-        }
+    if cleanup == Cleanup::Removal
+        && probe.datastore
+        && !probe.sqlite
+        && probe.etcd.is_none()
+        && is_etcd_listening()
+    {
+        return Err(failed(
+            "etcd is running on this machine and does not say whether it is still a member, so nothing was deleted; \
+             check that the machine can reach the other control planes, and that its certificates are valid",
+        ));
     }
     Ok(())
 }

@@ -49,8 +49,11 @@ impl Probe {
     /// Whether this machine refuses to delete its datastore (rule 23): its own etcd lists it as a voter, or it is a running k3s server
     /// with SQLite.
     pub fn refuses_cleanup(&self, cleanup: Cleanup) -> bool {
-        let is_this =
-            |member: &&EtcdMember| self.mark.as_ref().is_some_and(|mark| mark.machine == member.name);
+        // The planner goes by names, which a user's settings can change.
+        let is_this = |member: &&EtcdMember| {
+            self.etcd_id.as_ref() == Some(&member.id)
+                || self.mark.as_ref().is_some_and(|mark| mark.machine == member.name)
+        };
         let own = list_voters(self.etcd.as_deref().unwrap_or_default()).find(is_this);
         let serves_sqlite = self.sqlite && self.kubelet;
         match cleanup {

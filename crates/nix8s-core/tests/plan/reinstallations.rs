@@ -130,6 +130,9 @@ fn a_member_without_a_quorum_refuses_its_removal_too() {
     };
     let mut probe = ready(K3s, &ALL).probe("cp1").clone();
     assert_eq!(refusals(&probe), [true, true, false]);
+    let own = &mut probe.etcd.as_mut().unwrap()[0];
+    (own.name, probe.etcd_id) = ("cp1.example.com".to_owned(), Some(own.id.clone()));
+    assert_eq!(refusals(&probe), [true, true, false]);
     probe.etcd.iter_mut().flatten().for_each(|member| member.healthy = false);
     assert_eq!(refusals(&probe), [true, false, false]);
     probe.etcd = None;

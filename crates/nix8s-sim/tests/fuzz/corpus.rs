@@ -164,6 +164,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         trusts_former_authority: false,
         etcd: None,
         etcd_data: None,
+        etcd_id: Some("ff".to_owned()),
         etcd_version: None,
         volumes: volumes(random),
         clock: None,

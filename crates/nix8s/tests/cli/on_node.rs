@@ -394,7 +394,7 @@ fn cleaning_empties_the_disk_of_etcd_and_leaves_no_sign_of_a_distribution() {
     project.write("var/lib/rancher/k3s/agent/etc/x", b"");
     std::fs::create_dir_all(project.path().join("var/lib/rancher/k3s/server/db")).unwrap();
     let mut command = std::process::Command::new("unshare");
-    command.args(["--map-root-user", "--mount", "sh", "-c", WITH_A_DISK, "sh"]).arg(project.path());
+    command.args(["--map-root-user", "--mount", "--net", "sh", "-c", WITH_A_DISK, "sh"]).arg(project.path());
     let path = format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", project.path().join("bin").display());
     let ran = command.arg(env!("CARGO_BIN_EXE_nix8s")).env("PATH", path).output();
     let may_mount = |ran: &std::process::Output| {
@@ -438,6 +438,8 @@ fn a_machine_whose_etcd_listens_without_answering_keeps_its_data() {
     const LOG: &str = "var/lib/rancher/k3s/server/db/etcd/member/wal/0.wal";
     let project = Project::new("");
     project.programs(&[("curl", "exit 28"), ("systemctl", "exit 3")]);
+    // If the port is in use, a real etcd of this computer listens there, which serves just as well.
+    let _etcd = std::net::TcpListener::bind("127.0.0.1:2382");
     project.write("var/lib/rancher/k3s/server/tls/etcd/server-ca.crt", b"");
     project.write(LOG, b"");
     let root = project.path().display().to_string();

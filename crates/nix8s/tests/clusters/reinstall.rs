@@ -83,11 +83,12 @@ fn assert_member_refuses_its_erasure(host: &nix8s_lab::Host<'_>, distribution: D
             r#"$node on-node probe | jq '{expected} + {{ cluster: "{cluster}" }}' | $node on-node confirm"#
         )
     };
-    for (script, code) in [
-        (confirm("other"), 0),
-        (confirm("prod"), 4),
-        (format!("$node on-node clean {}", format!("{distribution:?}").to_lowercase()), 4),
-    ] {
+    let clean = format!("$node on-node clean {}", format!("{distribution:?}").to_lowercase());
+    let without_key = "key=$(ls /var/lib/rancher/k3s/server/tls/etcd/client.key /etc/kubernetes/pki/etcd/healthcheck-client.key); \
+        mv $key $key.away; trap 'mv $key.away $key' EXIT";
+    for (script, code) in
+        [(confirm("other"), 0), (confirm("prod"), 4), (format!("{without_key}; {clean}"), 1), (clean, 4)]
+    {
         let ran = host.run(&["sh", "-c", &format!("{node}; {script}")]);
         assert_eq!(ran.code, code, "{script}: {}", ran.stderr);
     }

@@ -102,6 +102,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
             .and_then(|pem| Trust::from_pem(&pem))
             .is_some_and(|trust| trust.former),
         etcd: facts.parse_etcd_members(),
+        etcd_id: facts.parse_etcd_id(),
         etcd_version: facts.parse_etcd_version(),
         etcd_data: facts.parse_etcd_data(),
         volumes: facts.section_text("volumes").map_or(Ok(Vec::new()), |text| drbd::parse_volumes(&text))?,
@@ -232,6 +233,13 @@ impl<'a> Facts<'a> {
             used: status.db_size_in_use.parse().ok()?,
             is_full: status.errors.iter().any(|error| error.contains("NOSPACE")),
         })
+    }
+
+    /// The id of the member that has answered.
+    fn parse_etcd_id(&self) -> Option<String> {
+        let list = self.section_text("etcd-k3s").or_else(|| self.section_text("etcd"))?;
+        let list: serde_json::Value = serde_json::from_str(&list).ok()?;
+        Some(format!("{:x}", list["header"]["member_id"].as_str()?.parse::<u64>().ok()?))
     }
 
     /// The version of the etcd on this machine.
@@ -446,7 +454,7 @@ mod tests {
     /// out.
     #[test]
     fn members_of_etcd_are_named_after_their_machines_and_healthy_when_they_say_so() {
-        let list = r#" {"header":{"cluster_id":"1"},"members":[
+        let list = r#" {"header":{"cluster_id":"1","member_id":"255"},"members":[
  {"ID":"12345678901234567890","name":"cp1-0a1b2c3d","peerURLs":["https://10.0.0.11:2380"],"clientURLs":["https://10.0.0.11:2379"]},
  {"ID":"255","name":"cp2-deadbeef","clientURLs":["https://10.0.0.12:2379"]},{"ID":"1","peerURLs":["x"],"isLearner":true}]}"#;
         let health = "= health\n https://10.0.0.11:2379\n";
@@ -457,6 +465,7 @@ mod tests {
         };
         let expected = ["ab54a98ceb1f0ad2 cp1 true false", "ff cp2 false false", "1  false true"];
         assert_eq!(list_members("etcd-k3s"), expected);
+        assert_eq!(probe(&format!("= etcd\n{list}\n")).etcd_id.as_deref(), Some("ff"));
         assert_eq!(list_members("etcd")[1], "ff cp2-deadbeef false false");
         let of_k0s = r#" {"members":[{"ID":"1","name":"cp1","peerURLs":["https://10.0.0.11:2380"],"clientURLs":["https://127.0.0.1:2379"]},
  {"ID":"2","name":"cp2","peerURLs":["https://10.0.0.12:2380"],"clientURLs":["https://127.0.0.1:2379"]}]}"#;
