@@ -23,6 +23,7 @@ pub use approval::PreApproved;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
+use nix8s_core::effect::Effect;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
@@ -39,7 +40,6 @@ use crate::ending::Ending;
 use crate::execute::Limits;
 use crate::execute::execute;
 use crate::observe::observe;
-use crate::observe::system_changes::describe_system_changes;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::saved_plan;
@@ -176,6 +176,8 @@ struct Run<'a> {
     /// When the start of the run was recorded; `None` until there is something to do.
     began: Option<Timestamp>,
     covered: Option<Risk>,
+    /// The steps that a person has just approved. They need no second answer if the next observation leads to them again.
+    approved: Vec<Effect>,
     patience: Duration,
     deadline: Timestamp,
     /// When something last changed.
@@ -208,6 +210,7 @@ impl<'a> Run<'a> {
             command: &settings.command,
             began: None,
             covered: settings.covered,
+            approved: Vec::new(),
             patience: settings.patience,
             deadline: now + world.cluster.reconciler.timeout,
             moved: now,
@@ -347,7 +350,8 @@ impl<'a> Run<'a> {
             return Ok(self.back_off(stop).await);
         }
         let covered = match self.obtain_approval(&plan, &seen, approver).await {
-            Ok(covered) => covered,
+            Ok(Some(covered)) => covered,
+            Ok(None) => return Ok(None),
             Err(ending) => return Ok(Some(ending)),
         };
         let window = patience::compute_start_window(seen.at, now, seen.machines.len());
@@ -399,32 +403,6 @@ impl<'a> Run<'a> {
         let has_begun = self.report.done + self.report.failed > 0;
         let differences = saved_plan::list_differences(&self.world, seen, plan, has_begun).await;
         if differences.is_empty() { Ok(checked) } else { Err(Ending::Outdated { differences }) }
-    }
-
-    async fn obtain_approval(
-        &mut self,
-        plan: &Plan,
-        seen: &Observed,
-        approver: &mut dyn PlanApprover,
-    ) -> Result<Risk, Ending> {
-        let risk_now = plan.steps.iter().map(|step| step.risk).max().unwrap_or(Risk::None);
-        let is_shown_first = plan.steps.iter().any(|step| step.effect.needs_separate_approval())
-            || approver.must_ask_again(plan);
-        if let Some(covered) = self.covered.filter(|covered| risk_now <= *covered && !is_shown_first) {
-            return Ok(covered);
-        }
-        let forecast =
-            reconcile::forecast_steps(&self.world.cluster, seen.clone(), plan, &self.world.approval);
-        let risk = forecast.iter().map(|step| step.risk).max().unwrap_or(Risk::None).max(risk_now);
-        let systems = describe_system_changes(&self.world, seen, plan, &forecast).await;
-        match approver.ask(plan, &forecast, &systems, risk).await {
-            Answer::UpTo(covered) if covered >= risk_now => {
-                self.covered = Some(covered);
-                Ok(covered)
-            }
-            Answer::UpTo(_) | Answer::No => Err(Ending::Refused { risk }),
-            Answer::Interrupted => Err(Ending::Interrupted),
-        }
     }
 
     /// Whether to back off before running this plan: it repeats the steps of the previous plan, which changed nothing, and was not

@@ -97,6 +97,10 @@ impl PlanApprover for PlanConfirmer<'_> {
         }
     }
 
+    fn waits_for_person(&self) -> bool {
+        self.asked == Approver::Person
+    }
+
     /// Whether the plan takes a risk that was not shown, or erases a disk that the user has not confirmed. A machine may have been unreachable or blocked when the
     /// user was asked, and an installer may give a disk's name to another disk.
     fn must_ask_again(&self, plan: &Plan) -> bool {

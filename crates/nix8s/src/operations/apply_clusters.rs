@@ -199,7 +199,7 @@ impl Job {
     }
 }
 
-/// Applies one cluster. The plan is computed once, so the user approves exactly the plan that was shown.
+/// Applies one cluster, and asks within the run.
 fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
     let Job { cluster, state, mut run } = job;
     let report = converge_cluster(cx, &cluster, &state, run.clone())?;

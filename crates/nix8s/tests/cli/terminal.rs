@@ -4,8 +4,10 @@ use std::process::Command;
 use std::time::Duration;
 use std::time::Instant;
 
+use crate::power::list_done;
 use crate::project::Project;
 use crate::project::SMALL;
+use crate::recover::run_checked;
 
 /// A terminal of 24 rows in which nix8s runs.
 struct Terminal<'a>(&'a Project);
@@ -97,4 +99,17 @@ fn the_live_view_has_every_running_step_and_moves_without_news() {
         terminal.wait_for(|screen| screen.contains("ended with 130"));
         assert_eq!(list_steps(&terminal.read_history()), Vec::<String>::new(), "stale lines are left");
     }
+}
+
+#[test]
+fn a_request_that_is_withdrawn_while_the_question_is_open_is_not_carried_out() {
+    let project = Project::new(SMALL);
+    run_checked(&project, "apply --simulate --yes");
+    run_checked(&project, "node delete w1 --simulate");
+    let Some(terminal) = Terminal::start(&project, 120, "apply --simulate") else { return };
+    terminal.wait_for(|screen| screen.contains("[y/N]"));
+    run_checked(&project, "node undelete w1 --simulate");
+    terminal.run_tmux(&["send-keys", "y", "Enter"]);
+    terminal.wait_for(|screen| screen.contains("ended with 0"));
+    assert_eq!(list_done(&project, "drain"), [""; 0]);
 }
