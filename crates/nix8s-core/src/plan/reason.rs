@@ -32,7 +32,6 @@ add_upkeep_reasons! {
     // Left alone, or in the state that the user asked for.
     [Skipped] IsSkipped { name: MachineName } "{name} is skipped: `skip` is set";
     [Skipped] ScriptIsOnSkipped { script: String, name: MachineName } "{name} is skipped, so the script {script} is not run: `skip` is set";
-    [Skipped] IsSkippedInDestroy { name: MachineName } "{name} is skipped and keeps running: `skip` is set";
     [Tombstone] WasRemoved { name: MachineName } "{name} was removed: {} adds it again" => Undelete { machine: name };
     [AsAsked] IsPaused { name: MachineName } "{name} is paused until {}" => Undrain { machine: name };
     [AsAsked] FormerAuthorityIsTrusted { cluster: String }

@@ -87,6 +87,12 @@ macro_rules! add_upkeep_reasons {
          machines off" => Start { cluster: cluster }, ShutDown { cluster: cluster };
     [ShutDown] IsSilentInShutdown { name: MachineName }
         "{name} may still be running, because nix8s could not log in: switch the machine off by hand";
+    [Refused] IsSkippedAndMayRun { name: MachineName }
+        "{name} may still be running, because `skip` is set: remove `skip`, or, if the machine is gone for good, run {}"
+        => DeclareLost { machine: name };
+    [Refused] OtherMemberInDestroy { name: MachineName, member: String, cluster: String }
+        "{member} answers at the address of {name}, and still runs Kubernetes: correct the addresses in the configuration, and run {} again"
+        => Destroy { cluster: cluster };
     [ShutDown] IsUnrecognisedInShutdown { name: MachineName }
         "{name} is still running, because it has other hardware or another system than nix8s installed: switch the machine off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";

@@ -7,10 +7,13 @@
 use super::assessment::failure::Refusal;
 use super::assessment::failure::find_blocker;
 use super::assessment::machines::Machines;
+use super::assessment::situation::find_other_member;
 use super::assessment::view::MachineView;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
+use crate::model::Transition;
+use crate::observed::Known;
 use crate::observed::Os;
 use crate::observed::SshReachability;
 use crate::plan::Plan;
@@ -90,11 +93,15 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
     if view.standing.is_gone() {
         return None;
     }
-    if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
-        return Some(Reason::IsSkippedInDestroy { name });
-    }
     // If the cluster was not initialised from this state directory, the history does not show which machines were ever installed.
-    let may_be_member = view.was_provisioned() || cx.seen.history.first_server.is_none();
+    let history = &cx.seen.history;
+    let has_installed =
+        history.machines.values().any(|known| known.count_transitions(Transition::Provision) > 0);
+    let knows_all = history.first_server.is_some() && (history.initialized.is_some() || has_installed);
+    let may_be_member = view.was_provisioned() || !knows_all;
+    if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
+        return may_be_member.then_some(Reason::IsSkippedAndMayRun { name });
+    }
     match view.reach {
         SshReachability::Answered => {}
         _ if !may_be_member => return None,
@@ -112,8 +119,17 @@ fn explain_unknown_state(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Re
             return Some(Reason::IsSilentInDestroy { name, cluster });
         }
     }
+    // The addresses of two members may be swapped, and then neither is cleaned.
+    if let Some(member) = find_other_member(view, cx).filter(|_| view.holds_kubernetes()) {
+        let is_cleaned =
+            |other: &MachineView<'_>| other.name.as_str() == member && other.is_provisioned(cx.cluster);
+        if !cx.views.values().any(is_cleaned) {
+            return Some(Reason::OtherMemberInDestroy { name, member: member.to_owned(), cluster });
+        }
+    }
     // An installer or a rescue system hides the installed system. The mark on the disk shows that the machine may have been a member of this cluster.
     let is_hidden =
         view.probe.is_some_and(|p| !matches!(p.os, Os::NixOs { .. })) && view.has_our_mark(cx.cluster);
-    (is_hidden && view.history.joined.is_some()).then_some(Reason::InstallerInDestroy { name, cluster })
+    let may_have_joined = view.history.joined.is_some() || view.has_datastore() == Known::Unknown;
+    (is_hidden && may_have_joined).then_some(Reason::InstallerInDestroy { name, cluster })
 }

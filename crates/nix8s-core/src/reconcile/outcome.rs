@@ -21,6 +21,10 @@ pub(super) fn report_unmet_goals(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_,
     };
     for view in cx.views.values().filter(|view| cx.is_selected(view.name)) {
         let reason = match task {
+            // A restore of a cluster that was shut down leaves the other control planes outside.
+            Task::Start if view.standing == Standing::Returning && view.situation == Situation::Join => {
+                Some(Reason::NodeAwaitsApply { name: view.name.clone() })
+            }
             Task::Start | Task::Rejoin => explain_stopped_node(view),
             Task::Rollback => explain_other_system(cx, view),
             Task::Reboot => {

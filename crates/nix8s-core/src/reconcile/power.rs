@@ -100,7 +100,7 @@ fn plan_power_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         out.add_wait(Some(view.name), Reason::IsUnrecognisedInShutdown { name: view.name.clone() });
     }
     for view in cx.views.values().filter(|view| view.situation == Situation::Skip && view.was_provisioned()) {
-        out.add_wait(Some(view.name), Reason::IsSkippedInDestroy { name: view.name.clone() });
+        out.add_wait(Some(view.name), Reason::IsSkippedAndMayRun { name: view.name.clone() });
     }
     // Pods of the first workers must not move to machines that are about to stop. A failed cordon is not worth a delay.
     let needs_cordon = |view: &&MachineView<'_>| {

@@ -1,8 +1,11 @@
 //! `nix8s destroy` removes a whole cluster.
 
 use insta::assert_snapshot;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::observed::Known;
+use nix8s_core::observed::Os;
+use nix8s_core::plan::Wait;
 use nix8s_core::plan::list_violations;
 
 use crate::world::*;
@@ -59,4 +62,28 @@ fn the_check_requires_the_right_order_and_approval() {
         !list_violations(&world.cluster, &world.seen, &plan, &world.approval).is_empty(),
         "without that word it is not done"
     );
+}
+
+#[test]
+fn no_control_plane_is_passed_over_without_a_wait() {
+    let changes: [fn(&mut World); 3] = [
+        |world| world.machine("cp2").skip = true,
+        |world| {
+            world.probe("cp2").mark.as_mut().unwrap().machine = "cp3".to_owned();
+            world.probe("cp3").mark.as_mut().unwrap().machine = "cp2".to_owned();
+        },
+        |world| {
+            world.seen.history = Default::default();
+            let probe = world.probe("cp2");
+            (probe.os, probe.datastore, probe.kubelet) = (Os::Installer, false, false);
+            probe.mark.as_mut().unwrap().booted = true;
+        },
+    ];
+    for change in changes {
+        let mut world = taken_down(&["cp1", "cp2", "cp3"]);
+        change(&mut world);
+        let blocks =
+            |wait: &Wait| wait.machine == Some(name("cp2")) && wait.cause.resolved_by() != ResolvedBy::Info;
+        assert!(world.plan().waits.iter().any(blocks), "{}", world.planned());
+    }
 }

@@ -203,10 +203,10 @@ fn judge_success(change: &Change<'_>) -> Result<(), Problem> {
     if *line == "shutdown --yes" {
         let mut running =
             after.hosts.values().filter(|host| host.kube.active && host.is_reachable(after.now));
-        require(
-            running.all(|host| change.is_skipped(&host.name)),
-            "false success: a member is still running",
-        )?;
+        require(running.next().is_none(), "false success: a member is still running")?;
+    }
+    if line.starts_with("destroy") {
+        require(!after.has_quorum(), "false success: etcd still has a quorum")?;
     }
     if *line == "rollback --yes" {
         let list: Value =
