@@ -4,6 +4,7 @@ use nix8s_core::authority::Goal;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
+use nix8s_core::model::MachineName;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure::ProcedureStage;
@@ -59,7 +60,7 @@ pub async fn describe_plan(
             )]
         }
         Request::Recover(_) => describe_recovery(survey, record),
-        Request::Restore { .. } => describe_restore(world, survey, record).await,
+        Request::Restore { .. } => describe_restore(world, survey, procedure, record).await,
         Request::RotateAuthorities(goal) => describe_rotation(world, history, survey, *goal).await,
         Request::DeliverSecrets => Vec::new(),
     };
@@ -142,7 +143,12 @@ fn describe_recovery(survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
     lines
 }
 
-async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
+async fn describe_restore(
+    world: &World,
+    survey: &Survey,
+    procedure: &ProcedurePlan,
+    record: &ProcedureRecord,
+) -> Vec<String> {
     let (name, first) = (&record.cluster, &record.on);
     let Some(backup) = world.supplies.backup.as_ref().filter(|_| record.stage == ProcedureStage::Begun)
     else {
@@ -174,7 +180,17 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
     if !blank.is_empty() {
         lines.push(format!("  {blank}: will join the restored cluster"));
     }
-    lines.push("  workers keep their pods; the API is unavailable for a few minutes".to_owned());
+    let deleted = procedure.actions().flat_map(|(_, action)| match action {
+        ProcedureAction::DeleteNodes(nodes) => Some(nodes),
+        _ => None,
+    });
+    let is_worker = |name: &&MachineName| !world.cluster.control_planes().any(|it| it.name == **name);
+    let newer = List::new(deleted.flatten().filter(is_worker));
+    if !newer.is_empty() {
+        lines.push(format!("  {newer}: joined after the backup, so Kubernetes is removed without a drain, then the machines rejoin"));
+    }
+    let others = if newer.is_empty() { "workers" } else { "other workers" };
+    lines.push(format!("  {others} keep their pods; the API is unavailable for a few minutes"));
     if survey.find_finished_restore(&world.cluster, manifest.at).is_some() {
         lines.push(
             "This backup was already restored once. This command restores the backup again.".to_owned(),

@@ -214,6 +214,11 @@ fn explain_needed_erasure(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if may_hide_unrecorded_data(view, cx) {
         return Reason::MayHideUnrecordedData { name };
     }
+    // `--erase` would be refused next.
+    let is_hidden = view.joined_as_control_plane() && view.has_datastore() == Known::Unknown;
+    if is_hidden && cx.api.is_none() && !is_named {
+        return Reason::MayHideData { name, os };
+    }
     let is_new = mark.is_none() && !view.was_provisioned();
     if required_erase_scope(view, cx) == EraseScope::All
         && (is_named || is_new)
