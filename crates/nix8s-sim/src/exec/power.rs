@@ -1,6 +1,7 @@
 //! The commands that reboot machines and switch machines off.
 
 use nix8s_core::model::MachineName;
+use nix8s_core::observed::Cordon;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::on_node::HAS_REBOOTED;
@@ -38,7 +39,10 @@ fn reboot(world: &mut World, name: &MachineName, boot: &str) -> Output {
     }
     world.check_pods_left(name, "rebooted");
     world.check_drained_before_reboot(name);
-    world.check_worker_down(name, "a reboot");
+    // A cordoned worker has counted as down since the cordon, and keeps its turn if another worker fails.
+    if world.nodes.get(name).is_none_or(|node| node.cordon() != Cordon::Managed) {
+        world.check_worker_down(name, "a reboot");
+    }
     world.check_copies(name, "a reboot");
     world.check_control_plane_down(name, "a reboot");
     world.reboot(name);
