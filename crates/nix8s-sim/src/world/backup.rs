@@ -13,6 +13,7 @@ use nix8s_core::secret::Secret;
 use serde::Deserialize;
 use serde::Serialize;
 
+use super::Ms;
 use super::World;
 use super::etcd::Etcd;
 use super::host::JoinState;
@@ -36,6 +37,9 @@ pub struct Backup {
     nodes: BTreeSet<MachineName>,
     objects: BTreeMap<String, serde_json::Value>,
     platforms: BTreeMap<String, String>,
+    /// The time from which the pod network of the backed-up cluster works.
+    #[serde(default)]
+    connected: Ms,
 }
 
 impl Backup {
@@ -73,6 +77,7 @@ impl World {
             nodes: self.nodes.keys().cloned().collect(),
             objects: self.common.objects.clone(),
             platforms: self.common.platforms.clone(),
+            connected: self.common.connected,
         };
         let keep = self.fleet.backup.keep.max(1) as usize;
         let backups = &mut self.common_mut().backups;
@@ -88,7 +93,7 @@ impl World {
 
     /// Starts the cluster of a backup, with this machine as the only etcd member. Nodes that were deleted since the backup do not return.
     pub fn restore_backup(&mut self, name: &MachineName, backup: Backup) {
-        let Backup { etcd, nodes, objects, platforms, .. } = backup;
+        let Backup { etcd, nodes, objects, platforms, connected, .. } = backup;
         let role_file = match self.fleet.distribution {
             Distribution::K3s => Some("write-kubeconfig-mode: \"0600\"\n"),
             Distribution::K0s => Some("stay"),
@@ -111,6 +116,7 @@ impl World {
         let common = self.common_mut();
         (common.etcd, common.objects, common.platforms) =
             (Some(Etcd { version, ..etcd }), objects, platforms);
+        common.connected = connected;
         for later in self.nodes.keys().filter(|node| !nodes.contains(*node)).cloned().collect::<Vec<_>>() {
             self.remove_node(&later);
             self.lose_pods(&later);
