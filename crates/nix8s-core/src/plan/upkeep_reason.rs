@@ -39,6 +39,8 @@ macro_rules! add_upkeep_reasons {
         "etcd has no quorum, and restarting {name} did not help: see `nix8s logs {name}`. If the other members are gone or have lost their \
          data, run {}" => Recover { cluster: cluster };
     [Refused] FirstWasRemoved { name: MachineName } "the cluster cannot be initialised, because {name} was removed: run {}" => Undelete { machine: name };
+    [Refused] AllControlPlanesWereRemoved { name: MachineName }
+        "a restore or a new cluster needs a control plane, but all control planes were removed: run {}" => Undelete { machine: name };
     [NeedsErase] MayHideUnrecordedData { name: MachineName }
         "{name} does not run its installed system, whose disks may have the last copy of the cluster's data: boot from its disk, or give that \
          data up with {}"

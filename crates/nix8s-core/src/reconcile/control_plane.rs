@@ -48,9 +48,20 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             {
                 plan_restart_of_data_holders(cx, out);
             }
+            if matches!(reason, Reason::DataIsGone { .. } | Reason::NoDataIsLeft { .. })
+                && let Some(name) = find_removed_control_plane_if_none_is_left(cx)
+            {
+                out.add_wait(None, Reason::AllControlPlanesWereRemoved { name: name.clone() });
+            }
             out.add_wait(None, reason);
         }
     }
+}
+
+fn find_removed_control_plane_if_none_is_left<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
+    let configured = || cx.views.values().filter(|view| view.is_configured_as_control_plane());
+    let is_none_left = configured().all(|view| view.situation == Situation::Away);
+    configured().map(|view| view.name).find(|_| is_none_left)
 }
 
 /// Whether the cluster exists.
