@@ -3,6 +3,7 @@
 mod about;
 mod cause;
 mod kind;
+mod stage;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -13,9 +14,14 @@ pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use kind::EffectKind;
+pub use kind::Group;
+pub use kind::KindRow;
+pub use kind::OnStop;
+pub use kind::Workloads;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
+pub use stage::Stage;
 
 use crate::created::ResourceChange;
 use crate::hardware::Hardware;

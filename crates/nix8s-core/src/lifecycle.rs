@@ -1,15 +1,12 @@
 //! The lifecycle stages of a machine, derived from observations and from the plan.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use jiff::SignedDuration;
-use schemars::JsonSchema;
-use serde::Deserialize;
-use serde::Serialize;
 
 use crate::approval::Approval;
 use crate::effect::EffectKind;
+use crate::effect::Stage;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::observed::NodeState;
@@ -21,82 +18,7 @@ use crate::reconcile::assessment::failure::is_given_up;
 use crate::reconcile::assessment::situation::Situation;
 use crate::reconcile::assessment::view::MachineView;
 
-/// The stage of a machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Stage {
-    /// It is configured, and has never answered.
-    Pending,
-    /// It answers, and its system is not managed by nix8s.
-    Discovered,
-    /// It is being installed.
-    Provisioning,
-    /// It runs a system of nix8s and is not in a cluster.
-    Provisioned,
-    /// It is joining the cluster.
-    Joining,
-    /// It is a Node that is not Ready.
-    Joined,
-    /// It is a Node that is Ready, or a machine outside Kubernetes that runs what it should.
-    Ready,
-    /// Its system is being changed.
-    Updating,
-    /// It is being removed, and its pods are being evicted.
-    Draining,
-    /// It is being removed from the cluster.
-    Deleting,
-    /// It has left the cluster.
-    Gone,
-    /// Something failed permanently.
-    Error,
-    /// It was installed by nix8s and has not answered for a long time.
-    Stale,
-}
-
 use Stage::*;
-
-impl Stage {
-    /// How long a machine may stay in this stage before it is reported as stuck. `None` means no limit.
-    pub fn time_limit(self) -> Option<Duration> {
-        let minutes = match self {
-            Ready | Gone | Discovered | Error => return None,
-            Pending => 60,
-            Provisioning => 45,
-            Provisioned | Joining => 20,
-            Joined => 15,
-            Updating => 45,
-            Draining => 20,
-            Deleting => 30,
-            Stale => 0,
-        };
-        Some(Duration::from_secs(minutes * 60))
-    }
-
-    /// The name of the stage in reports.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Pending => "pending",
-            Discovered => "discovered",
-            Provisioning => "provisioning",
-            Provisioned => "provisioned",
-            Joining => "joining",
-            Joined => "joined",
-            Ready => "ready",
-            Updating => "updating",
-            Draining => "draining",
-            Deleting => "deleting",
-            Gone => "gone",
-            Error => "error",
-            Stale => "stale",
-        }
-    }
-}
-
-impl std::fmt::Display for Stage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(self.as_str())
-    }
-}
 
 /// How long an installed machine may be unreachable before it counts as stale: longer than any reboot.
 const STALE_AFTER: SignedDuration = SignedDuration::from_mins(10);

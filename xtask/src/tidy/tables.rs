@@ -17,8 +17,8 @@ const TABLES: &[Table] = &[
     Table {
         source: "crates/nix8s-core/src/effect/kind.rs",
         document: "docs/concepts/plan.md",
-        begins: "pub fn as_str(",
-        ends: "\n    }\n",
+        begins: "\nkinds! {",
+        ends: "\n}\n",
         name: |line| find_quoted(line).map(|name| format!("| `{name}` |")),
     },
     Table {
@@ -73,7 +73,7 @@ mod tests {
     fn a_name_that_is_missing_in_the_document_is_found() {
         let source = (
             "crates/nix8s-core/src/effect/kind.rs",
-            "pub fn as_str(self) {\n        Self::LeaveEtcd => \"leave-etcd\",\n        Self::Join => \"join\",\n    }\n",
+            "\nkinds! {\n    LeaveEtcd \"leave-etcd\" \"remove\";\n    Join \"join\" \"join\";\n}\n",
         );
         let whole = with(&[source, ("docs/concepts/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
         assert_eq!(check_table(&whole, &TABLES[0]), Vec::<String>::new());

@@ -1,59 +1,194 @@
-//! Kinds of effects, with their names in ids, reports and JSON.
+//! The kinds of steps. Each kind has one row, with everything that is the same for all steps of that kind.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-/// The kind of an effect: used in ids of steps and to count failures.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-#[expect(missing_docs, reason = "each is the effect of the same name")]
-pub enum EffectKind {
-    GenerateSecrets,
-    PlanMachines,
-    ApplyMachines,
-    StartMachine,
-    DeleteMachine,
-    ElectFirstServer,
+use super::Effect;
+use super::Lane;
+use super::Stage;
+use crate::model::MachineName;
+use crate::model::ScriptTrigger;
+use crate::model::ScriptTrigger::After;
+use crate::model::ScriptTrigger::Before;
+use crate::model::Transition::Delete;
+use crate::model::Transition::Drain;
+use crate::model::Transition::Join;
+use crate::model::Transition::Provision;
+use crate::model::Transition::Update;
+use crate::model::phase_name;
+
+/// The facts about one kind of step.
+#[derive(Debug)]
+pub struct KindRow {
+    /// The name in step ids, reports and metrics. Stored events have the name of the variant instead, which differs for `script`.
+    pub name: &'static str,
+    /// The verb that takes machines as its object: `join`, `check the health of`.
+    pub verb: &'static str,
+    /// The lane that limits how many such steps run at once.
+    pub lane: Lane,
+    /// What the step does to running workloads.
+    pub workloads: Workloads,
+    /// What happens to a running step when the user stops the run.
+    pub on_stop: OnStop,
+    /// The group whose colour the step has in a timeline.
+    pub group: Group,
+    /// The bootstrap phase that the step belongs to; `None` if the step may run in any phase.
+    pub phase: Option<&'static str>,
+    /// The stage of the machine while the step runs, if the step determines it.
+    pub stage_during: Option<Stage>,
+    /// The stage of the machine after the step, if the step determines it.
+    pub stage_after: Option<Stage>,
+    /// The triggers whose failed hooks block the step: the hooks before the step, and the hooks after the previous transitions.
+    pub hooks: &'static [ScriptTrigger],
+}
+
+/// What a step does to running workloads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Workloads {
+    /// Workloads keep running, unless the step's own fields say otherwise ([`Effect::interrupts`]).
+    Keep,
+    /// Workloads are interrupted, and the machine counts as affected (rule 17).
+    Interrupt,
+}
+
+/// What happens to a running step when the user stops the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnStop {
+    /// Abandoning the step would waste an installation, roll back a good system, or leave a node cordoned.
+    Finish,
+    /// The step may wait for something that never happens, and the next run simply repeats it.
+    Abandon,
+}
+
+/// Steps that serve the same end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the table shows the members of each")]
+pub enum Group {
     Install,
-    Adopt,
-    WriteMembership,
-    WriteSecretFiles,
-    Init,
     Join,
-    Build,
-    Copy,
-    Cordon,
-    Drain,
-    UpgradeComponents,
-    Switch,
-    Confirm,
-    CheckGates,
-    Rollback,
-    Uncordon,
-    Restart,
-    LeaveEtcd,
-    Clean,
-    DeleteNode,
-    Forget,
-    SetMetadata,
-    FetchKubeconfig,
-    InstallPlatform,
-    ApplyObjects,
-    DeleteObjects,
-    RunScript,
-    BackUp,
-    CheckBackup,
-    Defragment,
-    Reboot,
-    PowerOff,
-    BeginShutdown,
-    EndShutdown,
-    EnrolDisks,
-    Unlock,
-    PowerOn,
-    PowerCycle,
-    Procedure,
+    Move,
+    System,
+    Check,
+    Leave,
+    Other,
+}
+
+/// Defines the kinds from their rows. `(machine)` marks a kind whose effect has a field of that name, and `[]` means `None`.
+macro_rules! kinds {
+    ($(
+        $kind:ident $(($machine:ident))? $name:literal $verb:literal $lane:ident $workloads:ident $on_stop:ident $group:ident
+        [$($phase:ident)?] [$($during:ident)?] [$($after:ident)?] $hooks:expr;
+    )*) => {
+        /// The kind of an effect: used in ids of steps and to count failures.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        #[serde(rename_all = "kebab-case")]
+        #[expect(missing_docs, reason = "each is the effect of the same name")]
+        pub enum EffectKind {
+            $($kind,)*
+        }
+
+        impl EffectKind {
+            /// The facts about this kind.
+            pub fn row(self) -> &'static KindRow {
+                match self {
+                    $(Self::$kind => const {
+                        &KindRow {
+                            name: $name,
+                            verb: $verb,
+                            lane: Lane::$lane,
+                            workloads: Workloads::$workloads,
+                            on_stop: OnStop::$on_stop,
+                            group: Group::$group,
+                            phase: kinds!(@option $(phase_name::$phase)?),
+                            stage_during: kinds!(@option $(Stage::$during)?),
+                            stage_after: kinds!(@option $(Stage::$after)?),
+                            hooks: &$hooks,
+                        }
+                    },)*
+                }
+            }
+        }
+
+        impl Effect {
+            /// The kind of this effect.
+            pub fn kind(&self) -> EffectKind {
+                match self {
+                    $(Self::$kind { .. } => EffectKind::$kind,)*
+                    // A unit may be k3s itself, so every rule that protects etcd from restarts applies.
+                    Self::RestartUnits { .. } => EffectKind::Restart,
+                }
+            }
+
+            /// The machine that the effect changes; `None` if the effect concerns the cluster as a whole.
+            pub fn machine(&self) -> Option<&MachineName> {
+                match self {
+                    $(Self::$kind { $($machine,)? .. } => kinds!(@machine $($machine)?),)*
+                    Self::RestartUnits { machine, .. } => Some(machine),
+                }
+            }
+        }
+    };
+    (@option) => { None };
+    (@option $value:expr) => { Some($value) };
+    (@machine) => { None };
+    (@machine $field:ident) => { $field.into() };
+}
+
+kinds! {
+    // kind                    name                 verb                         lane    workloads on stop group   phase          stage during   stage after   hooks
+    GenerateSecrets            "generate-secrets"   "generate secrets on"        Free    Keep      Finish  Other   [PRE]          []             []            [];
+    PlanMachines               "plan-machines"      "plan machines on"           Free    Keep      Finish  Install [PROVISIONING] []             []            [];
+    ApplyMachines              "apply-machines"     "apply machines on"          Free    Keep      Finish  Install [PROVISIONING] []             []            [];
+    StartMachine(machine)      "start-machine"      "start"                      Install Keep      Finish  Install [PROVISIONING] [Provisioning] []            [];
+    DeleteMachine(machine)     "delete-machine"     "delete machine on"          Free    Keep      Finish  Leave   []             []             []            [];
+    ElectFirstServer(machine)  "elect-first-server" "elect first server on"      Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    Install(machine)           "install"            "install"                    Install Keep      Finish  Install [PROVISIONING] [Provisioning] [Provisioned] [Before(Provision)];
+    Adopt(machine)             "adopt"              "adopt"                      Free    Keep      Finish  Install [PROVISIONING] [Provisioning] [Provisioned] [Before(Provision)];
+    WriteMembership(machine)   "write-membership"   "write membership on"        Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    WriteSecretFiles(machine)  "write-secret-files" "write secret files on"      Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    Init(machine)              "init"               "init"                       Join    Keep      Finish  Join    [KUBERNETES]   [Joining]      [Joined]      [After(Provision), Before(Join)];
+    Join(machine)              "join"               "join"                       Join    Keep      Abandon Join    [KUBERNETES]   [Joining]      [Joined]      [After(Provision), Before(Join)];
+    Build(machine)             "build"              "build the systems of"       Build   Keep      Abandon System  [KUBERNETES]   []             []            [];
+    Copy(machine)              "copy"               "copy the systems to"        Copy    Keep      Abandon System  [KUBERNETES]   []             []            [];
+    Cordon(machine)            "cordon"             "cordon"                     Free    Interrupt Finish  Move    [KUBERNETES]   [Updating]     []            [After(Join), Before(Drain)];
+    Drain(machine)             "drain"              "drain"                      Free    Interrupt Finish  Move    [KUBERNETES]   [Updating]     []            [After(Join), Before(Drain)];
+    UpgradeComponents(machine) "upgrade-components" "upgrade components on"      Free    Interrupt Finish  System  [KUBERNETES]   [Updating]     []            [];
+    Switch(machine)            "switch"             "switch"                     Free    Keep      Finish  System  [KUBERNETES]   [Updating]     []            [After(Join), After(Update), Before(Update), After(Drain)];
+    Confirm(machine)           "confirm"            "confirm"                    Free    Keep      Finish  System  []             []             []            [];
+    CheckGates(machine)        "check-gates"        "check the health of"        Free    Keep      Finish  Check   []             []             [Ready]       [];
+    Rollback(machine)          "rollback"           "rollback"                   Free    Keep      Finish  System  []             [Updating]     []            [];
+    Uncordon(machine)          "uncordon"           "uncordon"                   Free    Keep      Finish  Move    []             []             []            [];
+    Restart(machine)           "restart"            "restart"                    Free    Keep      Abandon Other   []             []             []            [];
+    LeaveEtcd(machine)         "leave-etcd"         "leave etcd on"              Free    Interrupt Finish  Leave   []             [Deleting]     []            [After(Drain)];
+    Clean(machine)             "clean"              "clean"                      Free    Interrupt Finish  Leave   []             []             []            [After(Drain)];
+    DeleteNode(machine)        "delete-node"        "delete node on"             Free    Interrupt Finish  Leave   []             [Deleting]     []            [];
+    Forget(machine)            "forget"             "record the removal of"      Free    Keep      Finish  Leave   []             []             [Gone]        [After(Delete)];
+    SetMetadata(machine)       "set-metadata"       "update the Node objects of" Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    FetchKubeconfig            "fetch-kubeconfig"   "fetch kubeconfig on"        Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    InstallPlatform            "install-platform"   "install platform on"        Free    Keep      Finish  Other   [COZYSTACK]    []             []            [];
+    ApplyObjects               "apply-objects"      "apply objects on"           Free    Keep      Finish  Other   [KUBERNETES]   []             []            [];
+    DeleteObjects              "delete-objects"     "delete objects on"          Free    Interrupt Finish  Other   [KUBERNETES]   []             []            [];
+    RunScript(machine)         "script"             "script"                     Script  Keep      Finish  Other   []             []             []            [];
+    BackUp                     "back-up"            "back up on"                 Free    Keep      Abandon Other   []             []             []            [];
+    CheckBackup                "check-backup"       "check backup on"            Free    Keep      Abandon Other   []             []             []            [];
+    Defragment(machine)        "defragment"         "defragment"                 Free    Keep      Finish  Other   []             []             []            [];
+    Reboot(machine)            "reboot"             "reboot"                     Free    Interrupt Finish  Other   []             [Updating]     []            [];
+    PowerOff(machine)          "power-off"          "power off"                  Free    Interrupt Finish  Other   []             []             []            [];
+    BeginShutdown              "begin-shutdown"     "begin shutdown on"          Free    Keep      Finish  Other   []             []             []            [];
+    EndShutdown                "end-shutdown"       "end shutdown on"            Free    Keep      Finish  Other   []             []             []            [];
+    EnrolDisks(machine)        "enrol-disks"        "enrol disks on"             Free    Keep      Finish  Other   []             []             []            [];
+    Unlock(machine)            "unlock"             "unlock"                     Free    Keep      Finish  Other   []             []             []            [];
+    PowerOn(machine)           "power-on"           "power on"                   Free    Keep      Finish  Other   []             []             []            [];
+    PowerCycle(machine)        "power-cycle"        "power-cycle"                Free    Interrupt Finish  Other   []             []             []            [];
+    Procedure(machine)         "procedure"          "procedure"                  Free    Keep      Abandon Other   []             []             []            [];
+}
+
+impl EffectKind {
+    /// Its name in step ids, reports and JSON.
+    pub fn as_str(self) -> &'static str {
+        self.row().name
+    }
 }
 
 impl std::fmt::Display for EffectKind {
@@ -62,55 +197,8 @@ impl std::fmt::Display for EffectKind {
     }
 }
 
-impl EffectKind {
-    /// Its name in step ids, reports and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::GenerateSecrets => "generate-secrets",
-            Self::ElectFirstServer => "elect-first-server",
-            Self::PlanMachines => "plan-machines",
-            Self::ApplyMachines => "apply-machines",
-            Self::StartMachine => "start-machine",
-            Self::DeleteMachine => "delete-machine",
-            Self::Install => "install",
-            Self::Adopt => "adopt",
-            Self::WriteMembership => "write-membership",
-            Self::WriteSecretFiles => "write-secret-files",
-            Self::Init => "init",
-            Self::Join => "join",
-            Self::Build => "build",
-            Self::Copy => "copy",
-            Self::Cordon => "cordon",
-            Self::Drain => "drain",
-            Self::UpgradeComponents => "upgrade-components",
-            Self::Switch => "switch",
-            Self::Confirm => "confirm",
-            Self::CheckGates => "check-gates",
-            Self::Rollback => "rollback",
-            Self::Uncordon => "uncordon",
-            Self::Restart => "restart",
-            Self::LeaveEtcd => "leave-etcd",
-            Self::Clean => "clean",
-            Self::DeleteNode => "delete-node",
-            Self::Forget => "forget",
-            Self::SetMetadata => "set-metadata",
-            Self::FetchKubeconfig => "fetch-kubeconfig",
-            Self::InstallPlatform => "install-platform",
-            Self::ApplyObjects => "apply-objects",
-            Self::DeleteObjects => "delete-objects",
-            Self::RunScript => "script",
-            Self::BackUp => "back-up",
-            Self::CheckBackup => "check-backup",
-            Self::Defragment => "defragment",
-            Self::Reboot => "reboot",
-            Self::PowerOff => "power-off",
-            Self::BeginShutdown => "begin-shutdown",
-            Self::EndShutdown => "end-shutdown",
-            Self::EnrolDisks => "enrol-disks",
-            Self::Unlock => "unlock",
-            Self::PowerOn => "power-on",
-            Self::PowerCycle => "power-cycle",
-            Self::Procedure => "procedure",
-        }
-    }
+#[test]
+fn both_published_names_of_a_script_step_stay() {
+    assert_eq!(EffectKind::RunScript.as_str(), "script");
+    assert_eq!(serde_json::json!(EffectKind::RunScript), "run-script");
 }

@@ -23,7 +23,7 @@ use super::nixos_configuration::NixosConfigurationStatus;
 use super::nixos_configuration::ValueType;
 use super::status;
 use super::status::ClusterObservation;
-use crate::lifecycle::Stage;
+use crate::effect::Stage;
 use crate::plan::Wait;
 use crate::syntax::json::merge_into;
 

@@ -28,7 +28,7 @@ use super::ticket::Ticket;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::ResolvedBy;
-use crate::lifecycle::Stage;
+use crate::effect::Stage;
 use crate::plan::Plan;
 use crate::plan::Wait;
 pub use machine::MachineObservation;

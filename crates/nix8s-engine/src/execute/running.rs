@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::effect::EffectKind;
+use nix8s_core::effect::OnStop;
 use nix8s_core::plan::Step;
 
 use crate::progress::Observer;
@@ -16,18 +16,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long a stopped run waits for a step that can be abandoned. Kubernetes kills a pod 30 seconds after SIGTERM by default.
 const STOP_GRACE: Duration = Duration::from_secs(20);
-
-/// Steps that may wait for something that never happens, and that the next run simply repeats. Abandoning any other step would waste
-/// an installation, roll back a good system, or leave a node cordoned.
-const ABANDONABLE: [EffectKind; 7] = [
-    EffectKind::Restart,
-    EffectKind::Procedure,
-    EffectKind::Join,
-    EffectKind::Build,
-    EffectKind::Copy,
-    EffectKind::BackUp,
-    EffectKind::CheckBackup,
-];
 
 #[derive(Default)]
 pub struct RunningSteps {
@@ -72,7 +60,8 @@ impl RunningSteps {
             let grace_end = *self.grace_end.get_or_insert(now + STOP_GRACE);
             if now < grace_end {
                 wake = wake.min(grace_end);
-            } else if self.steps.values().all(|(step, _)| ABANDONABLE.contains(&step.effect.kind())) {
+            } else if self.steps.values().all(|(step, _)| step.effect.kind().row().on_stop == OnStop::Abandon)
+            {
                 return None;
             }
         }

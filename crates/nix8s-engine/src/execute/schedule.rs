@@ -100,7 +100,7 @@ impl Schedule {
     }
 
     fn lane(&mut self, index: usize) -> &mut LaneState {
-        let lane = self.entries[index].step.effect.lane();
+        let lane = self.entries[index].step.effect.kind().row().lane;
         self.lanes.get_mut(&lane).expect("every lane is there from the beginning")
     }
 

@@ -3,7 +3,6 @@
 //! The overview is only for display: no plan is based on it. Later events bring the overview up to date.
 
 mod events;
-mod stage;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -14,13 +13,13 @@ use nix8s_core::approval::Approval;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
+use nix8s_core::effect::Stage;
 use nix8s_core::event::Event;
 use nix8s_core::history::History;
 use nix8s_core::history::MachineHistory;
 use nix8s_core::history::ScriptDone;
 use nix8s_core::history::ScriptHistory;
 use nix8s_core::lifecycle;
-use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Distribution;

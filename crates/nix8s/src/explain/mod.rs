@@ -7,7 +7,7 @@ pub mod page;
 mod section;
 
 use nix8s_core::effect::Cause;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
 use nix8s_core::syntax::code;

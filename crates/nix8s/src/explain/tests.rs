@@ -99,7 +99,7 @@ fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
         let page = find_pages(&format_cause(cause)).remove(0);
         assert_eq!((page.kind, page.id), (PageKind::Wait, find_pages(name).remove(0).id));
     }
-    let source = include_str!("../../../nix8s-core/src/lifecycle.rs");
+    let source = include_str!("../../../nix8s-core/src/effect/stage.rs");
     let list = source.split("pub enum Stage {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
     assert_eq!(build_stage_pages().len(), variants);

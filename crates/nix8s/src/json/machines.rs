@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use jiff::Timestamp;
+use nix8s_core::effect::Stage;
 use nix8s_core::event::Event;
-use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::EraseScope;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::stream;
 use jiff::Timestamp;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Machine;

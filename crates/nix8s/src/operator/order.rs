@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::FINALIZER;
 use nix8s_core::operator::Kind;

@@ -86,7 +86,7 @@ mod tests {
     use nix8s_core::effect::Cause;
     use nix8s_core::effect::EffectKind;
     use nix8s_core::effect::FailureClass;
-    use nix8s_core::lifecycle::Stage;
+    use nix8s_core::effect::Stage;
     use nix8s_core::plan::Wait;
 
     use super::*;

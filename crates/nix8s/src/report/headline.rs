@@ -21,7 +21,6 @@ use crate::report::view::View;
 use crate::report::waits;
 use crate::report::words::describe_effect_kind;
 use crate::report::words::format_sentence_list;
-use crate::report::words::format_transitive_verb;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
@@ -124,7 +123,7 @@ fn describe_minor_effects(machines: &BTreeMap<EffectKind, BTreeSet<Option<&Machi
             if on.contains(&None) {
                 describe_effect_kind(*kind)
             } else {
-                format!("{} {}", format_transitive_verb(*kind), pluralise(on.len(), "machine"))
+                format!("{} {}", kind.row().verb, pluralise(on.len(), "machine"))
             }
         })
         .collect()

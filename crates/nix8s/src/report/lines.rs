@@ -182,7 +182,7 @@ impl Lines {
         match self.starts {
             Starts::All => true,
             Starts::None => false,
-            Starts::Long => match step.effect.lane() {
+            Starts::Long => match step.effect.kind().row().lane {
                 // These steps can be slow: a PodDisruptionBudget may block a drain, and a switch may wait for a reboot.
                 Lane::Free => match &step.effect {
                     Effect::Procedure { action, .. } => !matches!(action, ProcedureAction::Record(_)),

@@ -301,11 +301,7 @@ fn describe_run(run: &Run<'_>, cluster: &Cluster) -> String {
             )
         }
         (machines, _) => {
-            format!(
-                "{} {}",
-                words::format_transitive_verb(run.kind),
-                names::describe_machines(machines, cluster, Detail::Normal)
-            )
+            format!("{} {}", run.kind.row().verb, names::describe_machines(machines, cluster, Detail::Normal))
         }
     }
 }

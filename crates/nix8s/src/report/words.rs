@@ -7,7 +7,7 @@ use nix8s_core::created::ResourceChange;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::MetadataPatch;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::List;
@@ -52,21 +52,6 @@ pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
         return String::new();
     }
     format!(" {}", paint.dim(format_args!("({})", escape_controls(&step.purpose.to_string()))))
-}
-
-/// Describes a kind of step as a verb that takes machines as its object: `join`, `check the health of`.
-pub fn format_transitive_verb(kind: EffectKind) -> String {
-    match kind {
-        EffectKind::CheckGates => "check the health of".to_owned(),
-        EffectKind::PowerOff => describe_effect_kind(kind),
-        EffectKind::Forget => "record the removal of".to_owned(),
-        EffectKind::StartMachine => "start".to_owned(),
-        EffectKind::Build => "build the systems of".to_owned(),
-        EffectKind::Copy => "copy the systems to".to_owned(),
-        EffectKind::SetMetadata => "update the Node objects of".to_owned(),
-        _ if kind.as_str().contains('-') => format!("{} on", describe_effect_kind(kind)),
-        _ => describe_effect_kind(kind),
-    }
 }
 
 /// A kind of step as a verb: `join`, `check health`.
@@ -211,46 +196,7 @@ pub fn abbreviate_system(effect: &Effect) -> Option<&str> {
         | Effect::Switch { system, .. }
         | Effect::Confirm { system, .. }
         | Effect::Rollback { to: system, .. } => Some(system.short()),
-        Effect::CheckGates { .. }
-        | Effect::GenerateSecrets { .. }
-        | Effect::PlanMachines { .. }
-        | Effect::ApplyMachines { .. }
-        | Effect::StartMachine { .. }
-        | Effect::DeleteMachine { .. }
-        | Effect::ElectFirstServer { .. }
-        | Effect::Adopt { .. }
-        | Effect::WriteMembership { .. }
-        | Effect::WriteSecretFiles { .. }
-        | Effect::Init { .. }
-        | Effect::Join { .. }
-        | Effect::Cordon { .. }
-        | Effect::Drain { .. }
-        | Effect::UpgradeComponents { .. }
-        | Effect::Uncordon { .. }
-        | Effect::Restart { .. }
-        | Effect::RestartUnits { .. }
-        | Effect::LeaveEtcd { .. }
-        | Effect::Clean { .. }
-        | Effect::DeleteNode { .. }
-        | Effect::Forget { .. }
-        | Effect::SetMetadata { .. }
-        | Effect::FetchKubeconfig { .. }
-        | Effect::InstallPlatform { .. }
-        | Effect::ApplyObjects { .. }
-        | Effect::DeleteObjects { .. }
-        | Effect::BackUp { .. }
-        | Effect::CheckBackup
-        | Effect::Reboot { .. }
-        | Effect::PowerOff { .. }
-        | Effect::BeginShutdown
-        | Effect::EndShutdown
-        | Effect::EnrolDisks { .. }
-        | Effect::Unlock { .. }
-        | Effect::PowerOn { .. }
-        | Effect::PowerCycle { .. }
-        | Effect::Defragment { .. }
-        | Effect::Procedure { .. }
-        | Effect::RunScript { .. } => None,
+        _ => None,
     }
 }
 

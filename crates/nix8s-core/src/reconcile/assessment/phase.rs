@@ -62,57 +62,7 @@ pub fn classify_steps(links: &[PlannedEffect]) -> StepPhase {
     if kinds().any(leaves) {
         return StepPhase::ToNone;
     }
-    kinds().find_map(find_effect_phase).map_or(StepPhase::ToNone, StepPhase::To)
-}
-
-fn find_effect_phase(kind: EffectKind) -> Option<&'static str> {
-    match kind {
-        EffectKind::GenerateSecrets => Some(phase_name::PRE),
-        EffectKind::PlanMachines
-        | EffectKind::ApplyMachines
-        | EffectKind::StartMachine
-        | EffectKind::Install
-        | EffectKind::Adopt => Some(phase_name::PROVISIONING),
-        EffectKind::ElectFirstServer
-        | EffectKind::WriteMembership
-        | EffectKind::WriteSecretFiles
-        | EffectKind::Init
-        | EffectKind::Join
-        | EffectKind::Build
-        | EffectKind::Copy
-        | EffectKind::Cordon
-        | EffectKind::Drain
-        | EffectKind::UpgradeComponents
-        | EffectKind::Switch
-        | EffectKind::SetMetadata
-        | EffectKind::ApplyObjects
-        | EffectKind::DeleteObjects
-        | EffectKind::FetchKubeconfig => Some(phase_name::KUBERNETES),
-        EffectKind::InstallPlatform => Some(phase_name::COZYSTACK),
-        EffectKind::Confirm
-        | EffectKind::BackUp
-        | EffectKind::CheckBackup
-        | EffectKind::Reboot
-        | EffectKind::PowerOff
-        | EffectKind::BeginShutdown
-        | EffectKind::EndShutdown
-        | EffectKind::EnrolDisks
-        | EffectKind::Unlock
-        | EffectKind::PowerOn
-        | EffectKind::PowerCycle
-        | EffectKind::Defragment
-        | EffectKind::Procedure
-        | EffectKind::CheckGates
-        | EffectKind::Rollback
-        | EffectKind::Uncordon
-        | EffectKind::Restart
-        | EffectKind::LeaveEtcd
-        | EffectKind::Clean
-        | EffectKind::DeleteNode
-        | EffectKind::Forget
-        | EffectKind::DeleteMachine
-        | EffectKind::RunScript => None,
-    }
+    kinds().find_map(|kind| kind.row().phase).map_or(StepPhase::ToNone, StepPhase::To)
 }
 
 /// The order of a built-in phase.

@@ -5,9 +5,9 @@ use nix8s_core::authority::Goal;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::ResolvedBy;
+use nix8s_core::effect::Stage;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
@@ -23,8 +23,6 @@ use super::ErrorOverview;
 use super::HeldOverview;
 use super::MachineOverview;
 use super::Overview;
-use super::stage::stage_after;
-use super::stage::stage_during;
 
 impl Overview {
     /// Updates the overview with a later event, if the event changes a machine's stage.
@@ -56,7 +54,7 @@ impl Overview {
                 self.waits.retain(|wait| !(is_over(wait) && wait.cause.resolved_by() == ResolvedBy::Time));
             }
             What::Done { effect, .. } => {
-                self.set_stage_for_effect(effect, stage_after(effect), event.at);
+                self.set_stage_for_effect(effect, effect.kind().row().stage_after, event.at);
                 match effect {
                     Effect::BeginShutdown => self.add_shutdown_wait(),
                     Effect::EndShutdown => self.waits.retain(|wait| wait.cause != Cause::ShutDown),
@@ -191,5 +189,14 @@ impl Overview {
             machine.stage = stage;
             machine.since = at;
         }
+    }
+}
+
+/// The stage of a machine while a step runs, if the step determines it; `leaves`: whether the machine is being removed.
+fn stage_during(effect: &Effect, leaves: bool) -> Option<Stage> {
+    match effect {
+        Effect::Procedure { action, .. } => action.ends_membership().then_some(Stage::Joining),
+        Effect::Cordon { .. } | Effect::Drain { .. } if leaves => Some(Stage::Draining),
+        _ => effect.kind().row().stage_during,
     }
 }

@@ -20,7 +20,7 @@ use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
 use nix8s_core::effect::Cause;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::plan::Step;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;

@@ -9,7 +9,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::ResolvedBy;
-use nix8s_core::lifecycle::Stage;
+use nix8s_core::effect::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Remedy;
 use nix8s_core::plan::Step;

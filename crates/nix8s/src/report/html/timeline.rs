@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use maud::Markup;
 use maud::html;
 use nix8s_core::effect::EffectKind;
+use nix8s_core::effect::Group;
 use nix8s_core::model::MachineName;
 
 use crate::output::escape_controls;
@@ -42,49 +43,14 @@ pub const COLOURS: [(&str, &str); 7] = [
 ];
 
 fn choose_colour_class(kind: EffectKind) -> &'static str {
-    match kind {
-        EffectKind::PlanMachines
-        | EffectKind::ApplyMachines
-        | EffectKind::StartMachine
-        | EffectKind::Install
-        | EffectKind::Adopt => "k-install",
-        EffectKind::Init | EffectKind::Join => "k-join",
-        EffectKind::Cordon | EffectKind::Drain | EffectKind::Uncordon => "k-move",
-        EffectKind::Build
-        | EffectKind::Copy
-        | EffectKind::Switch
-        | EffectKind::Confirm
-        | EffectKind::UpgradeComponents
-        | EffectKind::Rollback => "k-system",
-        EffectKind::CheckGates => "k-check",
-        EffectKind::DeleteMachine
-        | EffectKind::LeaveEtcd
-        | EffectKind::Clean
-        | EffectKind::DeleteNode
-        | EffectKind::Forget => "k-leave",
-        EffectKind::GenerateSecrets
-        | EffectKind::ElectFirstServer
-        | EffectKind::WriteMembership
-        | EffectKind::WriteSecretFiles
-        | EffectKind::Restart
-        | EffectKind::SetMetadata
-        | EffectKind::FetchKubeconfig
-        | EffectKind::InstallPlatform
-        | EffectKind::ApplyObjects
-        | EffectKind::DeleteObjects
-        | EffectKind::BackUp
-        | EffectKind::CheckBackup
-        | EffectKind::Reboot
-        | EffectKind::PowerOff
-        | EffectKind::BeginShutdown
-        | EffectKind::EndShutdown
-        | EffectKind::EnrolDisks
-        | EffectKind::Unlock
-        | EffectKind::PowerOn
-        | EffectKind::PowerCycle
-        | EffectKind::Defragment
-        | EffectKind::Procedure
-        | EffectKind::RunScript => "k-other",
+    match kind.row().group {
+        Group::Install => "k-install",
+        Group::Join => "k-join",
+        Group::Move => "k-move",
+        Group::System => "k-system",
+        Group::Check => "k-check",
+        Group::Leave => "k-leave",
+        Group::Other => "k-other",
     }
 }
 

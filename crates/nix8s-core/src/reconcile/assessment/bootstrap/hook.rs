@@ -35,65 +35,10 @@ pub struct DueHook<'a> {
 
 /// The transition that an effect starts, if hooks can run before it.
 fn find_started_transition(kind: EffectKind) -> Option<Transition> {
-    list_blocking_moments(kind).iter().find_map(|moment| match moment {
+    kind.row().hooks.iter().find_map(|moment| match moment {
         ScriptTrigger::Before(transition) => Some(*transition),
         _ => None,
     })
-}
-
-/// Lists the triggers whose failed hooks block an effect: the hooks before the effect, and the hooks after the previous
-/// transitions.
-fn list_blocking_moments(kind: EffectKind) -> &'static [ScriptTrigger] {
-    use ScriptTrigger::After;
-    use ScriptTrigger::Before;
-    use Transition::Delete;
-    use Transition::Drain;
-    use Transition::Join;
-    use Transition::Provision;
-    use Transition::Update;
-    match kind {
-        EffectKind::Install | EffectKind::Adopt => &[Before(Provision)],
-        EffectKind::Init | EffectKind::Join => &[After(Provision), Before(Join)],
-        EffectKind::Cordon | EffectKind::Drain => &[After(Join), Before(Drain)],
-        EffectKind::Switch => &[After(Join), After(Update), Before(Update), After(Drain)],
-        EffectKind::LeaveEtcd | EffectKind::Clean => &[After(Drain)],
-        EffectKind::Forget => &[After(Delete)],
-        EffectKind::GenerateSecrets
-        | EffectKind::PlanMachines
-        | EffectKind::ApplyMachines
-        | EffectKind::StartMachine
-        | EffectKind::DeleteMachine
-        | EffectKind::ElectFirstServer
-        | EffectKind::WriteMembership
-        | EffectKind::WriteSecretFiles
-        | EffectKind::Build
-        | EffectKind::Copy
-        | EffectKind::UpgradeComponents
-        | EffectKind::Confirm
-        | EffectKind::CheckGates
-        | EffectKind::Rollback
-        | EffectKind::Uncordon
-        | EffectKind::Restart
-        | EffectKind::DeleteNode
-        | EffectKind::SetMetadata
-        | EffectKind::FetchKubeconfig
-        | EffectKind::InstallPlatform
-        | EffectKind::ApplyObjects
-        | EffectKind::DeleteObjects
-        | EffectKind::BackUp
-        | EffectKind::CheckBackup
-        | EffectKind::Reboot
-        | EffectKind::PowerOff
-        | EffectKind::BeginShutdown
-        | EffectKind::EndShutdown
-        | EffectKind::EnrolDisks
-        | EffectKind::Unlock
-        | EffectKind::PowerOn
-        | EffectKind::PowerCycle
-        | EffectKind::Defragment
-        | EffectKind::Procedure
-        | EffectKind::RunScript => &[],
-    }
 }
 
 /// Inserts a machine's hooks into a chain of steps on that machine.
@@ -105,7 +50,7 @@ pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEff
     let Some(view) = machine.and_then(|name| cx.find_view(name)) else { return links };
     let mut all: Vec<PlannedEffect> = Vec::new();
     let goes_on = |(effect, _): &PlannedEffect| {
-        !list_blocking_moments(effect.kind()).is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
+        !effect.kind().row().hooks.is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
     };
     if links.iter().any(goes_on) {
         append_hooks(&mut all, list_overdue_hooks(cx, view));
@@ -281,7 +226,7 @@ fn format_round_key(cx: &Machines<'_>) -> String {
 /// Returns the reason to wait if a failed hook with `onFailure: stop` blocks this effect on the machine.
 pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
     let view = cx.find_view(machine)?;
-    let (script, about) = find_failed_hook(cx, view, list_blocking_moments(kind))?;
+    let (script, about) = find_failed_hook(cx, view, kind.row().hooks)?;
     let history = cx.seen.history.script(&script.name, about);
     let failed = history.and_then(|history| history.failed.as_ref())?;
     Some(explain_failure(cx, script, about, failed))
@@ -294,7 +239,7 @@ pub fn find_failed_update_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) ->
 
 /// A failed hook that blocks a switch.
 pub fn find_failed_switch_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
-    find_failed_hook(cx, view, list_blocking_moments(EffectKind::Switch)).map(|(script, _)| script)
+    find_failed_hook(cx, view, EffectKind::Switch.row().hooks).map(|(script, _)| script)
 }
 
 /// Finds a hook with one of these triggers that has failed for this machine or for the cluster.
