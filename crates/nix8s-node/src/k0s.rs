@@ -3,7 +3,6 @@
 use std::fs;
 use std::io;
 
-use clap::ValueEnum;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k0s::ROLE_FILE;
 use nix8s_core::tool::k0s::TOKEN_FILE;
@@ -12,19 +11,6 @@ use nix8s_core::tool::k0s::VERIFY_LOGIN_SCRIPT;
 use super::failed;
 use super::machine::Machine;
 use crate::error::NodeError;
-
-/// What a machine's k0s is to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Turn {
-    /// Create a new cluster.
-    Begin,
-    /// Join the cluster with the token on stdin.
-    Join,
-    /// Stay in the current cluster.
-    Stay,
-    /// Stay in the current cluster, and renew the kubelet's certificates.
-    LogInAgain,
-}
 
 /// Starts k0s as the first member of a new cluster.
 pub fn start_new_cluster(machine: &Machine) -> Result<(), NodeError> {

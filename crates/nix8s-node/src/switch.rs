@@ -3,10 +3,6 @@
 //! systemd runs everything that must survive the ssh connection: the activation as a service, and the rollback as a timer. All the
 //! data that they need is in files under /var/lib/nix8s/switch, which are written atomically.
 
-mod arguments;
-
-pub use arguments::SwitchArgs;
-
 use std::fs;
 
 use nix8s_core::model::Reboot;
@@ -20,6 +16,7 @@ use nix8s_core::switch::PendingSwitch;
 use nix8s_core::switch::RollbackMethod;
 use nix8s_core::switch::SwitchResult;
 use nix8s_core::tool::on_node::NEEDS_REBOOT;
+use nix8s_core::tool::on_node::request::SwitchArgs;
 
 use super::failed;
 use super::loader;

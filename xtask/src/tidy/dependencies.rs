@@ -23,6 +23,7 @@ const ALLOWED: &[Allowed] = &[
         package: "nix8s-core",
         managed: &[],
         others: &[
+            "clap",
             "granit-parser",
             "ipnet",
             "jiff",
@@ -274,7 +275,8 @@ fn find_transitive_dependencies<'a>(lock: &'a str, package: &str, roots: &[&str]
     let mut next: Vec<&str> = own.copied().filter(|dependency| roots.contains(&name(dependency))).collect();
     let (mut seen, mut reached) = (BTreeSet::new(), BTreeSet::new());
     while let Some(dependency) = next.pop() {
-        if seen.insert(dependency) {
+        // clap measures the terminal only to print help, which core never does.
+        if name(dependency) != "terminal_size" && seen.insert(dependency) {
             reached.insert(name(dependency));
             next.extend(graph.get(dependency).into_iter().flatten());
         }

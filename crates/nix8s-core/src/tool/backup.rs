@@ -11,6 +11,8 @@ use super::Command;
 use super::SHORT_TIMEOUT;
 use super::UnexpectedOutput;
 use super::Upload;
+use super::on_node::NodeRequest;
+use super::on_node::request::RecoveryArgs;
 use super::parse_json;
 use crate::backup::BackupCheck;
 use crate::backup::LastBackup;
@@ -71,8 +73,7 @@ pub struct BackupRequest {
 /// where [`parse_digest`] and [`parse_uid`] read them.
 pub fn download_backup(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
     let wanted = serde_json::to_string(wanted).expect("plain data");
-    let command =
-        Command::on_machine(machine, ["nix8s", "on-node", "back-up"], BACKUP_TIMEOUT).with_stdin(wanted);
+    let command = NodeRequest::BackUp.to_command(machine, BACKUP_TIMEOUT).with_stdin(wanted);
     Command { saves: Some(into.to_owned()), ..command }
 }
 
@@ -117,11 +118,8 @@ pub fn count_restored_keys(stdout: &str) -> Option<u64> {
 
 /// Restores the cluster on this control plane from [`ARCHIVE`].
 pub fn restore_cluster(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on_machine(
-        machine,
-        ["nix8s", "on-node", "restore", &distribution.to_string(), machine.name.as_str()],
-        BACKUP_TIMEOUT,
-    )
+    NodeRequest::Restore(RecoveryArgs { distribution, node: machine.name.to_string() })
+        .to_command(machine, BACKUP_TIMEOUT)
 }
 
 /// Deletes the Nodes of machines that have rejoined since a backup was made. Runs on the control plane that was restored from the
@@ -144,47 +142,40 @@ pub fn list_node_addresses(machine: &Machine, distribution: Distribution) -> Com
 
 /// Restores [`ARCHIVE`] into a temporary directory, and prints how many keys it contains.
 pub fn check_archive(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "check-backup"], BACKUP_TIMEOUT)
+    NodeRequest::CheckBackup.to_command(machine, BACKUP_TIMEOUT)
 }
 
 /// Checks a control plane's files with encryption keys against `files`, a JSON map by path. Fails if an existing file lacks one of
 /// the keys, and otherwise prints a digest of the control plane's keys.
 pub fn check_keys(machine: &Machine, files: Redacted) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "encryption-keys", "--check"], SHORT_TIMEOUT)
-        .with_stdin(files)
+    NodeRequest::EncryptionKeys { check: true }.to_command(machine, SHORT_TIMEOUT).with_stdin(files)
 }
 
 /// Writes the files with encryption keys that a control plane does not have yet.
 pub fn write_missing_keys(machine: &Machine, files: Redacted) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "encryption-keys"], SHORT_TIMEOUT).with_stdin(files)
+    NodeRequest::EncryptionKeys { check: false }.to_command(machine, SHORT_TIMEOUT).with_stdin(files)
 }
 
 /// Prints the last position of the Raft log of this machine's etcd, or `null` if the machine has no etcd or is a learner.
 pub fn read_etcd_log_end(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "etcd-end"], SHORT_TIMEOUT)
+    NodeRequest::EtcdEnd.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// Restarts etcd with this machine as its only member, keeping all data.
 pub fn restart_as_only_member(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on_machine(
-        machine,
-        ["nix8s", "on-node", "go-on-alone", &distribution.to_string(), machine.name.as_str()],
-        BACKUP_TIMEOUT,
-    )
+    NodeRequest::GoOnAlone(RecoveryArgs { distribution, node: machine.name.to_string() })
+        .to_command(machine, BACKUP_TIMEOUT)
 }
 
 /// Stops a control plane, and leaves its files as they are.
 pub fn stop_control_plane(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "stop", &distribution.to_string()], BACKUP_TIMEOUT)
+    NodeRequest::Stop { distribution }.to_command(machine, BACKUP_TIMEOUT)
 }
 
 /// Stops a control plane and removes its state; its etcd data is moved to [`REPLACED_ETCD_DIR`].
 pub fn set_state_aside(machine: &Machine, distribution: Distribution) -> Command {
-    Command::on_machine(
-        machine,
-        ["nix8s", "on-node", "clean", "--keep-data", &distribution.to_string()],
-        BACKUP_TIMEOUT,
-    )
+    NodeRequest::Clean { keep_data: true, destroy: false, leftovers: false, distribution }
+        .to_command(machine, BACKUP_TIMEOUT)
 }
 
 /// Runs kubectl on a control plane, with administrator rights. k3s includes kubectl, even if the machine has

@@ -2,10 +2,12 @@
 //!
 //! The password is never an argument, because every user of this computer can read the arguments of a process.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use super::Command;
 use super::FILES;
+use super::on_node::NodeRequest;
 use crate::model::Bmc;
 use crate::model::MacAddr;
 use crate::redacted::Redacted;
@@ -97,8 +99,8 @@ pub fn is_same_uuid(of_bmc: [u8; 16], of_machine: [u8; 16]) -> bool {
 }
 
 /// Sends a Wake-on-LAN packet from this computer.
-pub fn send_wake_on_lan(mac: MacAddr, broadcast: &str) -> Command {
-    Command::local(["nix8s", "on-node", "wake", &mac.to_string(), broadcast], TIME_LIMIT)
+pub fn send_wake_on_lan(mac: MacAddr, broadcast: Ipv4Addr) -> Command {
+    Command::local(NodeRequest::Wake { mac, broadcast }.to_argv(), TIME_LIMIT)
 }
 
 #[cfg(test)]

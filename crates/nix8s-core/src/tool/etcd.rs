@@ -10,10 +10,11 @@ use super::Command;
 use super::SHORT_TIMEOUT;
 use super::UnexpectedOutput;
 use super::kubeadm::KUBEADM_TIMEOUT;
+use super::on_node::NodeRequest;
 use crate::model::Machine;
 
 fn run_etcdctl<const N: usize>(machine: &Machine, words: [&str; N]) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "etcdctl"].into_iter().chain(words), SHORT_TIMEOUT)
+    NodeRequest::Etcdctl { arguments: words.map(str::to_owned).into() }.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// Removes a member from etcd, through another control plane.

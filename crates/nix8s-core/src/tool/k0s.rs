@@ -4,6 +4,8 @@ use super::Command;
 use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::transient;
+use super::on_node::NodeRequest;
+use super::on_node::request::K0sTurn;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::redacted::Redacted;
@@ -17,17 +19,17 @@ pub const TOKEN_FILE: &str = "/run/nix8s/k0s-token";
 
 /// Makes the first control plane initialise the cluster.
 pub fn init_cluster(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "begin"], super::SHORT_TIMEOUT)
+    NodeRequest::K0s { turn: K0sTurn::Begin }.to_command(machine, super::SHORT_TIMEOUT)
 }
 
 /// Makes a machine join. The token is passed on stdin, so that it does not appear in the process list.
 pub fn join_cluster(machine: &Machine, token: Redacted) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "join"], super::SHORT_TIMEOUT).with_stdin(token)
+    NodeRequest::K0s { turn: K0sTurn::Join }.to_command(machine, super::SHORT_TIMEOUT).with_stdin(token)
 }
 
 /// Writes the role file of a machine that is already a member, because k0s in the machine's next system also waits for that file.
 pub fn write_member_role(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "k0s", "stay"], super::SHORT_TIMEOUT)
+    NodeRequest::K0s { turn: K0sTurn::Stay }.to_command(machine, super::SHORT_TIMEOUT)
 }
 
 /// Creates a token that is valid for ten minutes, and prints it.
@@ -66,8 +68,7 @@ pub fn restart(machine: &Machine) -> Command {
 /// Restarts k0s so that its kubelet gets new certificates. A worker needs a join token for that, whereas a control plane has its
 /// own keys.
 pub fn renew_kubelet_certificates(machine: &Machine, token: Option<Redacted>) -> Command {
-    let command =
-        Command::on_machine(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART_TIMEOUT);
+    let command = NodeRequest::K0s { turn: K0sTurn::LogInAgain }.to_command(machine, super::RESTART_TIMEOUT);
     command.with_stdin(token.unwrap_or_else(|| Redacted::new("")))
 }
 
@@ -87,12 +88,12 @@ pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/k0s-authorities.json";
 
 /// Generates new CAs, and prints them.
 pub fn create_authorities(via: &Machine) -> Command {
-    Command::on_machine(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT_TIMEOUT)
+    NodeRequest::K0sAuthorities { take: false }.to_command(via, super::SHORT_TIMEOUT)
 }
 
 /// Stops k0s on a control plane, and puts [`NEXT_AUTHORITIES`] in place.
 pub fn install_authorities(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART_TIMEOUT)
+    NodeRequest::K0sAuthorities { take: true }.to_command(machine, super::RESTART_TIMEOUT)
 }
 
 /// Starts k0s, waits for the start, and fails if the API server rejects the kubelet. The Node's status cannot show

@@ -2,6 +2,7 @@
 
 use super::Command;
 use super::curl;
+use super::on_node::NodeRequest;
 use crate::authority::Goal;
 use crate::model::Machine;
 use crate::redacted::Redacted;
@@ -72,20 +73,12 @@ pub fn restart(machine: &Machine) -> Command {
 
 /// Renews all certificates of k3s. By itself, k3s renews at a start only those that expire within 90 days.
 pub fn renew_certificates(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "k3s-renew"], super::RESTART_TIMEOUT)
+    NodeRequest::K3sRenew.to_command(machine, super::RESTART_TIMEOUT)
 }
 
 /// Changes the certificate authorities, which every k3s in the cluster loads when it starts.
 pub fn change_authorities(machine: &Machine, goal: Goal) -> Command {
-    let more = match goal {
-        Goal::New => None,
-        Goal::NewAlone => Some("--alone"),
-    };
-    Command::on_machine(
-        machine,
-        ["nix8s", "on-node", "k3s-authorities"].into_iter().chain(more),
-        super::SHORT_TIMEOUT,
-    )
+    NodeRequest::K3sAuthorities { alone: goal == Goal::NewAlone }.to_command(machine, super::SHORT_TIMEOUT)
 }
 
 /// Prints the CA certificates that k3s on this machine loaded when it started.

@@ -7,6 +7,8 @@ use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
+use super::on_node::NodeRequest;
+use super::on_node::request::KubeadmAuthorities;
 use crate::authority::Goal;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -29,7 +31,8 @@ pub const BUSY: &str = "another kubeadm still runs on this machine";
 /// kubeadm creates, so a flag keeps kubeadm from printing the token.
 pub fn init(machine: &Machine) -> Command {
     let words = ["init", "--config", "/etc/kubernetes/kubeadm.yaml", "--skip-token-print"];
-    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), KUBEADM_TIMEOUT)
+    NodeRequest::Kubeadm { of: None, arguments: words.map(str::to_owned).into() }
+        .to_command(machine, KUBEADM_TIMEOUT)
 }
 
 /// The API server's EncryptionConfiguration on control planes. `nix/distributions/kubeadm/configuration.nix` has the same path.
@@ -37,7 +40,7 @@ pub const ENCRYPTION_FILE: &str = "/var/lib/nix8s/encryption/config.json";
 
 /// Creates the key that encrypts Secrets on the first control plane. Other control planes get a copy when they join.
 pub fn create_encryption_key(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-encryption-key"], super::SHORT_TIMEOUT)
+    NodeRequest::KubeadmEncryptionKey.to_command(machine, super::SHORT_TIMEOUT)
 }
 
 /// Prints a file of the user's certificate authority on this computer.
@@ -48,8 +51,7 @@ pub fn read_authority_file(path: &str) -> Command {
 /// Gives the first control plane the CA certificate and key that `kubeadm init` uses instead of generating a CA.
 pub fn put_authority(machine: &Machine, pair: &[Redacted]) -> Command {
     let pair: serde_json::Value = pair.iter().map(Redacted::expose).collect();
-    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-own-authority"], super::SHORT_TIMEOUT)
-        .with_stdin(pair.to_string())
+    NodeRequest::KubeadmOwnAuthority.to_command(machine, super::SHORT_TIMEOUT).with_stdin(pair.to_string())
 }
 
 /// Uploads the control plane certificates, encrypted with a new key, and prints that key as the last line. The upload expires
@@ -120,8 +122,7 @@ pub fn join(
     if !labels.is_empty() {
         arguments.extend(["--node-labels".to_owned(), labels.join(",")]);
     }
-    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-join"], KUBEADM_TIMEOUT)
-        .with_stdin(arguments.join("\n"))
+    NodeRequest::KubeadmJoin.to_command(machine, KUBEADM_TIMEOUT).with_stdin(arguments.join("\n"))
 }
 
 /// The arguments of [`join`] as a JoinConfiguration (kubeadm.k8s.io/v1beta4, or the version in `base`; JSON
@@ -200,14 +201,14 @@ fn add_node_labels(configuration: &mut serde_json::Value, labels: &str) {
 pub fn upgrade(machine: &Machine, system: &StorePath, version: &Version, apply: bool) -> Command {
     let version = version.to_string();
     let words: &[&str] = if apply { &["upgrade", "apply", "--yes", &version] } else { &["upgrade", "node"] };
-    let program = ["nix8s", "on-node", "kubeadm", "--of", system.as_str()];
-    Command::on_machine(machine, program.into_iter().chain(words.iter().copied()), KUBEADM_TIMEOUT)
+    let arguments = words.iter().map(ToString::to_string).collect();
+    NodeRequest::Kubeadm { of: Some(system.clone()), arguments }.to_command(machine, KUBEADM_TIMEOUT)
 }
 
 /// Renews a control plane's certificates and restarts its static pods: nothing else renews them, except
 /// `kubeadm upgrade`.
 pub fn renew_certificates(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "kubeadm-renew"], KUBEADM_TIMEOUT)
+    NodeRequest::KubeadmRenew.to_command(machine, KUBEADM_TIMEOUT)
 }
 
 /// The file with the CAs that a control plane installs when its certificates are renewed. It maps file names below
@@ -225,12 +226,8 @@ pub fn print_authorities(machine: &Machine) -> Command {
 
 /// Creates the CAs that a rotation's goal needs, and prints them with their keys.
 pub fn create_next_authorities(via: &Machine, goal: Goal) -> Command {
-    let more = match goal {
-        Goal::New => None,
-        Goal::NewAlone => Some("--alone"),
-    };
-    let words = ["nix8s", "on-node", "kubeadm-authorities", "next"];
-    Command::on_machine(via, words.into_iter().chain(more), super::SHORT_TIMEOUT)
+    let verb = KubeadmAuthorities::Next { alone: goal == Goal::NewAlone };
+    NodeRequest::KubeadmAuthorities { verb }.to_command(via, super::SHORT_TIMEOUT)
 }
 
 /// Publishes a control plane's CA in the ConfigMap `cluster-info`, where joining machines look for it.

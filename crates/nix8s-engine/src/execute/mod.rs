@@ -50,6 +50,7 @@ use nix8s_core::model::OnFailure;
 use nix8s_core::model::Reboot;
 use nix8s_core::plan::CheckedPlan;
 use nix8s_core::plan::Step;
+use nix8s_core::tool::on_node::Activation;
 pub use pods::PauseError;
 pub use pods::pause_node;
 use running::RunningSteps;
@@ -351,7 +352,7 @@ async fn run_effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter)
                 world,
                 machine,
                 system,
-                system::Activation { reboot: *reboot, action: *action, restarts: *restarts },
+                Activation { reboot: *reboot, action: *action, restarts: *restarts },
             )
             .await
         }

@@ -107,10 +107,12 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     let bmc = match (machine.power.as_deref(), machine.mac) {
         (Some(Power::Bmc(bmc)), _) => bmc,
         (Some(Power::WakeOnLan { address }), Some(mac)) => {
+            let broadcast =
+                address.parse().map_err(|_| permanent(format!("{address} is not an IPv4 address")))?;
             return run_checked(
                 world,
                 "sending the Wake-on-LAN packet",
-                &bmc::send_wake_on_lan(mac, address),
+                &bmc::send_wake_on_lan(mac, broadcast),
             )
             .await
             .map(|_| None);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nix8s_core::event::Failure;
-use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -25,6 +24,7 @@ use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::on_node;
+use nix8s_core::tool::on_node::Activation;
 
 use super::POLL;
 use super::StepResult;
@@ -119,28 +119,17 @@ pub fn ensure_planned_system(
     ))
 }
 
-/// How the plan activates a system.
-pub struct Activation {
-    /// The configured policy for reboots.
-    pub reboot: Reboot,
-    /// Whether the system becomes the boot default.
-    pub action: Action,
-    /// Whether the plan has a reboot.
-    pub restarts: bool,
-}
-
 /// Activates a copied system with automatic rollback: unless it is confirmed over a new connection, the machine rolls
 /// back by itself (rule 12).
 pub async fn switch_system(
     world: &World,
     name: &MachineName,
     system: &StorePath,
-    Activation { reboot, action, restarts }: Activation,
+    activation: Activation,
 ) -> StepResult {
     let machine = find_machine(world, name)?;
     let nonce = world.ports.rng.next_u64();
-    let mut command = on_node::switch_system(machine, system, reboot, action, nonce);
-    command.argv.extend((reboot == Reboot::Auto && !restarts).then(|| on_node::REFUSE_REBOOT.to_owned()));
+    let command = on_node::switch_system(machine, system, activation, nonce);
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.stdout.lines().any(|line| line == on_node::NEEDS_REBOOT) => {

@@ -35,7 +35,7 @@ pub(super) fn parse_staged(text: &str) -> Option<Authority> {
     serde_json::from_str::<Staged>(text).ok().map(|staged| staged.authority)
 }
 
-fn print_staged(authority: Authority) -> Output {
+pub(super) fn print_staged(authority: Authority) -> Output {
     succeed_with(
         serde_json::to_string(&Staged { certificates: authority.to_pem(), authority }).expect("plain data"),
     )
@@ -59,29 +59,11 @@ impl SimExec {
             ["rm", "-f", kubeadm::NEXT_AUTHORITIES | k0s::NEXT_AUTHORITIES] => {
                 self.run_effect(to, (0, 1), delete_staged).await
             }
-            ["nix8s", "on-node", "k3s-authorities", flags @ ..] => {
-                self.run_effect(to, (1, 3), |w, m| change_k3s_datastore(w, m, flags)).await
-            }
-            ["nix8s", "on-node", "kubeadm-authorities", "next", flags @ ..] => {
-                self.run_effect(to, (1, 3), |w, m| print_staged(create_next_authority(w, m, flags))).await
-            }
             ["sh", "-c", kubeadm::KUBELET_CERTIFICATE, ..] => {
                 self.run_effect(to, (1, 3), sign_kubelet_certificate).await
             }
             ["sh", "-c", kubeadm::INSTALL_CERTIFICATE_SCRIPT] => {
                 self.run_effect(to, (1, 3), |w, m| take_kubelet_certificate(w, m, input)).await
-            }
-            ["nix8s", "on-node", "k0s-authorities"] => {
-                self.run_effect(to, (1, 3), |w, _| {
-                    print_staged(Authority { signs: w.next_id(), former: None })
-                })
-                .await
-            }
-            ["nix8s", "on-node", "k0s-authorities", "--take"] => {
-                self.run_effect(to, (2, 8), take_k0s_authorities).await
-            }
-            ["nix8s", "on-node", "k0s", "log-in-again"] => {
-                self.run_effect(to, (2, 8), |w, m| log_in_to_k0s(w, m, input)).await
             }
             ["sh", "-c", k0s::VERIFY_LOGIN_SCRIPT] => self.start_and_wait_for_api(to, start_k0s).await,
             ["sh", "-c", _, "kubectl", _, _, "rollout", "restart", _] => {
@@ -109,17 +91,21 @@ fn print_trusted(world: &mut World, name: &MachineName) -> Output {
     }
 }
 
-fn create_next_authority(world: &mut World, name: &MachineName, flags: &[&str]) -> Authority {
-    match (world.hosts[name].kube.authority, flags) {
-        (own, ["--alone"]) => Authority { former: None, ..own },
+pub(super) fn create_next_authority(world: &mut World, name: &MachineName, alone: bool) -> Authority {
+    match (world.hosts[name].kube.authority, alone) {
+        (own, true) => Authority { former: None, ..own },
         (Authority { signs, former: None }, _) => Authority { signs: world.next_id(), former: Some(signs) },
         (rotated, _) => rotated,
     }
 }
 
-fn change_k3s_datastore(world: &mut World, name: &MachineName, flags: &[&str]) -> Output {
-    let next = create_next_authority(world, name, flags);
+pub(super) fn change_k3s_datastore(world: &mut World, name: &MachineName, alone: bool) -> Output {
+    let next = create_next_authority(world, name, alone);
     store_in_cluster(world, name, next)
+}
+
+pub(super) fn print_new_k0s_authority(world: &mut World, _: &MachineName) -> Output {
+    print_staged(Authority { signs: world.next_id(), former: None })
 }
 
 fn publish_authority(world: &mut World, name: &MachineName) -> Output {
@@ -165,7 +151,7 @@ fn take_kubelet_certificate(world: &mut World, name: &MachineName, input: &str) 
     succeed_with("")
 }
 
-fn take_k0s_authorities(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn take_k0s_authorities(world: &mut World, name: &MachineName) -> Output {
     let Some(staged) = world.hosts[name].kube.staged else {
         return fail_with(1, "error: no authorities are staged");
     };
@@ -181,7 +167,7 @@ fn start_k0s(world: &mut World, name: &MachineName) -> Output {
     succeed_with("")
 }
 
-fn log_in_to_k0s(world: &mut World, name: &MachineName, token: &str) -> Output {
+pub(super) fn log_in_to_k0s(world: &mut World, name: &MachineName, token: &str) -> Output {
     if world.hosts[name].kube.datastore.is_none() {
         let server =
             world.voters().1.pop().filter(|_| accepts_token(world, Some(&token.to_owned()), Role::Worker));

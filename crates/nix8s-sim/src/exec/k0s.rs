@@ -3,17 +3,12 @@
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_engine::port::ExecError;
+use nix8s_core::tool::on_node::request::K0sTurn;
 
-use super::Connection;
-use super::SimExec;
 use super::fail_with;
 use super::kubeadm::ensure_working_control_plane;
-use super::stdin;
 use super::succeed_with;
-use super::words;
 use crate::world::SECOND;
 use crate::world::World;
 use crate::world::host::Running;
@@ -21,27 +16,7 @@ use crate::world::host::Running;
 /// The prefix of every token of k0s.
 const TOKEN_PREFIX: &str = "H4sIAAAAAAAC/";
 
-impl SimExec {
-    /// Runs the command if it is a k0s command, and returns `None` otherwise.
-    pub(super) async fn run_k0s_command(
-        &self,
-        to: &Connection,
-        command: &Command,
-    ) -> Option<Result<Output, ExecError>> {
-        Some(match words(command).as_slice() {
-            ["k0s", "token", "create", "--role", role @ ("controller" | "worker"), "--expiry", "10m"] => {
-                self.run_effect(to, (1, 3), |w, m| create_token(w, m, role)).await
-            }
-            ["nix8s", "on-node", "k0s", turn @ ("begin" | "join" | "stay")] => {
-                let token = stdin(command).to_owned();
-                self.run_effect(to, (0, 2), |w, m| set_role(w, m, turn, token)).await
-            }
-            _ => return None,
-        })
-    }
-}
-
-fn create_token(world: &mut World, name: &MachineName, role: &str) -> Output {
+pub(super) fn create_token(world: &mut World, name: &MachineName, role: &str) -> Output {
     if world.running_system(name).is_none_or(|kind| kind.distribution != Distribution::K0s) {
         return fail_with(127, "k0s: command not found");
     }
@@ -57,7 +32,7 @@ fn create_token(world: &mut World, name: &MachineName, role: &str) -> Output {
 }
 
 /// Writes the k0s role file on the machine, and starts k0s unless the role is `stay`.
-fn set_role(world: &mut World, name: &MachineName, turn: &str, token: String) -> Output {
+pub(super) fn set_role(world: &mut World, name: &MachineName, turn: K0sTurn, token: String) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs {
@@ -66,11 +41,16 @@ fn set_role(world: &mut World, name: &MachineName, turn: &str, token: String) ->
     if now < host.full {
         return fail_with(1, "error: could not write /var/lib/nix8s/k0s: No space left on device");
     }
-    host.kube.role_file = Some(turn.to_owned());
-    if turn == "join" {
+    let role = match turn {
+        K0sTurn::Begin => "begin",
+        K0sTurn::Join => "join",
+        K0sTurn::Stay | K0sTurn::LogInAgain => "stay",
+    };
+    host.kube.role_file = Some(role.to_owned());
+    if turn == K0sTurn::Join {
         host.kube.token = Some(token);
     }
-    if turn != "stay" {
+    if turn != K0sTurn::Stay {
         world.check_phase_start("kubernetes", name);
         world.start_kubernetes(name);
     }

@@ -3,57 +3,43 @@
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::kubeadm;
 use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
 use super::fail_with;
-use super::stdin;
+use super::reject_unknown_command;
 use super::succeed_with;
-use super::words;
 use crate::world::SECOND;
 use crate::world::World;
 use crate::world::host::JoinState;
 use crate::world::kubernetes::CERTIFICATE_VALIDITY;
 
 impl SimExec {
-    /// Runs the command if it is a kubeadm or etcdctl command, and returns `None` otherwise.
-    pub(super) async fn run_kubeadm_command(
+    /// Runs the kubeadm of the system `of`, or else of the running system.
+    pub(super) async fn run_kubeadm(
         &self,
         to: &Connection,
+        of: Option<&StorePath>,
+        arguments: &[String],
         command: &Command,
-    ) -> Option<Result<Output, ExecError>> {
-        Some(match words(command).as_slice() {
-            [
-                "nix8s",
-                "on-node",
-                "kubeadm",
-                "init",
-                "--config",
-                "/etc/kubernetes/kubeadm.yaml",
-                "--skip-token-print",
-            ] => self.init(to).await,
-            ["sh", "-c", kubeadm::UPLOAD_CERTS] => self.run_effect(to, (2, 5), upload_certificates).await,
-            ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"] => {
-                self.run_effect(to, (1, 3), create_token).await
+    ) -> Result<Output, ExecError> {
+        match (of.map(StorePath::as_str), Vec::from_iter(arguments.iter().map(String::as_str)).as_slice()) {
+            (None, ["init", "--config", "/etc/kubernetes/kubeadm.yaml", "--skip-token-print"]) => {
+                self.init(to).await
             }
-            ["nix8s", "on-node", "kubeadm-join"] => self.join(to, stdin(command)).await,
-            ["nix8s", "on-node", "kubeadm", "--of", system, "upgrade", "apply", "--yes", version] => {
+            (Some(system), ["upgrade", "apply", "--yes", version]) => {
                 self.run_effect(to, (60, 180), |w, m| apply_upgrade(w, m, system, version)).await
             }
-            ["nix8s", "on-node", "kubeadm", "--of", system, "upgrade", "node"] => {
+            (Some(system), ["upgrade", "node"]) => {
                 self.run_effect(to, (20, 60), |w, m| upgrade_node(w, m, system)).await
             }
-            ["nix8s", "on-node", "kubeadm-renew"] => self.run_effect(to, (5, 15), renew_certificates).await,
-            ["nix8s", "on-node", "etcdctl", "member", "remove", id] => {
-                self.run_effect(to, (1, 4), |w, m| remove_member(w, m, id)).await
-            }
-            _ => return None,
-        })
+            _ => Ok(reject_unknown_command(command)),
+        }
     }
 
     async fn init(&self, to: &Connection) -> Result<Output, ExecError> {
@@ -69,7 +55,7 @@ impl SimExec {
         .await
     }
 
-    async fn join(&self, to: &Connection, stdin: &str) -> Result<Output, ExecError> {
+    pub(super) async fn join(&self, to: &Connection, stdin: &str) -> Result<Output, ExecError> {
         let arguments: Vec<&str> = stdin.lines().collect();
         let valid = self.shared.with_world(|w| ensure_may_join(w, &to.name, &arguments));
         if let Err(why) = valid {
@@ -143,7 +129,7 @@ pub(super) fn ensure_working_control_plane(world: &World, name: &MachineName) ->
     }
 }
 
-fn upload_certificates(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn upload_certificates(world: &mut World, name: &MachineName) -> Output {
     if let Err(no) = ensure_working_control_plane(world, name) {
         return no;
     }
@@ -154,7 +140,7 @@ fn upload_certificates(world: &mut World, name: &MachineName) -> Output {
     succeed_with(format!("[upload-certs] Using certificate key:\n{key}\n"))
 }
 
-fn create_token(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn create_token(world: &mut World, name: &MachineName) -> Output {
     if let Err(no) = ensure_working_control_plane(world, name) {
         return no;
     }
@@ -265,7 +251,7 @@ fn upgrade_components(world: &mut World, name: &MachineName, version: Version) -
 }
 
 /// Renews the certificates, and restarts the static pods.
-fn renew_certificates(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn renew_certificates(world: &mut World, name: &MachineName) -> Output {
     let end = world.now + CERTIFICATE_VALIDITY;
     if world.hosts.get(name).is_none_or(|host| host.kube.datastore.is_none()) {
         return fail_with(
@@ -288,7 +274,7 @@ fn renew_certificates(world: &mut World, name: &MachineName) -> Output {
     )
 }
 
-fn remove_member(world: &mut World, via: &MachineName, id: &str) -> Output {
+pub(super) fn remove_member(world: &mut World, via: &MachineName, id: &str) -> Output {
     if let Err(no) = ensure_working_control_plane(world, via) {
         return no;
     }

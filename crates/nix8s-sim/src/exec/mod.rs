@@ -10,6 +10,7 @@ mod out_of_band;
 mod power;
 mod recovery;
 mod remote_build;
+mod request;
 mod secret;
 mod switch;
 mod terraform;

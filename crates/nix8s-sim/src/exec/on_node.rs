@@ -25,10 +25,10 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
-use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
 use nix8s_core::tool::on_node::ExpectedMachine;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
+use nix8s_core::tool::on_node::NodeRequest;
 use nix8s_core::tool::on_node::system::DESCRIPTION;
 use nix8s_engine::port::ExecError;
 
@@ -66,47 +66,18 @@ impl SimExec {
                 return Err(error);
             }
         };
-        let stdin = super::stdin(command).to_owned();
+        if let Some(request) = NodeRequest::from_argv(&command.argv) {
+            return self.answer_request(&to, &request, command).await;
+        }
         match words(command).as_slice() {
-            ["nix8s", "on-node", "probe"] => self.run_effect(&to, (0, 2), probe).await,
-            // The simulated API server uses no keys.
-            ["nix8s", "on-node", "kubeadm-encryption-key" | "kubeadm-own-authority"]
-            | ["nix8s", "on-node", "read" | "write", ENCRYPTION_FILE] => {
-                self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
-            }
-            ["nix8s", "on-node", "write", path] => {
-                self.run_effect(&to, (0, 2), |w, m| write_file(w, m, path, stdin)).await
-            }
             // The simulated k3s does not read labels.
             ["sh", "-c", k3s::FORGET_LABELS, _] => Ok(succeed_with("")),
-            ["nix8s", "on-node", "read", "/var/lib/nix8s/secrets/token"] => Ok(succeed_with(
-                self.shared.with_world(|w| render_value(&Secret::Token, w.read_token_file(&to.name))),
-            )),
-            ["nix8s", "on-node", "read", path] => {
-                self.run_effect(&to, (0, 2), |w, m| read_file(w, m, path)).await
-            }
-            ["nix8s", "on-node", "adopt"] => self.run_effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
-            ["nix8s", "on-node", "confirm"] => {
-                self.run_effect(&to, (0, 2), |w, m| confirm_identity(w, m, &stdin)).await
-            }
-            ["nix8s", "on-node", "gates"] => {
-                self.run_effect(&to, (1, 5), |w, m| run_health_checks(w, m, &stdin)).await
-            }
-            ["nix8s", "on-node", "stay-out"] => self.run_effect(&to, (0, 1), prevent_k3s_restart).await,
-            ["nix8s", "on-node", "clean", _] => {
-                self.run_effect(&to, (5, 20), |w, m| clean_unless_member(w, m, Cleanup::Removal)).await
-            }
-            ["nix8s", "on-node", "clean", _, "--leftovers"] => {
-                self.run_effect(&to, (5, 20), |w, m| clean_unless_member(w, m, Cleanup::Leftovers)).await
-            }
-            ["nix8s", "on-node", "clean", _, "--destroy"] => self.run_effect(&to, (5, 20), clean).await,
             ["systemd-run", .., "sshd", "-D", "-p", _] => {
                 self.run_effect(&to, (0, 1), |_, _| succeed_with("")).await
             }
             ["systemctl", "restart", unit] => {
                 self.run_effect(&to, (1, 3), |w, m| restart_unit(w, m, unit)).await
             }
-            ["nix8s", "on-node", "k3s-renew"] => self.run_effect(&to, (1, 3), renew_k3s_certificates).await,
             ["nix-store", "--realise", derivation, "--add-root", _] => {
                 self.run_effect(&to, (40, 120), |w, m| realise_derivation(w, m, derivation)).await
             }
@@ -123,32 +94,26 @@ impl SimExec {
                 })
                 .await
             }
-            ["nix8s", "on-node", "switch", rest @ ..] => self.switch(&to, rest, command).await,
-            ["nix8s", "on-node", "confirm-boot", system] => {
-                let system = StorePath::new(system);
-                self.run_effect(&to, (0, 2), |w, m| super::switch::confirm_boot(w, m, &system)).await
+            ["k0s", "token", "create", "--role", role @ ("controller" | "worker"), "--expiry", "10m"] => {
+                self.run_effect(&to, (1, 3), |w, m| super::k0s::create_token(w, m, role)).await
             }
-            ["nix8s", "on-node", "confirm-switch", nonce] => self.confirm_switch(&to, nonce).await,
+            ["sh", "-c", kubeadm::UPLOAD_CERTS] => {
+                self.run_effect(&to, (2, 5), super::kubeadm::upload_certificates).await
+            }
+            ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"] => {
+                self.run_effect(&to, (1, 3), super::kubeadm::create_token).await
+            }
+            ["sh", "-c", _, script, _, _, marker] if script.ends_with("/enrol-disks") => {
+                self.run_effect(&to, (2, 5), |w, m| super::power::enrol_disks(w, m, marker)).await
+            }
             _ => {
-                if let Some(done) = self.run_k0s_command(&to, command).await {
-                    return done;
-                }
                 if let Some(done) = self.run_recovery_command(&to, command).await {
                     return done;
                 }
                 if let Some(done) = self.run_authority_command(&to, command).await {
                     return done;
                 }
-                if let Some(done) = self.run_secret_command(&to, command).await {
-                    return done;
-                }
-                if let Some(done) = self.run_power_command(&to, command).await {
-                    return done;
-                }
-                if let Some(done) = self.run_transfer_command(&to, command).await {
-                    return done;
-                }
-                self.run_kubeadm_command(&to, command)
+                self.run_secret_command(&to, command)
                     .await
                     .unwrap_or_else(|| Ok(reject_unknown_command(command)))
             }
@@ -271,7 +236,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
     }
 }
 
-fn probe(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn probe(world: &mut World, name: &MachineName) -> Output {
     let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     let (probe, now) = (build_probe(world, host), world.now);
     world.check.answered.insert(name.clone(), now);
@@ -303,7 +268,7 @@ pub(super) fn access_shared_record(
     Ok(succeed_with(installed.and_then(|installed| installed.shared_record.as_deref()).unwrap_or_default()))
 }
 
-fn write_file(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
+pub(super) fn write_file(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name) else { return fail_with(1, "error: no such machine") };
     if host.os != Running::NixOs {
@@ -351,7 +316,7 @@ fn write_file(world: &mut World, name: &MachineName, path: &str, content: String
     }
 }
 
-fn read_file(world: &World, name: &MachineName, path: &str) -> Output {
+pub(super) fn read_file(world: &World, name: &MachineName, path: &str) -> Output {
     let Some(host) = world.hosts.get(name) else { return fail_with(1, "error: no such machine") };
     let missing = || fail_with(1, format!("error: could not read {path}: No such file or directory"));
     match path {
@@ -373,7 +338,7 @@ fn read_file(world: &World, name: &MachineName, path: &str) -> Output {
     }
 }
 
-fn adopt(world: &mut World, name: &MachineName, mark: &str) -> Output {
+pub(super) fn adopt(world: &mut World, name: &MachineName, mark: &str) -> Output {
     let Ok(mark) = serde_json::from_str::<IdentityMark>(mark) else {
         return fail_with(64, "error: not a mark");
     };
@@ -387,7 +352,7 @@ fn adopt(world: &mut World, name: &MachineName, mark: &str) -> Output {
     }
 }
 
-fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output {
+pub(super) fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output {
     let Ok(expected) = serde_json::from_str::<ExpectedMachine>(expected) else {
         return fail_with(64, "error: not an expectation");
     };
@@ -400,7 +365,7 @@ fn confirm_identity(world: &World, name: &MachineName, expected: &str) -> Output
     succeed_with("ssh-ed25519 c2ltdWxhdGVk\n")
 }
 
-fn run_health_checks(world: &World, name: &MachineName, asked: &str) -> Output {
+pub(super) fn run_health_checks(world: &World, name: &MachineName, asked: &str) -> Output {
     let Ok(asked) = serde_json::from_str::<serde_json::Value>(asked) else {
         return fail_with(64, "error: not a list of gates");
     };
@@ -415,7 +380,7 @@ fn run_health_checks(world: &World, name: &MachineName, asked: &str) -> Output {
 }
 
 /// Keeps k3s from starting again until the machine gets membership data.
-fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.membership = None;
         host.kube.start += u32::from(!host.kube.active);
@@ -423,7 +388,7 @@ fn prevent_k3s_restart(world: &mut World, name: &MachineName) -> Output {
     succeed_with("")
 }
 
-fn clean_unless_member(world: &mut World, name: &MachineName, cleanup: Cleanup) -> Output {
+pub(super) fn clean_unless_member(world: &mut World, name: &MachineName, cleanup: Cleanup) -> Output {
     if world.hosts.get(name).is_some_and(|host| build_probe(world, host).refuses_cleanup(cleanup)) {
         world.check_has_left_etcd(name, "nix8s tried to clean it");
         return fail_with(NOT_CONFIRMED, "error: this machine is still an etcd member");
@@ -431,7 +396,7 @@ fn clean_unless_member(world: &mut World, name: &MachineName, cleanup: Cleanup) 
     clean(world, name)
 }
 
-fn clean(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn clean(world: &mut World, name: &MachineName) -> Output {
     if !world.hosts.get(name).is_some_and(|m| m.os == Running::NixOs) {
         return fail_with(1, "error: this is not an installed machine");
     }
@@ -457,7 +422,7 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
 }
 
 /// Renews k3s's certificates with a restart: k3s generates missing certificates when it starts.
-fn renew_k3s_certificates(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn renew_k3s_certificates(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = None;
     }

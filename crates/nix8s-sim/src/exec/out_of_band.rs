@@ -9,6 +9,7 @@ use nix8s_core::secret::delivery::INITRD_KEY;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::bmc;
+use nix8s_core::tool::on_node::NodeRequest;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock;
 use serde_json::json;
@@ -22,6 +23,10 @@ use crate::world::host::Stall;
 
 /// Runs the command if it is an out-of-band command, and returns `None` otherwise.
 pub(super) fn run_command(world: &mut World, command: &Command) -> Option<Output> {
+    if let Some(NodeRequest::Wake { mac, .. }) = NodeRequest::from_argv(&command.argv) {
+        let name = find_machine(world, |machine| machine.mac == Some(mac))?;
+        return Some(switch_on(world, &name));
+    }
     Some(match words(command).as_slice() {
         ["curl", "--disable", ..] => answer_redfish(world, stdin(command))?,
         ["ipmitool", _, _, _, "-H", host, "-p", port, _, _, _, _, "-L", _, request @ ..] => {
@@ -30,10 +35,6 @@ pub(super) fn run_command(world: &mut World, command: &Command) -> Option<Output
                 it.bmc().is_some_and(|bmc| bmc::split_ipmi_address(&bmc.address) == address)
             })?;
             answer_ipmi(world, &name, request)
-        }
-        ["nix8s", "on-node", "wake", mac, _] => {
-            let name = find_machine(world, |machine| machine.mac == mac.parse().ok())?;
-            switch_on(world, &name)
         }
         ["nix8s", "-o", "json", "secrets", "files", _, _, "--unlock"] => {
             let names = [unlock::RECOVERY_KEY.to_owned(), INITRD_KEY.to_owned(), format!("{INITRD_KEY}.pub")];

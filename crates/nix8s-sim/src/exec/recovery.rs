@@ -25,17 +25,9 @@ impl SimExec {
         command: &Command,
     ) -> Option<Result<Output, ExecError>> {
         Some(match words(command).as_slice() {
-            ["nix8s", "on-node", "etcd-end"] => self.run_effect(to, (0, 2), print_log_end).await,
-            ["nix8s", "on-node", "stop", _] => self.run_effect(to, (1, 5), stop_etcd).await,
-            ["nix8s", "on-node", "clean", "--keep-data", _] => {
-                self.run_effect(to, (5, 20), clean_keeping_data).await
-            }
-            ["nix8s", "on-node", "go-on-alone", ..] => self.start_and_wait_for_api(to, reset_etcd).await,
             ["upload", _] => {
                 self.run_effect(to, (1, 5), |w, m| receive_archive(w, m, command.upload.as_ref())).await
             }
-            ["nix8s", "on-node", "check-backup"] => self.run_effect(to, (2, 6), test_archive).await,
-            ["nix8s", "on-node", "restore", ..] => self.start_and_wait_for_api(to, restore_archive).await,
             ["sh", "-c", _, "kubectl", _, "get", kind, ..] => {
                 self.run_effect(to, (0, 2), |w, m| list_objects(w, m, kind)).await
             }
@@ -74,17 +66,17 @@ impl SimExec {
     }
 }
 
-fn print_log_end(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn print_log_end(world: &mut World, name: &MachineName) -> Output {
     succeed_with(serde_json::to_string(&world.find_log_end(name)).expect("plain data"))
 }
 
-fn stop_etcd(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn stop_etcd(world: &mut World, name: &MachineName) -> Output {
     world.check_quorum_is_lost(name, "etcd was stopped for a recovery");
     world.stop_kubernetes(name);
     succeed_with("")
 }
 
-fn reset_etcd(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn reset_etcd(world: &mut World, name: &MachineName) -> Output {
     if world.find_log_end(name).is_none() {
         return fail_with(1, "error: etcd did not start again");
     }
@@ -94,7 +86,7 @@ fn reset_etcd(world: &mut World, name: &MachineName) -> Output {
     succeed_with("")
 }
 
-fn clean_keeping_data(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn clean_keeping_data(world: &mut World, name: &MachineName) -> Output {
     world.check_replacement(name);
     world.delete_kubernetes(name);
     succeed_with("")
@@ -118,12 +110,12 @@ fn unpack_archive(world: &mut World, name: &MachineName) -> Result<Backup, Outpu
     backup.cloned().ok_or_else(|| fail_with(1, "error: etcdutl could not read etcd's data in the backup"))
 }
 
-fn test_archive(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn test_archive(world: &mut World, name: &MachineName) -> Output {
     unpack_archive(world, name)
         .map_or_else(|failure| failure, |_| succeed_with(format!(r#"{{"totalKey":{KEYS}}}"#)))
 }
 
-fn restore_archive(world: &mut World, name: &MachineName) -> Output {
+pub(super) fn restore_archive(world: &mut World, name: &MachineName) -> Output {
     world.check_replacement(name);
     let backup = match unpack_archive(world, name) {
         Ok(backup) => backup,

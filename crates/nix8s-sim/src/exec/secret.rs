@@ -29,15 +29,6 @@ impl SimExec {
     ) -> Option<Result<Output, ExecError>> {
         let input = stdin(command);
         Some(match words(command).as_slice() {
-            ["nix8s", "on-node", "deliver"] => {
-                self.run_effect(to, (0, 1), |w, m| write_files(w, m, input)).await
-            }
-            ["nix8s", "on-node", "secret-files"] => {
-                self.run_effect(to, (0, 1), |w, m| write_parcel(w, m, input)).await
-            }
-            ["nix8s", "on-node", "stale-units", forget @ ..] => {
-                self.run_effect(to, (1, 3), |w, m| settle_units(w, m, !forget.is_empty())).await
-            }
             ["curl", "--config", "-"] => {
                 self.run_effect(to, (0, 2), |w, m| answer_token_request(w, m, input)).await
             }
@@ -55,7 +46,7 @@ impl SimExec {
     }
 }
 
-fn write_parcel(world: &mut World, name: &MachineName, input: &str) -> Output {
+pub(super) fn write_parcel(world: &mut World, name: &MachineName, input: &str) -> Output {
     let (Ok(parcel), Some(host)) = (serde_json::from_str::<SecretFileBundle>(input), world.host_mut(name))
     else {
         return fail_with(64, "error: stdin is not a list of files");
@@ -68,7 +59,7 @@ fn write_parcel(world: &mut World, name: &MachineName, input: &str) -> Output {
     succeed_with("")
 }
 
-fn settle_units(world: &mut World, name: &MachineName, forget: bool) -> Output {
+pub(super) fn settle_units(world: &mut World, name: &MachineName, forget: bool) -> Output {
     let Some(installed) = world.host_mut(name).and_then(|host| host.installed.as_mut()) else {
         return succeed_with("");
     };
@@ -86,7 +77,7 @@ fn settle_units(world: &mut World, name: &MachineName, forget: bool) -> Output {
     succeed_with("")
 }
 
-fn write_files(world: &mut World, name: &MachineName, input: &str) -> Output {
+pub(super) fn write_files(world: &mut World, name: &MachineName, input: &str) -> Output {
     let Ok(files) = secrets::parse_files(&input.into()) else {
         return fail_with(64, "error: not a list of files");
     };

@@ -4,18 +4,16 @@ use nix8s_core::model::Action;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
-use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::on_node::NEEDS_REBOOT;
 use nix8s_core::tool::on_node::NO_SUCH_SWITCH;
-use nix8s_core::tool::on_node::REFUSE_REBOOT;
 use nix8s_core::tool::on_node::ROLLED_BACK;
+use nix8s_core::tool::on_node::request::SwitchArgs;
 use nix8s_engine::port::ExecError;
 
 use super::Connection;
 use super::SimExec;
 use super::fail_with;
-use super::reject_unknown_command;
 use super::succeed_with;
 use crate::world::SECOND;
 use crate::world::World;
@@ -25,53 +23,28 @@ use crate::world::host::Switch;
 use crate::world::host::SwitchState;
 
 impl SimExec {
-    pub(super) async fn switch(
-        &self,
-        to: &Connection,
-        rest: &[&str],
-        command: &Command,
-    ) -> Result<Output, ExecError> {
-        let refuses_reboot = rest.last() == Some(&REFUSE_REBOOT);
-        let (rest, action) = match &rest[..rest.len() - usize::from(refuses_reboot)] {
-            ["--reboot", reboot, "--nonce", nonce, "--test", path] => {
-                (&["--reboot", *reboot, "--nonce", *nonce, *path][..], Action::Test)
-            }
-            ordinary => (ordinary, Action::Switch),
-        };
-        match rest {
-            ["--boot-only", path] => {
-                let path = StorePath::new(path);
-                self.run_effect(to, (2, 8), |w, m| set_boot_default(w, m, &path)).await
-            }
-            ["--reboot", reboot, "--nonce", nonce, path] => {
-                let reboot = match *reboot {
-                    "auto" => Reboot::Auto,
-                    "never" => Reboot::Never,
-                    "always" => Reboot::Always,
-                    _ => return Ok(reject_unknown_command(command)),
-                };
-                let path = StorePath::new(path);
-                let begun = self
-                    .run_effect(to, (1, 2), |w, m| match refuses_reboot && w.needs_reboot(m, &path, reboot) {
-                        true => Output {
-                            stdout: NEEDS_REBOOT.to_owned(),
-                            ..fail_with(4, "error: the system needs a reboot")
-                        },
-                        false => begin_switch(w, m, &path, nonce, (reboot, action)),
-                    })
-                    .await?;
-                if begun.status != 0 || begun.stdout == REBOOT_MESSAGE {
-                    return Ok(begun);
-                }
-                self.wait_for_activation(to, &path).await
-            }
-            ["--reboot", reboot @ ("auto" | "never"), "--unarmed", path] => {
-                let reboot = if *reboot == "auto" { Reboot::Auto } else { Reboot::Never };
-                let path = StorePath::new(path);
-                self.run_effect(to, (8, 25), |w, m| switch_without_rollback(w, m, &path, reboot)).await
-            }
-            _ => Ok(reject_unknown_command(command)),
+    pub(super) async fn switch(&self, to: &Connection, arguments: &SwitchArgs) -> Result<Output, ExecError> {
+        let (path, reboot) = (&arguments.system, arguments.reboot);
+        if arguments.boot_only {
+            return self.run_effect(to, (2, 8), |w, m| set_boot_default(w, m, path)).await;
         }
+        let Some(nonce) = &arguments.nonce else {
+            return self.run_effect(to, (8, 25), |w, m| switch_without_rollback(w, m, path, reboot)).await;
+        };
+        let action = if arguments.test { Action::Test } else { Action::Switch };
+        let begin = |w: &mut World, m: &MachineName| match arguments.refuse_reboot
+            && w.needs_reboot(m, path, reboot)
+        {
+            true => {
+                Output { stdout: NEEDS_REBOOT.to_owned(), ..fail_with(4, "error: the system needs a reboot") }
+            }
+            false => begin_switch(w, m, path, nonce, (reboot, action)),
+        };
+        let begun = self.run_effect(to, (1, 2), begin).await?;
+        if begun.status != 0 || begun.stdout == REBOOT_MESSAGE {
+            return Ok(begun);
+        }
+        self.wait_for_activation(to, path).await
     }
 
     /// Waits for the running activation.

@@ -2,45 +2,17 @@
 
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
-use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::nix::Closure;
 use nix8s_core::tool::nix::PathInfo;
 use nix8s_core::tool::nix::Transfer;
-use nix8s_engine::port::ExecError;
 
-use super::Connection;
-use super::SimExec;
 use super::fail_with;
-use super::stdin;
 use super::succeed_with;
-use super::words;
 use crate::world::World;
 
 /// The size of the shared files, which is about the size of a kernel with its modules and k3s.
 const SHARED_BYTES: u64 = 400 << 20;
-
-impl SimExec {
-    /// Runs a command of a transfer on a machine. `None` for other commands.
-    pub(super) async fn run_transfer_command(
-        &self,
-        to: &Connection,
-        command: &Command,
-    ) -> Option<Result<Output, ExecError>> {
-        let order = stdin(command);
-        Some(match words(command).as_slice() {
-            ["nix8s", "on-node", "missing-paths"] => {
-                self.run_effect(to, (0, 1), |w, m| list_missing(w, m, order)).await
-            }
-            // The receiver checks that the sender is still there.
-            ["nix8s", "on-node", "send-paths"] => self.run_effect(to, (1, 2), |_, _| succeed_with("")).await,
-            ["nix8s", "on-node", "receive-paths"] => {
-                self.run_effect(to, (3, 8), |w, m| receive_paths(w, m, order)).await
-            }
-            _ => return None,
-        })
-    }
-}
 
 /// The output of `nix path-info --recursive`.
 pub(super) fn describe_closure(world: &World, system: &str) -> Output {
@@ -75,7 +47,7 @@ fn has_path(world: &World, name: &MachineName, path: &StorePath) -> bool {
     stored.any(|stored| stored == path || find_shared_path(world, stored).as_ref() == Some(path))
 }
 
-fn list_missing(world: &World, name: &MachineName, order: &str) -> Output {
+pub(super) fn list_missing(world: &World, name: &MachineName, order: &str) -> Output {
     let Ok(paths) = serde_json::from_str::<Vec<StorePath>>(order) else {
         return fail_with(64, "error: stdin is not a list of paths");
     };
@@ -83,7 +55,7 @@ fn list_missing(world: &World, name: &MachineName, order: &str) -> Output {
     succeed_with(missing.map(StorePath::as_str).collect::<Vec<_>>().join("\n"))
 }
 
-fn receive_paths(world: &mut World, name: &MachineName, order: &str) -> Output {
+pub(super) fn receive_paths(world: &mut World, name: &MachineName, order: &str) -> Output {
     let Ok((transfer, _)) = serde_json::from_str::<(Transfer, String)>(order) else {
         return fail_with(64, "error: stdin is not a transfer request");
     };

@@ -106,7 +106,8 @@ mod tests {
         let mut all = vec![Cli::command()];
         let mut next = 0;
         while let Some(command) = all.get(next) {
-            let below: Vec<_> = command.get_subcommands().cloned().collect();
+            let below: Vec<_> =
+                command.get_subcommands().filter(|it| it.get_name() != "on-node").cloned().collect();
             all.extend(below);
             next += 1;
         }

@@ -15,6 +15,7 @@ use crate::redacted::Redacted;
 use crate::tool::Command;
 use crate::tool::SHORT_TIMEOUT;
 use crate::tool::UnexpectedOutput;
+use crate::tool::on_node::NodeRequest;
 use crate::tool::parse_json;
 
 /// A transfer may take as long as a copy from this computer.
@@ -80,7 +81,7 @@ pub fn parse_closure(stdout: &str) -> Result<Closure, UnexpectedOutput> {
 /// Prints the paths of a closure that a machine's store lacks, one path on each line.
 pub fn list_missing_paths(machine: &Machine, closure: &Closure) -> Command {
     let paths = serde_json::to_string(&closure.keys().collect::<Vec<_>>()).expect("strings");
-    Command::on_machine(machine, ["nix8s", "on-node", "missing-paths"], SHORT_TIMEOUT).with_stdin(paths)
+    NodeRequest::MissingPaths.to_command(machine, SHORT_TIMEOUT).with_stdin(paths)
 }
 
 /// Selects the paths that the receiver lacks and the sender has, from the output of [`list_missing_paths`] on each machine.
@@ -109,17 +110,22 @@ fn add_after_references(
 
 /// Makes a machine send paths to its peer, encrypted with `key`.
 pub fn send_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Command {
-    build_transfer_command(machine, "send-paths", transfer, key)
+    build_transfer_command(machine, &NodeRequest::SendPaths, transfer, key)
 }
 
 /// Makes a machine receive paths from its peer. Nix on the machine accepts only paths whose hashes match the request.
 pub fn receive_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Command {
-    build_transfer_command(machine, "receive-paths", transfer, key)
+    build_transfer_command(machine, &NodeRequest::ReceivePaths, transfer, key)
 }
 
-fn build_transfer_command(machine: &Machine, verb: &str, transfer: &Transfer, key: &Redacted) -> Command {
+fn build_transfer_command(
+    machine: &Machine,
+    request: &NodeRequest,
+    transfer: &Transfer,
+    key: &Redacted,
+) -> Command {
     let order = serde_json::to_string(&(transfer, key.expose())).expect("plain data");
-    Command::on_machine(machine, ["nix8s", "on-node", verb], TRANSFER_TIMEOUT).with_stdin(order)
+    request.to_command(machine, TRANSFER_TIMEOUT).with_stdin(order)
 }
 
 /// Renders the file that describes a path in a binary cache. `archive` is the name of the path's NAR file in that cache.

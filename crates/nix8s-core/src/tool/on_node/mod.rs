@@ -7,7 +7,9 @@ mod equipment;
 mod facts;
 mod lsblk;
 pub mod report;
+pub mod request;
 pub mod system;
+mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +39,8 @@ use crate::secret::delivery::File;
 use crate::secret::user_files::SecretFileBundle;
 use crate::shared_record::SHARED_FILE;
 pub use confirm::ExpectedMachine;
+pub use request::NodeRequest;
+use request::SwitchArgs;
 
 /// A script for sh(1) that knows how to query the etcd of a machine.
 pub const ETCD_SCRIPT: &str = include_str!("../../../../../nix/distributions/etcd.sh");
@@ -51,7 +55,7 @@ pub const PROBE: &str = concat!(
 
 /// Collects all facts of a machine in one round trip.
 pub fn probe(machine: &Machine) -> Command {
-    let probe = Command::on_machine(machine, ["nix8s", "on-node", "probe"], Duration::from_secs(20));
+    let probe = NodeRequest::Probe.to_command(machine, Duration::from_secs(20));
     Command { instead: Some(PROBE), ..probe }
 }
 
@@ -74,7 +78,7 @@ pub fn parse_probe(stdout: &str) -> Result<Probe, UnexpectedOutput> {
 
 /// Writes a file atomically: temporary file, fsync, rename; mode 0600.
 pub fn write_file(machine: &Machine, path: &str, content: String) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "write", path], SHORT_TIMEOUT).with_stdin(content)
+    NodeRequest::Write { path: path.to_owned() }.to_command(machine, SHORT_TIMEOUT).with_stdin(content)
 }
 
 /// The file with the membership data.
@@ -82,7 +86,7 @@ pub const MEMBERSHIP_FILE: &str = "/var/lib/nix8s/membership.json";
 
 /// Reads a small file.
 pub fn read_file(machine: &Machine, path: &str) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "read", path], SHORT_TIMEOUT)
+    NodeRequest::Read { path: path.to_owned() }.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// The timeout is that of a probe: an unreachable control plane must not delay a run for long.
@@ -102,36 +106,36 @@ pub fn write_shared_record(machine: &Machine, text: String) -> Command {
 /// Writes the identity mark.
 pub fn write_mark(machine: &Machine, mark: &IdentityMark) -> Command {
     let mark = serde_json::to_string(mark).expect("a mark is three strings");
-    Command::on_machine(machine, ["nix8s", "on-node", "adopt"], SHORT_TIMEOUT).with_stdin(mark)
+    NodeRequest::Adopt.to_command(machine, SHORT_TIMEOUT).with_stdin(mark)
 }
 
 /// Writes the files of a machine that contain secrets, each atomically.
 pub fn deliver_secrets(machine: &Machine, files: &BTreeMap<String, File>) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "deliver"], SHORT_TIMEOUT)
-        .with_stdin(secrets::render_files(files))
+    NodeRequest::Deliver.to_command(machine, SHORT_TIMEOUT).with_stdin(secrets::render_files(files))
 }
 
 /// Replaces the user's secret files, and notes the units that need a restart.
 pub fn write_secret_files(machine: &Machine, parcel: &SecretFileBundle) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "secret-files"], SHORT_TIMEOUT)
+    NodeRequest::SecretFiles
+        .to_command(machine, SHORT_TIMEOUT)
         .with_stdin(serde_json::to_string(parcel).expect("plain data"))
 }
 
 /// Restarts the units that [`write_secret_files`] has noted.
 pub fn restart_stale_units(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "stale-units"], Duration::from_secs(600))
+    NodeRequest::StaleUnits { forget: false }.to_command(machine, Duration::from_secs(600))
 }
 
 /// Clears the list of units that [`write_secret_files`] has noted.
 pub fn forget_stale_units(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "stale-units", "--forget"], SHORT_TIMEOUT)
+    NodeRequest::StaleUnits { forget: true }.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// Asks a machine to confirm that it is the planned machine. With exit status 0, stdout has the host key of the installer that is
 /// booted next. With [`NOT_CONFIRMED`], stderr lists the differences.
 pub fn confirm_identity(machine: &Machine, expected: &ExpectedMachine) -> Command {
     let expected = serde_json::to_string(expected).expect("plain data");
-    Command::on_machine(machine, ["nix8s", "on-node", "confirm"], SHORT_TIMEOUT).with_stdin(expected)
+    NodeRequest::Confirm.to_command(machine, SHORT_TIMEOUT).with_stdin(expected)
 }
 
 /// The exit status of [`confirm_identity`] for another machine, or another disk.
@@ -139,38 +143,47 @@ pub const NOT_CONFIRMED: i32 = 4;
 
 /// Activates a system that was copied before, with automatic rollback: the switch is kept only if `nonce`
 /// arrives over a new connection. A test does not change the default for reboots.
-pub fn switch_system(
-    machine: &Machine,
-    system: &StorePath,
-    reboot: Reboot,
-    action: Action,
-    nonce: u64,
-) -> Command {
-    let nonce = format!("{nonce:016x}");
-    let mut argv = vec!["nix8s", "on-node", "switch", "--reboot", format_reboot(reboot), "--nonce", &nonce];
-    argv.extend((action == Action::Test).then_some("--test"));
-    argv.push(system.as_str());
-    Command::on_machine(machine, argv, Duration::from_secs(900))
+pub fn switch_system(machine: &Machine, system: &StorePath, activation: Activation, nonce: u64) -> Command {
+    let Activation { reboot, action, restarts } = activation;
+    let switch = SwitchArgs {
+        reboot,
+        refuse_reboot: reboot == Reboot::Auto && !restarts,
+        nonce: Some(format!("{nonce:016x}")),
+        test: action == Action::Test,
+        ..SwitchArgs::new(system.clone())
+    };
+    NodeRequest::Switch(switch).to_command(machine, Duration::from_secs(900))
+}
+
+/// How the plan activates a system.
+#[derive(Debug, Clone, Copy)]
+pub struct Activation {
+    /// The configured policy for reboots.
+    pub reboot: Reboot,
+    /// Whether the system becomes the boot default.
+    pub action: Action,
+    /// Whether the plan has a reboot. If not, a machine that would need a reboot refuses the switch.
+    pub restarts: bool,
 }
 
 /// Makes an already copied system the default for booting. The running system stays active.
 pub fn set_boot_default(machine: &Machine, system: &StorePath) -> Command {
-    let argv = ["nix8s", "on-node", "switch", "--boot-only", system.as_str()];
-    Command::on_machine(machine, argv, Duration::from_secs(300))
+    let switch = SwitchArgs { boot_only: true, ..SwitchArgs::new(system.clone()) };
+    NodeRequest::Switch(switch).to_command(machine, Duration::from_secs(300))
 }
 
 /// Confirms a switch over a new connection. Exit status 0: confirmed; [`ROLLED_BACK`]: too late.
 pub fn confirm_switch(machine: &Machine, nonce: u64) -> Command {
-    let argv = ["nix8s", "on-node", "confirm-switch", &format!("{nonce:016x}")];
+    let request = NodeRequest::ConfirmSwitch { nonce: format!("{nonce:016x}") };
     // The timeout allows for writing the boot loader, possibly to two disks.
-    Command::on_machine(machine, argv, Duration::from_secs(300)).over_new_connection()
+    request.to_command(machine, Duration::from_secs(300)).over_new_connection()
 }
 
 /// Confirms, over a new connection, the system that a machine has booted for an earlier run. Exit status 0:
 /// confirmed.
 pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Command {
-    let argv = ["nix8s", "on-node", "confirm-boot", system.as_str()];
-    Command::on_machine(machine, argv, Duration::from_secs(300)).over_new_connection()
+    let request = NodeRequest::ConfirmBoot { system: system.clone() };
+    request.to_command(machine, Duration::from_secs(300)).over_new_connection()
 }
 
 /// The exit status of [`confirm_switch`] if no such switch is waiting, because the switch was never started or the machine lost
@@ -180,19 +193,8 @@ pub const NO_SUCH_SWITCH: i32 = 4;
 /// Exit status of [`switch_system`] and [`confirm_switch`] when the machine rolled back to the previous system.
 pub const ROLLED_BACK: i32 = 6;
 
-/// The flag of [`switch_system`] with which a machine refuses the switch instead of rebooting.
-pub const REFUSE_REBOOT: &str = "--refuse-reboot";
-
-/// The standard output of a switch that was refused because of [`REFUSE_REBOOT`].
+/// The standard output of a switch that was refused because it needs an unplanned reboot.
 pub const NEEDS_REBOOT: &str = "needs-reboot";
-
-fn format_reboot(reboot: Reboot) -> &'static str {
-    match reboot {
-        Reboot::Auto => "auto",
-        Reboot::Never => "never",
-        Reboot::Always => "always",
-    }
-}
 
 /// Why a machine rolled back ([`ROLLED_BACK`]): the last line. The lines before it are the output of the
 /// rollback.
@@ -203,13 +205,13 @@ pub fn parse_rollback_reason(stderr: &str) -> &str {
 
 /// Rolls back to a system that is on the machine.
 pub fn roll_back(machine: &Machine, to: &StorePath, reboot: Reboot) -> Command {
-    let argv = ["nix8s", "on-node", "switch", "--reboot", format_reboot(reboot), "--unarmed", to.as_str()];
-    Command::on_machine(machine, argv, Duration::from_secs(900))
+    let switch = SwitchArgs { reboot, without_rollback: true, ..SwitchArgs::new(to.clone()) };
+    NodeRequest::Switch(switch).to_command(machine, Duration::from_secs(900))
 }
 
 /// Reboots the machine, unless the boot with this ID has ended. The command prints [`HAS_REBOOTED`] in that case.
 pub fn reboot(machine: &Machine, boot: &str) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "reboot", boot], SHORT_TIMEOUT).over_new_connection()
+    NodeRequest::Reboot { boot: boot.to_owned() }.to_command(machine, SHORT_TIMEOUT).over_new_connection()
 }
 
 /// The output of [`reboot`] after the reboot.
@@ -217,7 +219,7 @@ pub const HAS_REBOOTED: &str = "rebooted";
 
 /// Shuts the machine down.
 pub fn power_off(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "power-off"], SHORT_TIMEOUT)
+    NodeRequest::PowerOff.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// Only logs in, to find out whether the machine is running.
@@ -232,12 +234,13 @@ pub fn run_health_checks(machine: &Machine, gates: &Gates) -> Command {
     let kubelet = gates.ready && machine.role == Role::Worker;
     let asked = serde_json::json!({ "units": gates.units, "http": gates.http, "kubelet": kubelet });
     let timeout = gates.timeout + gates.soak + Duration::from_secs(30);
-    Command::on_machine(machine, ["nix8s", "on-node", "gates"], timeout).with_stdin(asked.to_string())
+    NodeRequest::Gates.to_command(machine, timeout).with_stdin(asked.to_string())
 }
 
 /// Runs only the checks that the machine's system has for its own settings, such as the login to a registry.
 pub fn check_settings(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "gates"], Duration::from_secs(300))
+    NodeRequest::Gates
+        .to_command(machine, Duration::from_secs(300))
         .with_stdin(r#"{"units":[],"http":[]}"#.to_owned())
 }
 
@@ -251,19 +254,14 @@ pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, Strin
 
 /// Prevents k3s from starting again after it stops, until the machine is rebooted or cleaned.
 pub fn prevent_k3s_restart(machine: &Machine) -> Command {
-    Command::on_machine(machine, ["nix8s", "on-node", "stay-out"], SHORT_TIMEOUT)
+    NodeRequest::StayOut.to_command(machine, SHORT_TIMEOUT)
 }
 
 /// Stops the distribution and removes its state; data disks are not touched.
 pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution, cleanup: Cleanup) -> Command {
-    let distribution = distribution.to_string();
-    let flag = match cleanup {
-        Cleanup::Removal => None,
-        Cleanup::Leftovers => Some("--leftovers"),
-        Cleanup::Destruction => Some("--destroy"),
-    };
-    let argv = ["nix8s", "on-node", "clean", &distribution].into_iter().chain(flag);
-    Command::on_machine(machine, argv, Duration::from_secs(300))
+    let (destroy, leftovers) = (cleanup == Cleanup::Destruction, cleanup == Cleanup::Leftovers);
+    NodeRequest::Clean { keep_data: false, destroy, leftovers, distribution }
+        .to_command(machine, Duration::from_secs(300))
 }
 
 /// A part of the message that nix8s lacks `nix8s-node` for a machine's architecture.
