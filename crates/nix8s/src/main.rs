@@ -3,6 +3,7 @@
 mod backups;
 mod catch_up;
 mod cli;
+mod cluster;
 mod commands;
 mod computer;
 mod context;

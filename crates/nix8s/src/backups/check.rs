@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::backup::BackupCheck;
 use nix8s_core::backup::record_check;
 use nix8s_core::model::Cluster;
@@ -11,8 +10,8 @@ use nix8s_engine::observe::survey::read_stdout;
 
 use super::find;
 use super::record;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -23,15 +22,14 @@ pub fn check_backup(cx: &Cx<'_>, cluster: &Arc<Cluster>, from: &str) -> Result<B
     let name = opened.name.clone();
     let archive = opened.decrypt_archive(cx)?.archive;
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let stdout = environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
+    let stdout = OpenCluster::new(cx, cluster, &state).read(async |world| {
         let mut causes = Vec::new();
         for machine in
             world.list_current_control_planes().map_err(|error| state_dir::explain_io_error(&state, error))?
         {
             let test = async {
-                read_stdout(&world, &backup::send_archive(machine, Arc::clone(&archive))).await?;
-                read_stdout(&world, &backup::check_archive(machine)).await
+                read_stdout(world, &backup::send_archive(machine, Arc::clone(&archive))).await?;
+                read_stdout(world, &backup::check_archive(machine)).await
             };
             match test.await {
                 Ok(stdout) => return Ok(stdout),

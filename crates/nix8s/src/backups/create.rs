@@ -34,6 +34,7 @@ use super::find;
 use super::place;
 use super::place::BackupPlace;
 use super::record;
+use crate::cluster::OpenCluster;
 use crate::computer::askpass;
 use crate::computer::real_time;
 use crate::context::Cx;
@@ -126,11 +127,9 @@ fn create_simulated_backup(
     cluster: &Arc<Cluster>,
     candidates: &[&Machine],
 ) -> Result<LastBackup, CliError> {
-    let made = environment::change_environment(cx, cluster, "backup now", async |environment| {
+    let made = OpenCluster::lock(cx, cluster, "backup now")?.change(async |world| {
         for machine in candidates {
-            let stdout =
-                read_stdout(&environment.world, &tool::backup::create_backup(&cluster.name, &machine.name))
-                    .await;
+            let stdout = read_stdout(world, &tool::backup::create_backup(&cluster.name, &machine.name)).await;
             if let Some(made) =
                 stdout.ok().and_then(|stdout| tool::backup::parse_created_backup(&stdout).ok())
             {

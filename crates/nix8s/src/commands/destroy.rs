@@ -10,7 +10,7 @@ use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::confirmation;
@@ -58,7 +58,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let name = &cluster.name;
     let known = state_dir::open_to_read(cx, name)?;
-    catch_up::import_latest_record(cx, &cluster, &known)?;
+    OpenCluster::new(cx, &cluster, &known).import_latest_record()?;
     let summary = describe_destruction(&cluster, &known)?;
     confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), summary, "destroyed")?;
     let (state, report) = destroy_cluster(cx, &cluster)?;

@@ -23,7 +23,6 @@ use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
-use crate::output::escape_controls;
 
 /// The kind of state that a command uses.
 pub fn choose_state_kind(global: &Global) -> StateKind {
@@ -156,7 +155,7 @@ pub fn read_history(state: &StateDir) -> Result<History, CliError> {
 /// Prints the warnings of a state directory.
 pub fn print_warnings(cx: &Cx<'_>, state: &StateDir) {
     for text in state.take_warnings() {
-        cx.out.print_message(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(&text)));
+        cx.out.print_warning(&text);
     }
 }
 

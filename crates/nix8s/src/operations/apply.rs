@@ -19,6 +19,7 @@ use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::user_reconcilers::State;
 
+use crate::cluster::OpenCluster;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::changed;
@@ -85,10 +86,8 @@ pub fn converge_cluster(
     };
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
-    let report = environment::build_runtime(cx.global)?.block_on(async {
-        let mut environment = environment::open_for_changes(cx, cluster, state, approval)?;
-        environment.world.saved_plan = saved_plan;
-        let world = &environment.world;
+    let report = OpenCluster::new(cx, cluster, state).with_approval(approval).change(async |world| {
+        world.saved_plan = saved_plan;
         let settings = Settings { command: command.to_owned(), covered, patience };
         let mut asker = PlanConfirmer {
             out: cx.out,
@@ -101,13 +100,6 @@ pub fn converge_cluster(
         };
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
-        if let Err(error) = environment.close() {
-            cx.out.print_message(&format!(
-                "{} could not save the simulation: {error}",
-                cx.out.paint_err.yellow("warning:")
-            ));
-        }
-        environment.check_safety_rules()?;
         report.map_err(|error| {
             let command = if task == Some(Task::Rejoin) { "apply" } else { command };
             let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");

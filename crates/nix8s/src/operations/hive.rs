@@ -19,12 +19,11 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::PrivateDir;
 
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
 use crate::context::environment;
-use crate::context::exclusive;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::context::systems;
@@ -129,7 +128,7 @@ pub fn run_colmena(
 ) -> Result<Exit, CliError> {
     // The state directory holds the lock, so no other nix8s process works on these machines while colmena runs.
     let state = state_dir::open_locked(cx, &cluster.name, "hive")?;
-    catch_up::import_latest_record(cx, cluster, &state)?;
+    OpenCluster::new(cx, cluster, &state).import_latest_record()?;
     systems::prepare_systems(cx, cluster, &state)?;
     let flake = find_hive_directory(cx, cluster)?;
     if let ("apply", Some(machine)) =
@@ -146,7 +145,8 @@ pub fn run_colmena(
         ),
         error => CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error),
     };
-    let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
+    let _held =
+        (verb == "apply").then(|| OpenCluster::new(cx, cluster, &state).acquire_lease()).transpose()?;
     if verb == "apply" {
         super::refusal::ensure_no_procedure_is_unfinished(cx, cluster)?;
     }

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::KubeconfigSeen;
 use nix8s_engine::execute;
@@ -21,16 +20,16 @@ use nix8s_engine::state::layout::KUBECONFIG;
 use nix8s_engine::world::World;
 
 use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::computer::real_time;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Fetches a new kubeconfig and replaces the saved copy. Also updates the user's own files into which the kubeconfig was merged.
 pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<(), CliError> {
-    let text = fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, state, Approval::default())?)?;
+    let text = OpenCluster::new(cx, cluster, state).read(async |world| fetch_kubeconfig(world).await)?;
     let kept = state.write(KUBECONFIG, text.as_bytes());
     kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
     for path in list_kubectl_files() {
@@ -55,15 +54,14 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
 }
 
 /// Fetches the kubeconfig from the control planes in turn, and prefers a kubeconfig whose API server answers.
-pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
-    let runtime = environment::build_runtime(cx.global)?;
+pub async fn fetch_kubeconfig(world: &World) -> Result<String, CliError> {
     let mut failures = Vec::new();
     let mut hints = Vec::new();
     let mut silent = None;
     for machine in catch_up::list_control_planes(world)? {
-        match runtime.block_on(execute::read_admin_kubeconfig(world, &machine.name)) {
+        match execute::read_admin_kubeconfig(world, &machine.name).await {
             Ok(text) => {
-                let seen = runtime.block_on(real::check_kubeconfig(Some(text.as_bytes()), &world.cluster));
+                let seen = real::check_kubeconfig(Some(text.as_bytes()), &world.cluster).await;
                 if !matches!(seen, Ok(KubeconfigSeen::Away(_))) {
                     return Ok(text);
                 }
@@ -86,10 +84,7 @@ pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> 
     }
     let error = CliError::new(
         ErrorKind::MachineFailed,
-        format!(
-            "could not fetch the kubeconfig from any control \
-                                                         plane of {name}"
-        ),
+        format!("could not fetch the kubeconfig from any control plane of {name}"),
     );
     Err(hints.into_iter().fold(error.with_output(failures), CliError::hint))
 }
@@ -190,8 +185,7 @@ pub fn fetch_and_save(
 ) -> Result<FetchedKubeconfig, CliError> {
     let keeper = state_dir::try_open_locked(cx, &cluster.name, "kubeconfig")?;
     let reader = state_dir::open_to_read(cx, &cluster.name)?;
-    let text =
-        fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, &reader, Approval::default())?)?;
+    let text = OpenCluster::new(cx, cluster, &reader).read(async |world| fetch_kubeconfig(world).await)?;
     let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&reader, error))?;
     let keeper = match keeper {
         // Another run holds the lock. The lock is only needed if the saved kubeconfig differs and there is no other target.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::created::VmState;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
@@ -16,28 +15,24 @@ use nix8s_core::tool::lima;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::world::World;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Shuts the running virtual machines of a cluster down, and returns their number.
 pub fn stop_vms(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<usize, CliError> {
-    let state = state_dir::open_locked(cx, &cluster.name, "lima down")?;
-    environment::build_runtime(cx.global)?.block_on(async {
-        let environment = environment::open_for_changes(cx, cluster, &state, Approval::default())?;
-        let all = list_vms(&environment.world).await?;
+    OpenCluster::lock(cx, cluster, "lima down")?.change(async |world| {
+        let all = list_vms(world).await?;
         let mut stopped = 0;
         for machine in
             list_lima_machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs))
         {
-            run_limactl(&environment.world, &lima::stop_vm(&machine.name)).await?;
+            run_limactl(world, &lima::stop_vm(&machine.name)).await?;
             cx.out.print_message(&format!("{} is shut down", machine.name));
             stopped += 1;
         }
-        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
-        Ok::<_, CliError>(stopped)
+        Ok(stopped)
     })
 }
 
@@ -46,11 +41,7 @@ pub fn read_vm_states(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
 ) -> Result<BTreeMap<MachineName, VmState>, CliError> {
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
-        list_vms(&world).await
-    })
+    OpenCluster::open(cx, cluster)?.read(async |world| list_vms(world).await)
 }
 
 /// The machines that Lima creates.

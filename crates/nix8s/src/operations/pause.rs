@@ -1,9 +1,7 @@
 //! Pauses a machine by draining its node, and ends the pause.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::ObservedApi;
@@ -14,9 +12,8 @@ use nix8s_engine::state::overview;
 use nix8s_engine::world::API_REQUEST_TIMEOUT;
 use nix8s_engine::world::World;
 
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::project::ConfiguredMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -62,22 +59,12 @@ fn run_in_world<T>(
     found: &ConfiguredMachine,
     work: impl AsyncFnOnce(&World) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let cluster = &found.cluster;
-    catch_up::import_unknown_machines(cx, cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
-    if !cx.global.simulate {
-        let state = state_dir::open_to_read(cx, &cluster.name)?;
-        return environment::build_runtime(cx.global)?.block_on(async {
-            work(&environment::open_read_only(cx, cluster, &state, Approval::default())?).await
-        });
+    let mut open = OpenCluster::open(cx, &found.cluster)?;
+    open.import_unknown_machines()?;
+    if cx.global.simulate {
+        open = OpenCluster::lock(cx, &found.cluster, "node")?;
     }
-    let state = state_dir::open_locked(cx, &cluster.name, "node")?;
-    environment::build_runtime(cx.global)?.block_on(async {
-        let environment =
-            environment::open_for_changes(cx, cluster, &Arc::clone(&state), Approval::default())?;
-        let result = work(&environment.world).await;
-        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
-        result
-    })
+    open.change(async |world| work(world).await)
 }
 
 /// The error of an incomplete drain, which says whether the machine is cordoned.

@@ -28,18 +28,17 @@ use nix8s_engine::saved_plan::digest_new_sources;
 use nix8s_engine::sharing::Direction;
 use nix8s_engine::sharing::Sharing;
 use nix8s_engine::state::dir::StateDir;
-use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::last_observation;
 use nix8s_engine::state::last_observation::LastObservation;
 use nix8s_engine::state::marker;
 use nix8s_engine::world::World;
 
-use crate::catch_up;
+use crate::cluster::OpenCluster;
+use crate::cluster::open_journal;
 use crate::computer::askpass;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
 use crate::context::changed;
-use crate::context::environment;
 use crate::context::own_authority;
 use crate::context::parallel;
 use crate::context::state_dir;
@@ -136,7 +135,7 @@ fn catch_up_and_plan(
     mode: Mode,
 ) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    catch_up::import_unknown_machines(cx, cluster, &state)?;
+    OpenCluster::new(cx, cluster, &state).import_unknown_machines()?;
     let approval = flags.build_approval(cluster, &state_dir::read_history(&state)?, BTreeSet::new())?;
     plan_cluster(cx, cluster, approval, &state, mode)
 }
@@ -222,13 +221,11 @@ fn plan_cluster(
     };
     let is_saved = matches!(mode, Mode::ObserveAndSave);
     let settings = is_saved.then(|| saved_plan::digest_configuration(cx, cluster)).transpose()?;
-    environment::build_runtime(cx.global)?.block_on(async {
-        let mut world = environment::open_read_only(cx, cluster, state, approval)?;
+    OpenCluster::new(cx, cluster, state).with_approval(approval).read(async |world| {
         let ports = world.ports.clone();
         let unreadable = |error| state_dir::explain_io_error(state, error);
-        let mut journal =
-            Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unreadable)?;
-        let mut sharing = Sharing::open(&world, &journal, Direction::Import).map_err(unreadable)?;
+        let mut journal = open_journal(world).map_err(unreadable)?;
+        let mut sharing = Sharing::open(world, &journal, Direction::Import).map_err(unreadable)?;
         journal.record([What::RunStarted { command: "plan".to_owned() }]).map_err(unreadable)?;
         marker::record_markers(&*ports.store, cluster, &mut journal)
             .and_then(|()| journal.record(requests))
@@ -254,11 +251,11 @@ fn plan_cluster(
         };
         let asks_machines = !matches!(mode, Mode::Recall(_)) && !cx.global.simulate;
         let seen = if let Mode::Recall(last) = mode {
-            let (seen, warnings) = recall_last_observation(&world, journal.history(), *last).await;
+            let (seen, warnings) = recall_last_observation(world, journal.history(), *last).await;
             warnings.iter().for_each(|text| warn(text));
             seen
         } else {
-            observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?
+            observe(world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?
         };
         let now = ports.clock.now();
         // The plan also shows the steps that exceed the policy's limit on affected machines, because the user has to decide on
@@ -271,11 +268,11 @@ fn plan_cluster(
         let current = (asks_machines || is_saved).then(|| seen.clone());
         let forecast = reconcile::forecast_steps(cluster, seen, &plan, &approval);
         let systems = match current.as_ref().filter(|_| asks_machines) {
-            Some(seen) => describe_system_changes(&world, seen, &plan, &forecast).await,
+            Some(seen) => describe_system_changes(world, seen, &plan, &forecast).await,
             None => Vec::new(),
         };
         let saved = match current.zip(settings) {
-            Some(facts) => Some(record_plan(cx, &world, facts, plan.steps.iter().chain(&forecast)).await?),
+            Some(facts) => Some(record_plan(cx, world, facts, plan.steps.iter().chain(&forecast)).await?),
             None => None,
         };
         plan.waits.extend(over_limit.map(|count| Wait::new(None, Reason::ApplyWillAsk { count }, None)));

@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::Refusal;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -31,10 +29,8 @@ fn refuse_unfinished(
     cluster: &Arc<Cluster>,
     is_obstacle: fn(&ProcedureRecord) -> bool,
 ) -> Result<(), CliError> {
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
-        find_unfinished_procedure(&world).await.filter(is_obstacle).map_or(Ok(()), |record| {
+    OpenCluster::open(cx, cluster)?.read(async |world| {
+        find_unfinished_procedure(world).await.filter(is_obstacle).map_or(Ok(()), |record| {
             Err(explain_refusal(&cluster.name, &Refusal::Unfinished(Box::new(record))))
         })
     })

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::earlier_run::EarlierRun;
 use nix8s_core::earlier_run::find_previous_run;
 use nix8s_core::earlier_run::find_reenrolled_machine;
@@ -17,8 +16,8 @@ use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::overview;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -77,9 +76,8 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);
     let last_seen = last_seen.filter_map(|(name, machine)| Some((name, machine.wanted.as_ref()?)));
     let configured: Vec<_> = last_seen.chain(list_prepared_systems(&events)).collect();
-    let hold = environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, state, Approval::default())?;
-        prepare_hold(&world, history, run, &configured).await.map_err(|error| explain_refusal(run, &error))
+    let hold = OpenCluster::new(cx, cluster, state).read(async |world| {
+        prepare_hold(world, history, run, &configured).await.map_err(|error| explain_refusal(run, &error))
     })?;
     // For an unreachable machine, the hold assumes that the earlier system had the same Kubernetes version as the other machines.
     for (name, machine) in overview.iter().flat_map(|overview| &overview.machines) {

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -13,8 +12,8 @@ use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
 use nix8s_sim::world::equipment::Quirk;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::project;
 use crate::context::project::ConfiguredMachine;
 use crate::context::state_dir;
@@ -60,15 +59,8 @@ pub fn simulate_incident(
             cluster.name
         )));
     }
-    let state = state_dir::open_locked(cx, &cluster.name, "simulate")?;
-    let text = environment::build_runtime(cx.global)?.block_on(async {
-        let environment =
-            environment::open_for_changes(cx, &cluster, &Arc::clone(&state), Approval::default())?;
-        let text =
-            environment.alter_simulation(|world| apply_incident(world, incident, &name)).unwrap_or_default();
-        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
-        Ok::<_, CliError>(text)
-    })?;
+    let text = OpenCluster::lock(cx, &cluster, "simulate")?
+        .alter_simulation(|world| apply_incident(world, incident, &name))?;
     Ok((cluster, name, text))
 }
 

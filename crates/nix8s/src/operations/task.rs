@@ -12,7 +12,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_engine::state::dir::StateDir;
 
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::confirmation;
 use crate::context::state_dir;
@@ -65,7 +65,7 @@ pub struct LockedCluster {
 /// Locks the state of a cluster for a task. A running `nix8s run` pauses to release the lock.
 pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<LockedCluster, CliError> {
     let state = state_dir::open_locked(cx, &cluster.name, task.as_str())?;
-    catch_up::import_latest_record(cx, &cluster, &state)?;
+    OpenCluster::new(cx, &cluster, &state).import_latest_record()?;
     let history = state_dir::read_history(&state)?;
     // `start` skips this check: while a cluster is shut down, a new computer cannot import the history from its machines.
     if task != Task::Start {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::tool::kubectl;
@@ -17,9 +16,8 @@ use nix8s_node::certificate::request::create_request;
 use serde_json::json;
 
 use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::kubeconfig::fetch_kubeconfig;
@@ -40,17 +38,18 @@ pub struct User<'a> {
 /// Returns the kubeconfig of a user.
 pub fn issue_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, user: &User<'_>) -> Result<String, CliError> {
     ensure_user_is_ordinary(user)?;
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
-    let admin = fetch_kubeconfig(cx, &world)?;
+    OpenCluster::open(cx, cluster)?.read(async |world| request_kubeconfig(world, user).await)
+}
+
+async fn request_kubeconfig(world: &World, user: &User<'_>) -> Result<String, CliError> {
+    let admin = fetch_kubeconfig(world).await?;
     let doing = format!("could not issue a certificate for {}", user.name);
-    let runtime = environment::build_runtime(cx.global)?;
     let mut failures = Vec::new();
-    for machine in catch_up::list_control_planes(&world)? {
+    for machine in catch_up::list_control_planes(world)? {
         // Each attempt has its own key, because the name of the request comes from its content.
         let (request, key) = create_request(user.name, user.groups)
             .map_err(|error| CliError::new(ErrorKind::Computer, &doing).because(error))?;
-        match runtime.block_on(sign_request(&world, machine, &request, user.lifetime)) {
+        match sign_request(world, machine, &request, user.lifetime).await {
             Ok(certificate) => {
                 let login = json!({ "client-certificate-data": certificate, "client-key-data": BASE64_STANDARD.encode(key.expose()) });
                 return kubeconfig::replace_user(&admin, user.name, &login)

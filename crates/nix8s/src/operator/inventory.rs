@@ -7,7 +7,6 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
 use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::ObservedMachine;
@@ -21,10 +20,10 @@ use nix8s_engine::wake::WakeSender;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::environment;
 use crate::context::project;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::operator::counts::Counts;
@@ -140,11 +139,9 @@ fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Resu
     workspace::write_project(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
     let fleet = project::load_fleet(&cx)?;
     let cluster = project::select_cluster(&fleet, None)?;
-    let state = state_dir::open_to_read(&cx, &cluster.name)?;
-    environment::build_runtime(global)?.block_on(async {
-        let world = environment::open_read_only(&cx, &cluster, &state, Approval::default())?;
+    OpenCluster::open(&cx, &cluster)?.read(async |world| {
         let (machines, mut first_keys) =
-            (observe::inspect_machines(&world, &History::default()).await, BTreeMap::new());
+            (observe::inspect_machines(world, &History::default()).await, BTreeMap::new());
         for (name, machine) in cluster.machines.iter().filter(|_| order.scans_host_keys) {
             if machines.get(name).is_some_and(|seen| matches!(seen.reach, SshReachability::UnknownKey { .. }))
                 && let Some(command) = known_hosts::scan_key(&machine.ssh)

@@ -49,6 +49,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::order::Wanted;
+use crate::cluster::OpenCluster;
 use crate::computer::identity;
 use crate::context::Cx;
 use crate::context::confirmation::Approver;
@@ -314,15 +315,12 @@ impl Worker {
     fn keep_converged(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
         let approval = Approval { is_unattended: true, ..approval };
         let mut hear = self.build_listener(work);
-        let kept = environment::build_runtime(work.cx.global)?.block_on(async {
-            let environment = work.open_environment(approval)?;
+        let kept = work.open_cluster().with_approval(approval).change(async |world| {
             let kept = tokio::select! {
-                kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear, &self.is_rolling) => kept,
+                kept = converge::keep_converged(world, work.wake, stop, &mut hear, &self.is_rolling) => kept,
                 // This future never completes. It ends the loop above by requesting a reload.
                 kept = self.poll_repository(work) => kept,
             };
-            environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
-            environment.check_safety_rules()?;
             kept.map_err(|error| state_dir::explain_io_error(work.state, error))
         })?;
         Ok(kept == LoopEnd::Stopped)
@@ -371,13 +369,9 @@ impl Worker {
         let mut hear = self.build_listener(work);
         let patience = Duration::from_secs(30);
         let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
-        let report = environment::build_runtime(work.cx.global)?.block_on(async {
-            let environment = work.open_environment(approval)?;
+        let report = work.open_cluster().with_approval(approval).change(async |world| {
             let mut approver = PreApproved(risk);
-            let report =
-                converge::converge(&environment.world, &settings, &mut approver, stop, &mut hear).await;
-            environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
-            environment.check_safety_rules()?;
+            let report = converge::converge(world, &settings, &mut approver, stop, &mut hear).await;
             report.map_err(|error| state_dir::explain_io_error(work.state, error))
         })?;
         let waits = match &report.ending {
@@ -474,8 +468,8 @@ impl Work<'_> {
         all.values.remove(&Secret::DeployKey).map(|key| key.text)
     }
 
-    fn open_environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
+    fn open_cluster(&self) -> OpenCluster<'_> {
         let store = MirroredStore { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
-        environment::open_with_store(self.cx, self.cluster, self.state, Arc::new(store), approval)
+        OpenCluster::new(self.cx, self.cluster, self.state).with_store(Arc::new(store))
     }
 }

@@ -258,6 +258,11 @@ impl Output {
         let _ = self.hide_live_lines(|| io::stderr().write_all(text.as_bytes()));
     }
 
+    /// Prints a warning, whose text may come from outside.
+    pub fn print_warning(&self, text: &str) {
+        self.print_message(&format!("{} {}", self.paint_err.yellow("warning:"), escape_controls(text)));
+    }
+
     /// Removes the live lines while a function uses the terminal. Calls may be nested.
     pub fn hide_live_lines<T>(&self, print: impl FnOnce() -> T) -> T {
         thread_local! {

@@ -14,9 +14,8 @@ use nix8s_engine::progress::Progress;
 
 use super::order::Order;
 use super::order::ensure_nothing_is_postponed;
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::environment;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::output::Format;
 use crate::report::screen::Screen;
@@ -39,11 +38,7 @@ pub struct Delivery {
 /// Delivers the secrets. Fails only if the delivery could not start; later errors are in [`Delivery::error`].
 pub fn deliver_secrets(order: &Order<'_>) -> Result<Delivery, CliError> {
     // Another computer may have added a member that this checkout lacks.
-    catch_up::import_latest_record(
-        order.cx,
-        &order.cluster,
-        &state_dir::open_to_read(order.cx, &order.cluster.name)?,
-    )?;
+    OpenCluster::open(order.cx, &order.cluster)?.import_latest_record()?;
     let (approved, _) = order.prepare_plan()?;
     let state = order.lock_state(&approved)?;
     let screen = Screen::new(order.cx.out, environment::choose_time_mode(order.cx.global));

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
@@ -21,7 +20,7 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::supplies::Supplies;
 
 use super::preview;
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::confirmation;
@@ -57,7 +56,7 @@ impl<'o> Order<'o> {
     /// Shows the procedure, asks the user to type the cluster's name unless `confirm` provides it, and carries the procedure out.
     pub fn confirm_and_run(&self, confirm: Option<&str>) -> Result<Exit, CliError> {
         let Self { cx, cluster, request, .. } = self;
-        catch_up::import_latest_record(cx, cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
+        OpenCluster::open(cx, cluster)?.import_latest_record()?;
         let (approved, preview) = self.prepare_plan()?;
         let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
         if cx.out.format == Format::Json || cx.global.verbose {
@@ -123,14 +122,10 @@ impl<'o> Order<'o> {
     pub fn prepare_plan(&self) -> Result<(PreparedProcedure, Vec<String>), CliError> {
         let state = state_dir::open_to_read(self.cx, &self.cluster.name)?;
         let history = state_dir::read_history(&state)?;
-        environment::build_runtime(self.cx.global)?.block_on(async {
-            let mut environment =
-                environment::open_for_reading(self.cx, &self.cluster, &state, Approval::default())?;
-            environment.add_supplies(&self.supplies);
-            let prepared = procedure::prepare_procedure(&environment.world, &self.request).await;
+        OpenCluster::new(self.cx, &self.cluster, &state).with_supplies(&self.supplies).read(async |world| {
+            let prepared = procedure::prepare_procedure(world, &self.request).await;
             let prepared = prepared.map_err(|error| self.explain_error(&state, None, error))?;
-            let preview =
-                preview::describe_plan(&environment.world, &history, &self.request, &prepared).await;
+            let preview = preview::describe_plan(world, &history, &self.request, &prepared).await;
             Ok((prepared, preview))
         })
     }
@@ -154,17 +149,9 @@ impl<'o> Order<'o> {
     ) -> Result<ProcedurePlan, CliError> {
         let Self { cx, cluster, request, supplies } = self;
         let state = locked.cloned().map_or_else(|| state_dir::open_to_read(cx, &cluster.name), Ok)?;
-        let open =
-            if locked.is_some() { environment::open_for_changes } else { environment::open_for_reading };
         let mut stop = signal::stop_on_signal(screen.build_message_printer())?;
-        environment::build_runtime(cx.global)?.block_on(async {
-            let mut environment = open(cx, cluster, &state, Approval::default())?;
-            environment.add_supplies(supplies);
-            let result =
-                procedure::carry_out_procedure(&environment.world, request, approved, &mut stop, observer)
-                    .await;
-            environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
-            environment.check_safety_rules()?;
+        OpenCluster::new(cx, cluster, &state).with_supplies(supplies).change(async |world| {
+            let result = procedure::carry_out_procedure(world, request, approved, &mut stop, observer).await;
             result.map_err(|error| self.explain_error(&state, approved.procedure.record.as_ref(), error))
         })
     }

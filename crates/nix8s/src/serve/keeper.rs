@@ -29,12 +29,14 @@ use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
 use nix8s_engine::wake::Wake;
 use nix8s_engine::wake::WakeSender;
+use nix8s_engine::world::World;
 use notify::RecommendedWatcher;
 use serde_json::json;
 
 use super::follower::Follower;
 use super::follower::reload_project;
 use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::approval;
@@ -242,7 +244,7 @@ impl Keeper<'_> {
         let approval =
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
         let approval = Approval { is_unattended: true, ..approval };
-        let environment = environment::open_for_changes(&self.cx, cluster, state, approval)?;
+        let open = OpenCluster::new(&self.cx, cluster, state).with_approval(approval);
         let _watcher = watcher::watch_paths(
             &sources::find_project_directory(&self.cx)?,
             state.root(),
@@ -253,10 +255,10 @@ impl Keeper<'_> {
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
-        let kept = keep_converged(&environment.world, wake, stop, &mut listener, &self.is_rolling).await;
-        let kept = kept.and_then(|end| environment.close().map(|()| end));
-        environment.check_safety_rules()?;
-        kept.map_err(|error| {
+        let keep = async |world: &mut World| {
+            Ok(keep_converged(world, wake, stop, &mut listener, &self.is_rolling).await)
+        };
+        open.change_in_runtime(keep).await?.map_err(|error| {
             let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
             CliError::new(
                 ErrorKind::File,

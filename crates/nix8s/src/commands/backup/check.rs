@@ -4,10 +4,9 @@ use nix8s_core::backup::BackupCheck;
 
 use super::ClusterArgument;
 use crate::backups;
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::project;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::backups::BackupCheckOutput;
@@ -36,7 +35,7 @@ pub struct CheckArgs {
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, from } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
-    catch_up::import_latest_record(cx, &cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
+    OpenCluster::open(cx, &cluster)?.import_latest_record()?;
     let BackupCheck { at, name, keys } = backups::check_backup(cx, &cluster, from)?;
     match cx.out.format {
         Format::Json => cx.out.print_json(&BackupCheckOutput { version: VERSION, name: &name, keys, at }),

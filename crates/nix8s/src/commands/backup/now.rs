@@ -5,7 +5,7 @@ use nix8s_core::roster::Roster;
 
 use super::ClusterArgument;
 use crate::backups;
-use crate::catch_up;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::project;
 use crate::context::state_dir;
@@ -40,7 +40,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, of.cluster.as_deref())?;
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    catch_up::import_latest_record(cx, &cluster, &state)?;
+    OpenCluster::new(cx, &cluster, &state).import_latest_record()?;
     let history = state_dir::read_history(&state)?;
     let roster = Roster::from_history(&cluster, &history);
     let named = from.as_deref().map(|name| project::find_machine(&fleet, name)).transpose()?;

@@ -1,15 +1,14 @@
 //! `nix8s status --probe`: runs the health checks of every machine now.
 
 use futures_util::future::join;
-use nix8s_core::approval::Approval;
 use nix8s_core::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::run_health_checks_once;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
 
 use super::render_overviews;
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::project;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -31,10 +30,9 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         let overview = nix8s_engine::state::overview::read(&*state);
         overviews.extend(overview.map_err(|error| state_dir::explain_io_error(&state, error))?);
         let history = state_dir::read_history(&state)?;
-        let asked = environment::build_runtime(cx.global)?.block_on(async {
-            let world = environment::open_read_only(cx, &cluster, &state, Approval::default())?;
+        let asked = OpenCluster::new(cx, &cluster, &state).read(async |world| {
             let (asked, record) =
-                join(run_health_checks_once(&world, &history), find_unfinished_procedure(&world)).await;
+                join(run_health_checks_once(world, &history), find_unfinished_procedure(world)).await;
             unfinished.extend(record.as_ref().map(Wait::for_unfinished));
             Ok(asked)
         })?;

@@ -5,14 +5,13 @@ mod this_computer;
 
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::doctor;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_engine::doctor::gather_facts;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::report::findings::ExaminedCluster;
@@ -25,13 +24,9 @@ pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<ExaminedCl
         Err(error) => (History::default(), Some(error.to_string())),
     };
     let here = this_computer::inspect_this_computer(cx, cluster, &state, unreadable)?;
-    let runtime = environment::build_runtime(cx.global)?;
-    let (world, mut facts) = runtime.block_on(async {
-        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
-        let facts = gather_facts(&world, history, here).await;
-        Ok::<_, CliError>((world, facts))
-    })?;
-    facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);
+    let open = OpenCluster::new(cx, cluster, &state);
+    let mut facts = open.read(async |world| Ok(gather_facts(world, history, here).await))?;
+    facts.needs = needs::evaluate_hardware_needs(cx, cluster, &open, &facts);
     let mut findings = doctor::run_checks(cluster, &facts);
     findings.extend(crate::backups::examine_backups(cx, cluster));
     Ok(ExaminedCluster { cluster: Arc::clone(cluster), findings, facts })

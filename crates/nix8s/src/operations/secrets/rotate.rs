@@ -8,8 +8,8 @@ use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::store::SecretChangeError;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -99,9 +99,7 @@ fn rotate_simulated(
         *world = changed;
         Ok(chosen)
     };
-    environment::change_environment(cx, cluster, "secrets rotate", async |environment| {
-        environment.alter_simulation(rotate).expect("--simulate opens a simulation")
-    })
+    OpenCluster::lock(cx, cluster, "secrets rotate")?.alter_simulation(rotate)?
 }
 
 fn explain_refusal(secret: &Secret, why: SecretChangeError) -> CliError {

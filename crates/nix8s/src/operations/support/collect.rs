@@ -6,7 +6,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::doctor::Facts;
 use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::export::yaml;
@@ -18,9 +17,9 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::cluster::OpenCluster;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
-use crate::context::environment;
 use crate::context::project;
 use crate::context::sources;
 use crate::context::state_dir;
@@ -168,11 +167,9 @@ fn collect_machine_pieces(
     }
     let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == SshReachability::Answered);
     let machines: Vec<_> = answered.filter_map(|(name, _)| cluster.machines.get(name)).collect();
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let journals = environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
+    let journals = OpenCluster::open(cx, cluster)?.read(async |world| {
         let commands = machines.iter().map(|machine| journal::tail(machine)).collect();
-        Ok(nix8s_engine::doctor::run_all(&world, commands).await)
+        Ok(nix8s_engine::doctor::run_all(world, commands).await)
     })?;
     for (machine, outcome) in machines.iter().zip(journals) {
         let path = format!("machines/{}/journal.txt", machine.name);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::operator::procedure::ProcedureRequest;
 use nix8s_core::operator::procedure::RequestPhase;
@@ -35,7 +34,7 @@ use nix8s_engine::supplies::Supplies;
 use super::Work;
 use super::Worker;
 use super::format_in_one_line;
-use crate::context::environment;
+use crate::cluster::OpenCluster;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -176,13 +175,8 @@ impl Runner<'_> {
                 show_progress(worker, describe_step(step));
             }
         };
-        let result = environment::build_runtime(self.work.cx.global)?.block_on(async {
-            let mut environment = self.work.open_environment(Approval::default())?;
-            environment.add_supplies(&order.supplies);
-            let result =
-                carry_out_procedure(&environment.world, &order.request, &prepared, stop, &mut observer).await;
-            environment.close().map_err(|error| self.explain_io_error(error))?;
-            environment.check_safety_rules().map(|()| result)
+        let result = self.work.open_cluster().with_supplies(&order.supplies).change(async |world| {
+            Ok(carry_out_procedure(world, &order.request, &prepared, stop, &mut observer).await)
         })?;
         match result {
             Ok(_) => self.rejoin_machines(ticket, stop)?,
@@ -219,10 +213,8 @@ impl Runner<'_> {
         let mut absent = self.resolve_machines(ticket)?.lost;
         absent.extend(cluster.machines.keys().filter(|name| roster.is_gone(name)).cloned());
         let remaining = skip_lost_machines(cluster, &absent);
-        let survey = environment::build_runtime(cx.global)?.block_on(async {
-            let world = environment::open_read_only(cx, &remaining, state, Approval::default())?;
-            Ok::<_, CliError>(survey_control_planes(&world).await)
-        })?;
+        let survey = OpenCluster::new(cx, &remaining, state)
+            .read(async |world| Ok(survey_control_planes(world).await))?;
         let resumption =
             ticket.decide_resumption(self.request, self.find_latest(&survey).as_ref(), Timestamp::now());
         match (resumption, survey.unavailable.first_key_value()) {
