@@ -3,6 +3,7 @@
 pub mod credential;
 pub mod redactor;
 pub mod reference;
+mod shapes;
 pub mod word;
 
 use std::fmt;
@@ -20,6 +21,12 @@ pub struct Redacted(Zeroizing<String>);
 
 /// The placeholder that is shown instead of a secret.
 pub const MARK: &str = "(redacted)";
+
+/// The placeholder in text for other people, from which anything that looks like a secret is removed.
+pub const REMOVED: &str = "(removed)";
+
+/// The minimum length of a secret that is replaced. A shorter value would match everywhere.
+const VALUE_MIN: usize = 6;
 
 impl Redacted {
     /// Wraps a string, which is overwritten when this value is dropped.

@@ -15,8 +15,8 @@ use serde_json::Value;
 
 static REDACTOR: LazyLock<RwLock<Redactor>> = LazyLock::new(RwLock::default);
 
-/// Redacts these secrets from now on. A value that looks like a word, a number or a part of a machine's name is left out: replacing
-/// `postgres` everywhere would damage the output, and the gaps would reveal the value.
+/// Redacts these secrets from now on. A value that looks like a word, a number or a part of a machine's name is only removed by
+/// [`scrub`].
 pub fn register_secrets<'s>(clusters: &[&Cluster], secrets: impl IntoIterator<Item = &'s Redacted>) {
     let is_ordinary = |text: &str| {
         let is_word = text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
@@ -24,8 +24,17 @@ pub fn register_secrets<'s>(clusters: &[&Cluster], secrets: impl IntoIterator<It
         let mut machines = clusters.iter().flat_map(|cluster| cluster.machines.keys());
         (text.len() < 16 && (is_word || is_number)) || machines.any(|name| name.as_str().contains(text))
     };
-    let secrets = secrets.into_iter().map(Redacted::expose).filter(|text| !is_ordinary(text.trim()));
-    REDACTOR.write().unwrap_or_else(PoisonError::into_inner).add_secrets(secrets);
+    let (words, others): (Vec<&str>, Vec<&str>) =
+        secrets.into_iter().map(Redacted::expose).partition(|text| is_ordinary(text.trim()));
+    let mut redactor = REDACTOR.write().unwrap_or_else(PoisonError::into_inner);
+    redactor.add_secrets(others);
+    redactor.add_words(words);
+}
+
+/// Removes the registered secrets, and anything that looks like a secret. This is for text whose content nix8s does not know and that
+/// other people will read: support bundles, the debug log, and excerpts of files.
+pub fn scrub(text: &str) -> String {
+    REDACTOR.read().unwrap_or_else(PoisonError::into_inner).scrub(text)
 }
 
 /// Redacts the registered secrets, and the password of every URL.
@@ -67,5 +76,6 @@ mod tests {
             redact_json(r#"{"an-edition":1,"b":"postgres Made-Up-4711"}"#.to_owned()),
             r#"{"an-edition":1,"b":"postgres (redacted)"}"#
         );
+        assert_eq!(scrub("postgres Made-Up-4711"), "(removed) (removed)");
     }
 }

@@ -18,8 +18,8 @@ use std::time::Instant;
 
 use nix8s_core::digest;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::secret::scrub::Scrubber;
 use nix8s_core::tool::ssh;
+use nix8s_engine::redaction;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use rustix::process::Pid;
@@ -60,7 +60,7 @@ impl Repository {
 
     /// The repository's URL without a password or a token, for messages and metrics.
     pub fn redact_url(&self) -> String {
-        Scrubber::new([]).scrub(&self.url)
+        redaction::scrub(&self.url)
     }
 
     /// The commit that the reference names now.
@@ -315,7 +315,7 @@ impl Repository {
             Some((true, stdout, _)) => Ok(stdout),
             Some((false, _, stderr)) => {
                 // Git hides a password in the URL, but not a token in the query.
-                let stderr = Scrubber::new([]).scrub(&stderr);
+                let stderr = redaction::scrub(&stderr);
                 let output =
                     stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
                 let error = CliError::new(

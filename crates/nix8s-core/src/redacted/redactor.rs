@@ -5,12 +5,12 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::MARK;
+use super::REMOVED;
 use super::Redacted;
+use super::VALUE_MIN;
 use super::credential::find_url_passwords;
 use super::credential::replace_ranges;
-
-/// The minimum length of a secret that is replaced. A shorter value would match everywhere.
-pub const VALUE_MIN: usize = 6;
+use super::shapes::remove_secret_shapes;
 
 /// A line of a secret that is shorter than this is not replaced on its own.
 const LINE_MIN: usize = 12;
@@ -20,27 +20,44 @@ const LINE_MIN: usize = 12;
 pub struct Redactor {
     /// The longest notation comes first, because it may contain a shorter notation.
     notations: Vec<Redacted>,
+    /// The notations of secrets that look like ordinary words.
+    words: Vec<Redacted>,
 }
 
 impl Redactor {
     /// Adds secrets to the set.
     pub fn add_secrets<'s>(&mut self, secrets: impl IntoIterator<Item = &'s str>) {
-        self.notations.extend(secrets.into_iter().flat_map(list_notations).map(Redacted::new));
-        self.notations.sort_by(|a, b| (b.expose().len(), b.expose()).cmp(&(a.expose().len(), a.expose())));
-        self.notations.dedup();
+        add_notations(&mut self.notations, secrets);
     }
 
-    /// Replaces the secrets of the set.
-    pub fn replace_secrets<'t>(&self, text: Cow<'t, str>, replacement: &str) -> Cow<'t, str> {
-        self.notations.iter().map(Redacted::expose).fold(text, |text, secret| {
-            if text.contains(secret) { text.replace(secret, replacement).into() } else { text }
-        })
+    /// Adds secrets that look like ordinary words. Only [`Self::scrub`] replaces them: replacing `postgres` everywhere would damage
+    /// the output, and the gaps would reveal the value.
+    pub fn add_words<'s>(&mut self, secrets: impl IntoIterator<Item = &'s str>) {
+        add_notations(&mut self.words, secrets);
     }
 
     /// Redacts the secrets of the set, and the password of every URL.
     pub fn redact<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        self.replace_secrets(replace_ranges(text, &find_url_passwords(text), MARK), MARK)
+        replace_notations(&self.notations, replace_ranges(text, &find_url_passwords(text), MARK), MARK)
     }
+
+    /// Removes all secrets of the set, and anything that looks like a secret, from text that other people will read.
+    pub fn scrub(&self, text: &str) -> String {
+        let text = replace_notations(&self.notations, text.into(), REMOVED);
+        remove_secret_shapes(&replace_notations(&self.words, text, REMOVED))
+    }
+}
+
+fn add_notations<'s>(notations: &mut Vec<Redacted>, secrets: impl IntoIterator<Item = &'s str>) {
+    notations.extend(secrets.into_iter().flat_map(list_notations).map(Redacted::new));
+    notations.sort_by(|a, b| (b.expose().len(), b.expose()).cmp(&(a.expose().len(), a.expose())));
+    notations.dedup();
+}
+
+fn replace_notations<'t>(notations: &[Redacted], text: Cow<'t, str>, replacement: &str) -> Cow<'t, str> {
+    notations.iter().map(Redacted::expose).fold(text, |text, secret| {
+        if text.contains(secret) { text.replace(secret, replacement).into() } else { text }
+    })
 }
 
 /// Redacts the strings of a decrypted document in an error message about that document. The identity of an object stays readable.
@@ -89,6 +106,29 @@ fn list_notations(secret: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn known_secrets_are_found_however_they_are_written() {
+        let secret = Redacted::new("pa\"ss wörd/of prod");
+        let key = Redacted::new("-----BEGIN X-----\nAAAABBBBCCCCDDDD\nEEEE\n-----END X-----\n");
+        let mut redactor = Redactor::default();
+        redactor.add_secrets([secret.expose(), key.expose(), "abc"]);
+        for text in [
+            "it is pa\"ss wörd/of prod",
+            r#"{"a":"pa\"ss wörd/of prod"}"#,
+            "https://x/?q=pa%22ss%20w%C3%B6rd%2Fof%20prod",
+            "data: cGEic3Mgd8O2cmQvb2YgcHJvZA==",
+            "Nov 21 k3s[1]: AAAABBBBCCCCDDDD",
+            "LS0tLS1CRUdJTiBYLS0tLS0KQUFBQUJCQkJDQ0NDREREREQK",
+        ] {
+            let out = redactor.scrub(text);
+            assert!(out.contains(REMOVED), "{text}: {out}");
+            for part in ["pa\"ss", "wörd", "cGEic", "AAAABBBB", "pa%22", "QUFBQ"] {
+                assert!(!out.contains(part), "{text}: {out}");
+            }
+        }
+        assert_eq!(redactor.scrub("abcdef"), "abcdef", "too short to be looked for");
+    }
 
     #[test]
     fn a_refusal_keeps_the_name_of_the_object_and_loses_its_values() {

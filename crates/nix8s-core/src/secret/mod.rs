@@ -7,7 +7,6 @@ pub mod first_boot;
 pub mod known_hosts;
 mod name;
 pub mod rotation_plan;
-pub mod scrub;
 pub mod store;
 pub mod user_files;
 

@@ -7,12 +7,12 @@ use std::ops::Range;
 
 use nix8s_core::input::Source;
 use nix8s_core::redacted::word::is_secret;
-use nix8s_core::secret::scrub::Scrubber;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Place;
 use nix8s_core::syntax::Severity;
 use nix8s_core::syntax::report::is_secret_path;
 use nix8s_core::syntax::text;
+use nix8s_engine::redaction;
 use unicode_width::UnicodeWidthStr;
 
 use crate::output::Detail;
@@ -129,7 +129,6 @@ fn write_problem(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>
 
 /// The excerpts for these problems; each source is read once, however many problems it has.
 fn collect_excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Excerpts<'a> {
-    let scrubber = Scrubber::new([]);
     let mut wanted: BTreeMap<&str, BTreeMap<u32, BTreeSet<&Place>>> = BTreeMap::new();
     let shown = problems.iter().filter(|problem| !is_secret_path(&problem.path));
     // In a document with a syntax error, a secret may lack its quotes, or be on the line below its key.
@@ -157,14 +156,14 @@ fn collect_excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Exce
             };
             let places: Vec<&Place> = places.into_iter().collect();
             let line = line.trim_end_matches('\r');
-            let mut known = SecretSearch { line, scrubber: &scrubber, range: 0..0, is_clean: true };
+            let mut known = SecretSearch { line, range: 0..0, is_clean: true };
             for (place, part) in places.iter().zip(cut_parts_near(line, &places)) {
                 let Some(Part { range, column, text }) = part else { continue };
                 let shown = if known.is_clean(range) {
                     Some((column, text))
                         .filter(|_| names_secret == (false, false) || !unparsed.contains(place))
                 } else {
-                    scrub_line(column, &text, &scrubber)
+                    scrub_line(column, &text)
                 };
                 excerpts.extend(shown.map(|shown| (*place, shown)));
             }
@@ -190,7 +189,6 @@ struct Part {
 /// A cache for the search for secrets in a line: positions are often close together, and the search takes time.
 struct SecretSearch<'l> {
     line: &'l str,
-    scrubber: &'l Scrubber,
     range: Range<usize>,
     is_clean: bool,
 }
@@ -206,7 +204,7 @@ impl SecretSearch<'_> {
                 end += 1;
             }
             let text = &self.line[part.start..end];
-            self.is_clean = self.scrubber.scrub(text) == text;
+            self.is_clean = redaction::scrub(text) == text;
             self.range = part.start..end;
         }
         self.is_clean
@@ -289,9 +287,10 @@ fn skip_keyless_string(part: &str, mut quote: Option<char>) -> Option<usize> {
 
 /// Removes the secrets from a part of a line, and returns the problem's new column with the text. The output may become public,
 /// because CI systems keep it. Returns `None` if the position cannot be shown without a secret.
-fn scrub_line(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize, String)> {
+fn scrub_line(column: usize, line: &str) -> Option<(usize, String)> {
     // The name in a reference is no secret.
-    let scrub = |text: &str| scrubber.scrub(&text.replace("${secret:", "${\0")).replace("${\0", "${secret:");
+    let scrub =
+        |text: &str| redaction::scrub(&text.replace("${secret:", "${\0")).replace("${\0", "${secret:");
     let scrubbed = scrub(line);
     if scrubbed == line {
         return Some((column, scrubbed));

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use nix8s_core::model::Cluster;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::secret::scrub::Scrubber;
 use nix8s_core::syntax::text::decode_lossy;
+use nix8s_engine::redaction;
 
 use crate::computer::identity;
 use crate::computer::user_file;
@@ -56,10 +56,10 @@ pub fn write_bundle(
             .hint("Choose another file name, or move the existing file away."));
     }
     let recipients = choose_recipients(cx, cluster, recipient)?;
-    let scrubber = Scrubber::new(&list_known_secrets(cx, cluster));
+    redaction::register_secrets(&[cluster], &list_known_secrets(cx, cluster));
     let mut pieces = collect::collect_pieces(cx, cluster)?;
     for piece in &mut pieces {
-        piece.text = scrubber.scrub(&piece.text);
+        piece.text = redaction::scrub(&piece.text);
     }
     print_contents(cx, &pieces, &recipients, &path);
     let packed = bundle::pack_archive(&directory, &pieces, at)
@@ -103,7 +103,7 @@ fn choose_recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> R
     Ok(recipients)
 }
 
-/// Lists every secret that this computer knows, so that the scrubber can remove them from the bundle.
+/// Lists every secret that this computer knows, so that they can be removed from the bundle.
 fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     let settings = &cluster.secrets;
     let mut known: Vec<Redacted> =

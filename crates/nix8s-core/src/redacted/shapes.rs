@@ -1,16 +1,14 @@
-//! Removes secrets from text that others will read: known secrets, and anything that looks like a secret.
+//! Removes anything that looks like a secret from text that others will read.
 //!
-//! The scrubber errs on the side of removing too much: the result is read by people who look for a bug, not by programs.
+//! The patterns err on the side of removing too much: the result is read by people who look for a bug, not by programs.
+
+use std::sync::LazyLock;
 
 use regex_lite::Captures;
 use regex_lite::Regex;
 
-use crate::redacted::Redacted;
-use crate::redacted::redactor::Redactor;
-use crate::redacted::redactor::VALUE_MIN;
-
-/// The replacement for a secret.
-pub const REMOVED: &str = "(removed)";
+use super::REMOVED;
+use super::VALUE_MIN;
 
 /// Words in names whose values are secret. `key` alone is not listed: most keys are public, or belong to a map. The first word
 /// also matches misspellings of `password`, because an error about a misspelt key shows the key's line.
@@ -49,9 +47,13 @@ const PATTERNS: &[&str] = &[
     r#"((?i:https?)://)([^\s/?#@"]+)(@)"#,
 ];
 
-/// Removes secrets from text.
-pub struct Scrubber {
-    known: Redactor,
+/// Returns the text without anything that looks like a secret.
+pub fn remove_secret_shapes(text: &str) -> String {
+    static SHAPES: LazyLock<Shapes> = LazyLock::new(Shapes::compile);
+    SHAPES.remove_from(text)
+}
+
+struct Shapes {
     patterns: Vec<Regex>,
     private_key: Regex,
     /// A name and the rest of its line in YAML or in a sentence, if nothing marks the end of the value.
@@ -61,14 +63,10 @@ pub struct Scrubber {
     block: Regex,
 }
 
-impl Scrubber {
-    /// Creates a scrubber that removes these secrets in any notation, and anything that looks like a secret.
-    pub fn new<'a>(known: impl IntoIterator<Item = &'a Redacted>) -> Self {
+impl Shapes {
+    fn compile() -> Self {
         let regex = |text: &str| Regex::new(text).expect("a test compiles it");
-        let mut redactor = Redactor::default();
-        redactor.add_secrets(known.into_iter().map(Redacted::expose));
         Self {
-            known: redactor,
             patterns: PATTERNS.iter().map(|text| regex(text)).collect(),
             private_key: regex(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY"),
             rest: regex(&format!(
@@ -86,10 +84,8 @@ impl Scrubber {
         }
     }
 
-    /// The text without secrets.
-    pub fn scrub(&self, text: &str) -> String {
-        let text = self.known.replace_secrets(text.into(), REMOVED);
-        let mut out = self.remove_private_keys(&text);
+    fn remove_from(&self, text: &str) -> String {
+        let mut out = self.remove_private_keys(text);
         out = self.remove_secret_blocks(&out);
         for pattern in &self.patterns {
             let replaced = pattern
@@ -166,33 +162,7 @@ mod tests {
     use super::*;
 
     fn scrubbed(text: &str) -> String {
-        Scrubber::new([]).scrub(text)
-    }
-
-    #[test]
-    fn known_secrets_are_found_however_they_are_written() {
-        let secret = Redacted::new("pa\"ss wörd/of prod");
-        let key = Redacted::new("-----BEGIN X-----\nAAAABBBBCCCCDDDD\nEEEE\n-----END X-----\n");
-        let scrubber = Scrubber::new([&secret, &key]);
-        for text in [
-            "it is pa\"ss wörd/of prod",
-            r#"{"a":"pa\"ss wörd/of prod"}"#,
-            "https://x/?q=pa%22ss%20w%C3%B6rd%2Fof%20prod",
-            "data: cGEic3Mgd8O2cmQvb2YgcHJvZA==",
-            "Nov 21 k3s[1]: AAAABBBBCCCCDDDD",
-            "LS0tLS1CRUdJTiBYLS0tLS0KQUFBQUJCQkJDQ0NDREREREQK",
-        ] {
-            let out = scrubber.scrub(text);
-            assert!(out.contains(REMOVED), "{text}: {out}");
-            for part in ["pa\"ss", "wörd", "cGEic", "AAAABBBB", "pa%22", "QUFBQ"] {
-                assert!(!out.contains(part), "{text}: {out}");
-            }
-        }
-        assert_eq!(
-            Scrubber::new([&Redacted::new("abc")]).scrub("abcdef"),
-            "abcdef",
-            "too short to be looked for"
-        );
+        remove_secret_shapes(text)
     }
 
     #[test]
