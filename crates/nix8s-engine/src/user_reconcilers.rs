@@ -28,6 +28,8 @@ use crate::state::layout;
 pub use crate::state::reconciler_status::ReconcilerStatus;
 pub use crate::state::reconciler_status::State;
 use crate::state::reconciler_status::read_statuses;
+use crate::stop::Level;
+use crate::stop::Stop;
 use crate::wake::Touches;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
@@ -75,8 +77,12 @@ pub async fn supervise_reconcilers(
 }
 
 /// Runs every enabled one-shot reconciler once, in dependency order, at the end of `apply`. Long-running reconcilers are started
-/// only by the loop.
-pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerStatus> {
+/// only by the loop. Returns `None` if the run was asked to stop.
+pub async fn run_one_shots(
+    world: &World,
+    tell: &mpsc::Sender<String>,
+    stop: &mut Stop,
+) -> Option<Vec<ReconcilerStatus>> {
     remove_obsolete_statuses(world, tell);
     let reconcilers = &world.cluster.bootstrap.reconcilers;
     let is_meant = |reconciler: &UserReconciler| reconciler.enable && !reconciler.is_long_running();
@@ -89,13 +95,19 @@ pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<Re
         let at = left.iter().position(|name| !waits(name)).unwrap_or(0);
         let name = left.remove(at);
         let mut one = Supervised::new(world, name, &reconcilers[name], tell.clone());
+        if stop.level() != Level::Go {
+            return None;
+        }
         one.record_start();
-        let ended = one.run(Box::pin(std::future::pending())).await;
-        one.record_end(ended.expect("it is never asked to stop"));
+        let Some(ended) = one.run(Box::pin(stop.wait_for_level(Level::AfterRunning))).await else {
+            one.record_stop();
+            return None;
+        };
+        one.record_end(ended);
         one.save_status();
         outcome.push(one.outcome);
     }
-    outcome
+    Some(outcome)
 }
 
 /// Removes the status of reconcilers that are no longer configured, because they are never started again.

@@ -136,7 +136,7 @@ pub async fn converge(
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone())?;
     let mut run = Run::new(world, settings, &journal)?;
     run.record_start(&mut journal)?;
-    let ending = loop {
+    let mut ending = loop {
         if let Some(ending) = run.run_cycle(&mut journal, approver, stop, hear).await? {
             break ending;
         }
@@ -146,16 +146,23 @@ pub async fn converge(
     let whole =
         approval.nodes.is_none() && approval.phase.is_none() && !approval.destroy && approval.task.is_none();
     if ending == Ending::Converged && whole {
-        run.report.reconcilers = run_one_shot_reconcilers(world, hear).await;
+        match run_one_shot_reconcilers(world, stop, hear).await {
+            Some(statuses) => run.report.reconcilers = statuses,
+            None => (ending, run.report.ending) = (Ending::Interrupted, Ending::Interrupted),
+        }
     }
     hear.on_progress(&Progress::Ended { ending });
     Ok(run.report)
 }
 
 /// Runs users' one-shots once: their work is part of the desired state.
-async fn run_one_shot_reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
+async fn run_one_shot_reconcilers(
+    world: &World,
+    stop: &mut Stop,
+    hear: &mut dyn Observer,
+) -> Option<Vec<ReconcilerStatus>> {
     let (tell, mut messages) = mpsc::channel(user_reconcilers::QUEUED_MESSAGES_MAX);
-    let outcome = user_reconcilers::run_one_shots(world, &tell).await;
+    let outcome = user_reconcilers::run_one_shots(world, &tell, stop).await;
     while let Ok(text) = messages.try_recv() {
         hear.on_progress(&Progress::Warning { text });
     }

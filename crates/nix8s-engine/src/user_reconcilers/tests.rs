@@ -134,7 +134,7 @@ async fn apply_starts_one_shots_once_in_their_order() {
     let a = UserReconciler { after: vec!["b".to_owned()], ..one_shot("./a", 60) };
     let world = fakes.world(with(&[("a", a), ("b", one_shot("./b", 60)), ("c", long("./c"))]));
     let (tell, mut messages) = mpsc::channel(QUEUED_MESSAGES_MAX);
-    let outcome = run_one_shots(&world, &tell).await;
+    let outcome = run_one_shots(&world, &tell, &mut Stop::never()).await.unwrap();
     let states: Vec<_> =
         outcome.iter().map(|outcome| (outcome.name.as_str(), outcome.state, outcome.status)).collect();
     assert_eq!(states, [("b", State::Done, Some(0)), ("a", State::Failed, Some(4))]);
@@ -168,7 +168,31 @@ async fn a_one_shot_that_hangs_is_ended() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=sync", [Reply::Hangs]);
     let world = fakes.world(with(&[("sync", one_shot("./sync", 60))]));
-    let outcome = run_one_shots(&world, &mpsc::channel(QUEUED_MESSAGES_MAX).0).await;
+    let outcome =
+        run_one_shots(&world, &mpsc::channel(QUEUED_MESSAGES_MAX).0, &mut Stop::never()).await.unwrap();
     assert_eq!(outcome[0].state, State::Failed);
     assert_eq!(outcome[0].message.as_deref(), Some("timed out after 3600 s"));
+}
+
+#[tokio::test]
+async fn a_stop_ends_a_one_shot_that_hangs_and_starts_no_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let fakes = Fakes::new();
+    let shell =
+        |line: &str| UserReconciler { run: ["sh", "-c", line].map(str::to_owned).into(), ..one_shot("", 60) };
+    let later = UserReconciler { after: vec!["a".to_owned()], ..shell("touch later") };
+    let mut world = fakes.world(with(&[("a", shell("touch began; sleep 1000")), ("b", later)]));
+    world.ports.exec = std::sync::Arc::new(crate::real::Processes::in_directory(directory.path().to_owned()));
+    let (stopper, mut stop) = crate::stop::channel();
+    let interrupt = async {
+        while !directory.path().join("began").exists() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        stopper.request_stop();
+    };
+    let tell = mpsc::channel(QUEUED_MESSAGES_MAX).0;
+    let (outcome, ()) = tokio::join!(run_one_shots(&world, &tell, &mut stop), interrupt);
+    assert!(outcome.is_none());
+    assert_eq!(status_of(&fakes, "a").state, State::Stopped);
+    assert!(!directory.path().join("later").exists());
 }

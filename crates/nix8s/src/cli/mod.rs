@@ -60,7 +60,7 @@ pub fn run_command_line() -> Exit {
 
 fn dispatch_command(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {
     if !matches!(command, Command::OnNode(_)) {
-        signal::end_programs_on_signal()?;
+        signal::start_receiving()?;
     }
     match command {
         Command::Init(args) => commands::init::run(cx, args),

@@ -1,14 +1,16 @@
-//! Ctrl-C and termination signals. A run finishes its running steps first; any other command ends at once, with its programs.
+//! Ctrl-C and termination signals, which one thread receives for all commands. A run finishes its running steps first; a command
+//! that does not listen ends at once, with its programs.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::LazyLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicU64;
+use std::sync::Mutex;
+use std::sync::OnceLock;
+use std::sync::PoisonError;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::thread;
+use std::time::Duration;
 
 use nix8s_engine::real::end_running_programs;
 use nix8s_engine::stop;
@@ -16,91 +18,112 @@ use nix8s_engine::stop::Stop;
 use signal_hook::consts::SIGHUP;
 use signal_hook::consts::SIGINT;
 use signal_hook::consts::SIGTERM;
+use signal_hook::iterator::Handle;
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::output::stream;
 
-/// Whether a signal has asked the run to stop.
-static STOP_REQUESTED: AtomicBool = AtomicBool::new(false);
+/// The signals that ask a command to stop.
+pub const STOP_SIGNALS: &[i32] = &[SIGINT, SIGTERM];
 
-/// The signals that the command handles itself, as a mask.
-static CAUGHT_SIGNALS: AtomicU64 = AtomicU64::new(0);
+/// How long a stop waits for its message to be printed.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The number of the last signal that has arrived, or 0. The signal handler sets the number before any thread wakes up.
-static LAST_SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+/// A function that handles some signals.
+struct Listener {
+    signals: &'static [i32],
+    hear: Box<dyn FnMut(i32) + Send>,
+}
 
-/// Makes a signal that ends nix8s also end the programs that nix8s has started, such as a long evaluation by Nix.
-pub fn end_programs_on_signal() -> Result<(), CliError> {
+static LISTENERS: Mutex<Vec<Listener>> = Mutex::new(Vec::new());
+
+/// Adds signals to those that the thread receives.
+static RECEIVED_SIGNALS: OnceLock<Handle> = OnceLock::new();
+
+/// How often signals have asked a run to stop.
+static STOP_REQUESTS: AtomicUsize = AtomicUsize::new(0);
+
+/// Starts the thread that receives signals. It lives as long as the process.
+pub fn start_receiving() -> Result<(), CliError> {
     // A signal that the caller ignores stays ignored, as with nohup. If that cannot be found out, SIGHUP is left alone.
     let ignored = read_ignored_signals().unwrap_or(mask_of(SIGHUP));
     let ending = [SIGHUP, SIGINT, SIGTERM].into_iter().filter(|signal| ignored & mask_of(*signal) == 0);
-    let mut signals = Signals::new(ending.clone()).map_err(explain_failure)?;
-    for signal in ending {
-        signal_hook::flag::register_usize(signal, Arc::clone(&LAST_SIGNAL), signal as usize)
-            .map_err(explain_failure)?;
-    }
+    let mut signals = Signals::new(ending).map_err(explain_failure)?;
+    RECEIVED_SIGNALS.get_or_init(|| signals.handle());
     let (has_dropped, wait_for_drop) = mpsc::channel::<()>();
     thread::spawn(move || {
         // Each thread has its own capabilities, and this thread starts before the boot server drops them. If dropping them
         // fails here, it also fails for the boot server, which reports that.
         let _ = nix8s_boot::serve::drop_privileges();
         drop(has_dropped);
-        let is_uncaught = |signal: &i32| CAUGHT_SIGNALS.load(Ordering::SeqCst) & mask_of(*signal) == 0;
-        if let Some(signal) = signals.forever().find(is_uncaught) {
-            end_running_programs();
-            // A shell ends its loop or script only if the command has died of the signal.
-            let _ = emulate_default_handler(signal);
-        }
+        signals.forever().for_each(deliver_signal);
     });
     let _ = wait_for_drop.recv();
     Ok(())
 }
 
-/// Delivers these signals to the caller. They no longer end nix8s.
-pub fn catch_signals(signals: &[i32]) -> io::Result<Signals> {
-    let caught = Signals::new(signals)?;
-    // The caller has missed a signal that arrived earlier. That signal must still end nix8s, even if its thread wakes up late.
-    let missed = LAST_SIGNAL.load(Ordering::SeqCst);
-    let taken_over = signals.iter().filter(|signal| **signal as usize != missed);
-    CAUGHT_SIGNALS.fetch_or(taken_over.fold(0, |mask, signal| mask | mask_of(*signal)), Ordering::SeqCst);
-    Ok(caught)
+/// Delivers a signal to its newest listener. Without a listener, the signal ends nix8s and the programs that nix8s has started.
+fn deliver_signal(signal: i32) {
+    if STOP_SIGNALS.contains(&signal) {
+        stream::stop_waiting_for_readers();
+    }
+    let mut listeners = LISTENERS.lock().unwrap_or_else(PoisonError::into_inner);
+    match listeners.iter_mut().rfind(|listener| listener.signals.contains(&signal)) {
+        Some(listener) => (listener.hear)(signal),
+        None => {
+            end_running_programs();
+            // A shell ends its loop or script only if the command has died of the signal.
+            let _ = emulate_default_handler(signal);
+        }
+    }
+}
+
+/// Calls `hear` for these signals from now on, in place of any earlier listener. `hear` must not block.
+pub fn listen_for(signals: &'static [i32], hear: impl FnMut(i32) + Send + 'static) -> Result<(), CliError> {
+    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner).push(Listener { signals, hear: Box::new(hear) });
+    // Unit tests do not start the thread.
+    let Some(received) = RECEIVED_SIGNALS.get() else { return Ok(()) };
+    signals.iter().try_for_each(|signal| received.add_signal(*signal)).map_err(explain_failure)
 }
 
 /// Whether Ctrl-C was pressed, or a termination signal came, since [`stop_on_signal`] was called.
 pub fn is_stop_requested() -> bool {
-    STOP_REQUESTED.load(Ordering::Relaxed)
+    STOP_REQUESTS.load(Ordering::SeqCst) > 0
 }
 
 /// Stops a run on Ctrl-C or a termination signal. `say` tells the user what happens next.
 pub fn stop_on_signal(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop, CliError> {
     let (stopper, stop) = stop::channel();
-    let mut signals = catch_signals(&[SIGINT, SIGTERM]).map_err(explain_failure)?;
+    let stopper = Arc::new(stopper);
+    let heard = Arc::clone(&stopper);
+    // `say` blocks on a paused terminal, so it has a thread of its own.
+    let (tell, texts) = mpsc::channel::<(&str, mpsc::Sender<()>)>();
+    thread::spawn(move || texts.into_iter().for_each(|(text, _while_speaking)| say(text)));
+    listen_for(STOP_SIGNALS, move |_| {
+        let text = match STOP_REQUESTS.fetch_add(1, Ordering::SeqCst) {
+            0 => "stopping after the running steps; press Ctrl-C again to stop immediately",
+            1 => "stopping immediately",
+            _ => {
+                end_running_programs();
+                std::process::exit(i32::from(Exit::Interrupted.code()))
+            }
+        };
+        // The message comes first, because the process may end as soon as the run is asked to stop.
+        if !heard.is_abandoned() {
+            let (while_speaking, has_spoken) = mpsc::channel();
+            let _ = tell.send((text, while_speaking));
+            let _ = has_spoken.recv_timeout(MESSAGE_TIMEOUT);
+        }
+        heard.request_stop();
+    })?;
     // A command may carry out several plans, and a signal may have arrived between two plans.
-    if is_stop_requested() {
+    if is_stop_requested() && stop.level() == stop::Level::Go {
         stopper.request_stop();
     }
-    // The thread lives as long as the process: it is never joined, and signals may arrive at any time.
-    thread::spawn(move || {
-        for (asked, _) in signals.forever().enumerate() {
-            STOP_REQUESTED.store(true, Ordering::Relaxed);
-            let text = match asked {
-                0 => "stopping after the running steps; press Ctrl-C again to stop immediately",
-                1 => "stopping immediately",
-                _ => {
-                    end_running_programs();
-                    std::process::exit(i32::from(Exit::Interrupted.code()))
-                }
-            };
-            // The message comes first, because the process may end as soon as the run is asked to stop.
-            if !stopper.is_abandoned() {
-                say(text);
-            }
-            stopper.request_stop();
-        }
-    });
     Ok(stop)
 }
 

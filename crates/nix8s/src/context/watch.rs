@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -11,8 +10,6 @@ use notify::EventKind;
 use notify::RecommendedWatcher;
 use notify::RecursiveMode;
 use notify::Watcher;
-use signal_hook::consts::SIGINT;
-use signal_hook::consts::SIGTERM;
 
 use crate::computer::signal;
 use crate::context::Cx;
@@ -44,7 +41,8 @@ pub fn watch_state(
     mut observation: impl FnMut() -> Result<(), CliError>,
 ) -> Result<Exit, CliError> {
     let (tell, hear) = mpsc::channel();
-    listen_for_end(tell.clone())?;
+    let tell_end = tell.clone();
+    signal::listen_for(signal::STOP_SIGNALS, move |_| drop(tell_end.send(WatchEvent::Ended)))?;
     let mut watched = Watched { watcher: create_watcher(tell)?, directories: BTreeSet::new() };
     loop {
         // The watch starts before the files are read: a change in between is shown twice rather than missed.
@@ -120,16 +118,4 @@ fn explain_watch_error(error: notify::Error) -> CliError {
     CliError::new(ErrorKind::Computer, "could not watch the state directory")
         .because(error)
         .hint("Run the command without --watch or --follow. The inotify limit may be too low (fs.inotify.max_user_watches).")
-}
-
-fn listen_for_end(tell: mpsc::Sender<WatchEvent>) -> Result<(), CliError> {
-    let mut signals = signal::catch_signals(&[SIGINT, SIGTERM])
-        .map_err(|error| CliError::new(ErrorKind::Computer, "could not listen for Ctrl-C").because(error))?;
-    // The thread lives as long as the process: it is never joined.
-    thread::spawn(move || {
-        for _ in signals.forever() {
-            let _ = tell.send(WatchEvent::Ended);
-        }
-    });
-    Ok(())
 }

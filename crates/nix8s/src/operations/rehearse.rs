@@ -29,6 +29,7 @@ use crate::global::Faults;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::output::stream::write_stderr;
 use crate::report::rehearsal;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
@@ -44,11 +45,7 @@ pub fn rehearse_clusters(
     let faults = cx.global.faults.unwrap_or(Faults::Some);
     let seed = cx.global.seed.unwrap_or(environment::SEED);
     let settings = Settings { runs, seed, faults: environment::to_fault_level(faults) };
-    let stop = signal::stop_on_signal(|_| {
-        // A closed terminal must not prevent the rehearsal from stopping.
-        let _ =
-            std::io::Write::write_all(&mut std::io::stderr(), b"\nstopping; a rehearsal changes nothing\n");
-    })?;
+    let stop = signal::stop_on_signal(|_| write_stderr("\nstopping; a rehearsal changes nothing\n"))?;
     let mut rehearsals = Vec::new();
     for cluster in clusters {
         let start = prepare_start(cx, cluster, approval)?;

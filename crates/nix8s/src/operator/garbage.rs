@@ -8,6 +8,7 @@ use nix8s_engine::port::Exec as _;
 
 use crate::computer::real_time;
 use crate::operator::keeper::Keeper;
+use crate::output::log_line;
 
 /// When garbage is collected.
 pub struct Schedule {
@@ -31,12 +32,15 @@ impl Schedule {
         tokio::spawn(async {
             match real_time::open_local_exec().run(&nix::collect_garbage()).await {
                 Ok(output) if output.status == 0 => {
-                    println!("Collected garbage in the Nix store: {}", output.stdout.trim());
+                    log_line(&format!("Collected garbage in the Nix store: {}", output.stdout.trim()));
                 }
                 Ok(output) => {
-                    println!("Could not collect garbage in the Nix store: {}", output.stderr.trim());
+                    log_line(&format!(
+                        "Could not collect garbage in the Nix store: {}",
+                        output.stderr.trim()
+                    ));
                 }
-                Err(error) => println!("Could not collect garbage in the Nix store: {error}"),
+                Err(error) => log_line(&format!("Could not collect garbage in the Nix store: {error}")),
             }
         });
     }

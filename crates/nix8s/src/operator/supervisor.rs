@@ -36,6 +36,7 @@ use crate::operator::http::Health;
 use crate::operator::keeper::Keeper;
 use crate::operator::measure;
 use crate::operator::reconcile::Operator;
+use crate::output::stream::write_stderr;
 
 /// How long the loop collects changes before it reconciles, because changes often come in bursts.
 const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
@@ -69,7 +70,7 @@ pub struct Settings {
 pub fn run_operator(cx: &Cx<'_>, settings: &Settings) -> Result<Exit, CliError> {
     let global = Global { pace: cx.global.pace.or(cx.global.simulate.then_some(PACE)), ..cx.global.clone() };
     memory::use_small_pages();
-    let stop = signal::stop_on_signal(|text| eprintln!("{text}"))?;
+    let stop = signal::stop_on_signal(|text| write_stderr(&format!("{text}\n")))?;
     environment::build_runtime(&Global { simulate: false, ..global.clone() })?
         .block_on(lead_and_supervise(cx, settings, global, stop))
 }
@@ -119,7 +120,7 @@ async fn lead_and_supervise(
         tokio::select! {
             why = election.renew_until_lost(&mut held) => {
                 // Exit immediately: another instance takes over, and the work that is running here would be done twice.
-                eprintln!("This instance is no longer the leader and is stopping: {why}.");
+                write_stderr(&format!("This instance is no longer the leader and is stopping: {why}.\n"));
                 std::process::exit(1);
             }
             _ = back => election.release(held).await,

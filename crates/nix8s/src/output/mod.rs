@@ -1,5 +1,6 @@
 //! Where output goes: data to stdout, everything else to stderr, with colour if the user wants it.
 
+pub mod stream;
 pub mod wrap;
 
 use std::borrow::Cow;
@@ -7,7 +8,6 @@ use std::cell::Cell;
 use std::fmt::Display;
 use std::io;
 use std::io::IsTerminal;
-use std::io::Write;
 use std::os::fd::AsFd;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
@@ -199,11 +199,7 @@ impl Output {
         }
         let text =
             if self.simulate && self.format == Format::Text { add_simulate_flags(text) } else { text.into() };
-        let written = self.hide_live_lines(|| {
-            let mut out = io::stdout().lock();
-            out.write_all(text.as_bytes()).and_then(|()| out.flush())
-        });
-        if let Err(error) = written {
+        if let Err(error) = self.hide_live_lines(|| stream::write_stdout(&text)) {
             self.lock_write_error().get_or_insert(error);
         }
     }
@@ -245,7 +241,7 @@ impl Output {
         self.write_stdout(&format!("{}\n", escape_control_characters(&text)));
     }
 
-    /// Prints a message that is not data. A failure is ignored, because there is nowhere left to report it.
+    /// Prints a message that is not data.
     pub fn print_message(&self, text: &str) {
         let text = if self.simulate { add_simulate_flags(text) } else { text.into() };
         let text = &*redact(&text);
@@ -255,7 +251,7 @@ impl Output {
         }
         // One write, because stderr has no buffer: otherwise piped stdout can appear in the middle of the line.
         let text = format!("{}\n", fit_terminal(text, io::stderr()));
-        let _ = self.hide_live_lines(|| io::stderr().write_all(text.as_bytes()));
+        self.hide_live_lines(|| stream::write_stderr(&text));
     }
 
     /// Prints a warning, whose text may come from outside.
@@ -308,8 +304,7 @@ impl Output {
     /// Prints a question; the answer is typed on the same line.
     pub fn print_prompt(&self, text: &str) {
         let text = fit_terminal(text.trim_end(), io::stderr());
-        let mut err = io::stderr().lock();
-        let _ = write!(err, "{text} ").and_then(|()| err.flush());
+        stream::write_stderr(&format!("{text} "));
     }
 
     /// Whether a write to stdout has failed, for example because the reader has closed the pipe.
@@ -336,7 +331,8 @@ fn fit_terminal(text: &str, stream: impl AsFd) -> Cow<'_, str> {
 
 /// Prints a line of the operator's log.
 pub fn log_line(text: &str) {
-    println!("{}", redact(text));
+    // A closed log must not end the operator.
+    let _ = stream::write_stdout(&format!("{}\n", redact(text)));
 }
 
 /// Makes external text safe for a terminal: the text stays on one line, and control characters are shown instead of sent.

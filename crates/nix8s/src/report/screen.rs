@@ -1,7 +1,6 @@
 //! Prints the messages of a run: lines on stdout, live lines below them on a terminal, or JSON lines.
 
 use std::io::IsTerminal;
-use std::io::Write;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
@@ -14,6 +13,7 @@ use nix8s_engine::progress::Progress;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::output::stream::write_stderr;
 use crate::report::json;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
@@ -76,8 +76,7 @@ impl<'a> Screen<'a> {
     pub fn build_message_printer(&self) -> impl FnMut(&str) + Send + 'static {
         let bar = self.lock_inner().live.as_ref().map(|live| live.bar().downgrade());
         move |text| {
-            // A closed terminal must not keep the run from stopping.
-            let say = || drop(writeln!(std::io::stderr(), "\n{text}"));
+            let say = || write_stderr(&format!("\n{text}\n"));
             match bar.as_ref().and_then(WeakProgressBar::upgrade) {
                 Some(bar) => bar.suspend(say),
                 None => say(),

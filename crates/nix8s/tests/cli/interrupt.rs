@@ -149,3 +149,27 @@ fn a_hangup_that_the_caller_ignores_stays_ignored() {
     }
     assert_eq!(nix8s.wait().unwrap().signal(), Some(Signal::TERM.as_raw()));
 }
+
+#[test]
+fn a_service_stops_although_nothing_reads_its_output() {
+    let project = Project::new(SMALL);
+    let (mut reader, writer) = std::io::pipe().unwrap();
+    let mut command = project.command(&["run", "--simulate", "-o", "json", "--pace", "100"]);
+    let mut service =
+        command.stdout(writer.try_clone().unwrap()).stderr(writer.try_clone().unwrap()).spawn().unwrap();
+    // The service listens for signals before it prints anything.
+    reader.read_exact(&mut [0]).unwrap();
+    let mut filler = Command::new("yes").stdout(writer.try_clone().unwrap()).spawn().unwrap();
+    let is_writable = || {
+        let mut pipe = [rustix::event::PollFd::new(&writer, rustix::event::PollFlags::OUT)];
+        rustix::event::poll(&mut pipe, Some(&rustix::event::Timespec::default())).unwrap() > 0
+    };
+    while is_writable() {
+        std::thread::yield_now();
+    }
+    rustix::process::kill_process(Pid::from_child(&service), Signal::TERM).unwrap();
+    let status = service.wait().unwrap();
+    filler.kill().unwrap();
+    filler.wait().unwrap();
+    assert_eq!(status.signal(), None);
+}

@@ -1,7 +1,6 @@
 //! Parses age recipients and identities, including those of plugins such as age-plugin-yubikey.
 
 use std::io::IsTerminal;
-use std::io::Write;
 use std::path::Path;
 
 use age::Encryptor;
@@ -16,6 +15,7 @@ use nix8s_core::syntax::text::decode_lossy;
 use crate::computer::askpass;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::output::stream::write_stderr;
 
 /// Whether a recipient needs no plugin, so that a machine can encrypt for it.
 pub fn is_native(recipient: &str) -> bool {
@@ -107,8 +107,7 @@ struct Terminal;
 
 impl age::Callbacks for Terminal {
     fn display_message(&self, message: &str) {
-        // A closed terminal must not prevent the decryption.
-        let _ = writeln!(std::io::stderr(), "{}", crate::output::escape_controls(message));
+        write_stderr(&format!("{}\n", crate::output::escape_controls(message)));
     }
 
     fn confirm(&self, _message: &str, _yes: &str, _no: Option<&str>) -> Option<bool> {

@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 use std::process::Child;
 use std::process::ExitStatus;
+use std::sync::mpsc;
 
 use nix8s_core::model::ClusterName;
 use nix8s_core::redacted::Redacted;
@@ -23,7 +24,6 @@ use signal_hook::consts::SIGHUP;
 use signal_hook::consts::SIGINT;
 use signal_hook::consts::SIGQUIT;
 use signal_hook::consts::SIGTERM;
-use signal_hook::iterator::Signals;
 
 use crate::computer::signal;
 use crate::context::Cx;
@@ -50,9 +50,12 @@ pub fn edit_secrets(
     let path = private.path().join("secrets.yaml");
     private::write_new_file(&path, &File::private(before.clone())).map_err(failed)?;
     // From here on, a signal must not end this process before the directory is removed.
-    let mut signals = signal::catch_signals(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP]).map_err(failed)?;
+    let (tell, signals) = mpsc::channel();
+    signal::listen_for(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP], move |signal| {
+        let _ = tell.send(signal);
+    })?;
     loop {
-        match run_editor(&path, &mut signals).map_err(failed)? {
+        match run_editor(&path, &signals).map_err(failed)? {
             None => return Err(CliError::new(ErrorKind::Interrupted, "interrupted; nothing was changed")),
             Some(status) if !status.success() => {
                 let message = format!("the editor failed with {status}; nothing was changed");
@@ -108,7 +111,7 @@ fn ask_to_reopen(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
 }
 
 /// Runs the editor until it exits. Returns `None` if nix8s received SIGTERM or SIGHUP meanwhile.
-fn run_editor(path: &Path, signals: &mut Signals) -> io::Result<Option<ExitStatus>> {
+fn run_editor(path: &Path, signals: &mpsc::Receiver<i32>) -> io::Result<Option<ExitStatus>> {
     let from = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let editor = from("VISUAL").or_else(|| from("EDITOR")).unwrap_or_else(|| "vi".to_owned());
     // The variable may contain a command with arguments, so a shell runs it; the path is added as the last argument.
@@ -126,7 +129,7 @@ fn run_editor(path: &Path, signals: &mut Signals) -> io::Result<Option<ExitStatu
         // SIGINT is ignored here, because Ctrl-C also reaches the editor, which handles the signal.
         let is_end = |signal: &i32| *signal == SIGTERM || *signal == SIGHUP;
         let before = asked;
-        asked += signals.wait().filter(is_end).count();
+        asked += signals.recv().into_iter().filter(is_end).count();
         match asked {
             0 => {}
             // SIGTERM comes first, so that the editor can restore the terminal and remove its own copies of the file.

@@ -5,7 +5,6 @@ mod approve;
 mod view;
 
 use std::io::IsTerminal;
-use std::io::Write;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 use std::net::TcpListener;
@@ -56,6 +55,7 @@ use crate::output::Colour;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::output::stream::write_stderr;
 use crate::report::html::form;
 use crate::report::html::live;
 use crate::report::html::navigation::Reader;
@@ -343,8 +343,7 @@ async fn log_in(
         }
         Ok(None) => {
             *next_login = Instant::now() + LOGIN_PAUSE;
-            // A closed log must not end the service.
-            let _ = writeln!(std::io::stderr(), "warning: failed login to the web page from {}", from.ip());
+            write_stderr(&format!("warning: failed login to the web page from {}\n", from.ip()));
             (StatusCode::FORBIDDEN, Html(render_login_form(&site, from, card, true))).into_response()
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
