@@ -19,6 +19,7 @@ use std::time::Instant;
 use nix8s_core::digest;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::ssh;
+use nix8s_engine::real::trace;
 use nix8s_engine::redaction;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
@@ -308,8 +309,9 @@ impl Repository {
             command.env("GIT_CONFIG_VALUE_0", build_authorization_header(token).expose());
         }
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-        let child = command.spawn().map_err(failed)?;
-        let ended = wait_with_timeout(child, limit);
+        let traced = trace::TracedProgram::begin(&command);
+        let child = command.spawn().inspect_err(|error| traced.record_end(Err(error))).map_err(failed)?;
+        let ended = wait_with_timeout(child, limit, &traced);
         drop(key);
         match ended.map_err(failed)? {
             Some((true, stdout, _)) => Ok(stdout),
@@ -381,7 +383,11 @@ fn quote_path(path: &Path) -> String {
 
 /// Waits for a program, and returns whether it succeeded, its stdout and its stderr. Returns `None` if the program timed out and
 /// its process group was killed.
-fn wait_with_timeout(mut child: Child, limit: Duration) -> io::Result<Option<(bool, String, String)>> {
+fn wait_with_timeout(
+    mut child: Child,
+    limit: Duration,
+    traced: &trace::TracedProgram,
+) -> io::Result<Option<(bool, String, String)>> {
     let read = |mut from: Box<dyn Read + Send>| {
         std::thread::spawn(move || {
             let mut bytes = Vec::new();
@@ -394,6 +400,7 @@ fn wait_with_timeout(mut child: Child, limit: Duration) -> io::Result<Option<(bo
     let began = Instant::now();
     let status = loop {
         if let Some(status) = child.try_wait()? {
+            traced.record_end(Ok(status));
             break Some(status);
         }
         if began.elapsed() > limit {

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::ValueEnum;
+use clap::builder::OsStringValueParser;
+use clap::builder::TypedValueParser;
 
 use crate::output::Colour;
 use crate::output::Detail;
@@ -47,6 +49,10 @@ pub struct Global {
     /// Show only results and problems
     #[arg(short, long, global = true)]
     pub quiet: bool,
+    /// Append each program that nix8s runs and each API request to this file, without secrets
+    #[arg(long, global = true, value_name = "FILE", env = "NIX8S_DEBUG_LOG", hide_env_values = true)]
+    #[arg(value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    pub debug_log: Option<PathBuf>,
     /// The age identity that the other nix8s of a run decrypt secrets with, where it is not the user's.
     #[arg(skip)]
     pub identity: Option<PathBuf>,

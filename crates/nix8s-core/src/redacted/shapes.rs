@@ -38,8 +38,8 @@ const PATTERNS: &[&str] = &[
     // GitHub, GitLab, Slack, AWS.
     r"()((?:gh[pousr]_|github_pat_|glpat-|xox[a-z]-|AKIA|ASIA)[A-Za-z0-9_-]{12,})()",
     // Arguments of curl and sshpass, and the shared password of keepalived.
-    r#"((?:-u|--user)[ \t=]+["']?[^\s:"']+:)([^\s"']+)()"#,
-    r#"((?:sshpass[ \t]+-p|auth_pass)[ \t]*["']?)([^\s"']+)()"#,
+    r#"((?:-u|--user)[\\"',]*[ \t=]+[\\"']*[^\s:"']+:)([^\s"']+)()"#,
+    r#"((?:sshpass[ \t\\"',]+-p|auth_pass)[ \t\\"',]*)([^\s"']+)()"#,
     // Credentials in HTTP headers.
     r"((?i:bearer|basic)[ \t]+)([A-Za-z0-9._~+/-]{6,}=*)()",
     // user:password@ in a URL, and anything else before @ that is not just a user name.
@@ -196,6 +196,8 @@ mod tests {
             ("run --password 'hunter2 hunter2' --x".to_owned(), "run --password '(removed)' --x"),
             (r#"["--token", "hunter2 hunter2", "-x"]"#.to_owned(), r#"["--token", "(removed)", "-x"]"#),
             ("curl -u me:hunter2 https://x".to_owned(), "curl -u me:(removed) https://x"),
+            ("'curl' '-u' 'me:hunter2'".to_owned(), "'curl' '-u' 'me:(removed)'"),
+            (r#"["sshpass", "-p", "hunter2"]"#.to_owned(), r#"["sshpass", "-p", "(removed)"]"#),
             ("auth_pass hunter2".to_owned(), "auth_pass (removed)"),
             ("DB_PASS=hunter2".to_owned(), "DB_PASS=(removed)"),
             ("Cookie: session=hunter2; other=hunter2".to_owned(), "Cookie: (removed)"),

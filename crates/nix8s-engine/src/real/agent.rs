@@ -16,6 +16,7 @@ use tokio::process::Child;
 
 use super::Processes;
 use super::private::PrivateDir;
+use super::trace;
 use crate::port::Exec;
 
 /// An ssh-agent that runs until this value is dropped. If nix8s is killed, the agent exits by itself within ten seconds.
@@ -51,8 +52,9 @@ impl Agent {
         let private = PrivateDir::new().map_err(AgentError::Start)?;
         let socket = private.path().join("agent");
         let argv = ssh_agent::build_start_argv(&socket.display().to_string());
-        let mut child = tokio::process::Command::new(&argv[0])
-            .args(&argv[1..])
+        let mut command = tokio::process::Command::new(&argv[0]);
+        let _traced = trace::TracedProgram::begin(command.args(&argv[1..]).as_std());
+        let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

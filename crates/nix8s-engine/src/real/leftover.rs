@@ -132,11 +132,8 @@ fn read_start_time(id: i32) -> Option<String> {
 fn query_ps(id: i32, column: &str) -> Option<String> {
     let mut ps = std::process::Command::new("ps");
     // The next nix8s compares the start time as text, perhaps in another locale or time zone.
-    let output = ps
-        .args(["-o", column, "-p", &id.to_string()])
-        .envs([("LC_ALL", "C"), ("TZ", "UTC")])
-        .output()
-        .ok()?;
+    ps.args(["-o", column, "-p", &id.to_string()]).envs([("LC_ALL", "C"), ("TZ", "UTC")]);
+    let output = super::trace::collect_output(&mut ps).ok()?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned()).filter(|text| !text.is_empty())
 }
 

@@ -43,6 +43,7 @@ use super::programs::Programs;
 use super::programs::find_own_binary;
 use super::snapshot;
 use super::ssh_options::SshOptions;
+use super::trace::trace_remote_command;
 use crate::port::Exec;
 use crate::port::ExecError;
 use crate::port::systems::SystemsRequest;
@@ -381,7 +382,10 @@ impl Exec for Machines {
                     outcome = self.upload(name, ssh, upload) => Some(outcome),
                     () = stop => None,
                 },
-                None => self.run_on_machine(command, name, ssh, stop).await,
+                None => {
+                    trace_remote_command(name, &command.argv, self.run_on_machine(command, name, ssh, stop))
+                        .await
+                }
             },
         }
     }

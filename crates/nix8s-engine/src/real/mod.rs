@@ -16,6 +16,7 @@ pub mod snapshot;
 mod ssh_options;
 #[cfg(test)]
 mod tests;
+pub mod trace;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -39,6 +39,7 @@ use super::input::Input;
 use super::input::InputPipe;
 use super::leftover::ProcessRecord;
 use super::private::PrivateDir;
+use super::trace::TracedProgram;
 use crate::port::Exec;
 use crate::port::ExecError;
 use crate::port::Store;
@@ -229,6 +230,7 @@ struct RunningProcess {
     pipe: Option<(ChildStdin, InputPipe)>,
     _record: Option<ProcessRecord>,
     files: Option<PrivateDir>,
+    traced: TracedProgram,
 }
 
 impl RunningProcess {
@@ -275,14 +277,16 @@ impl RunningProcess {
             .stderr(output(STDERR)?);
         let ending =
             if command.finishes_in.is_some() { StopMethod::InterruptLeader } else { StopMethod::Terminate };
-        let (child, group) = Group::spawn(&mut child, ending)?;
+        let traced = TracedProgram::begin(child.as_std());
+        let (child, group) =
+            Group::spawn(&mut child, ending).inspect_err(|error| traced.record_end(Err(error)))?;
         let record = match (group.leader(), record) {
             (Some(id), Some(store)) if may_outlive_nix8s(command) => {
                 Some(ProcessRecord::new(store, id, command.finishes_in)?)
             }
             _ => None,
         };
-        Ok(Self { child, group, pipe, _record: record, files })
+        Ok(Self { child, group, pipe, _record: record, files, traced })
     }
 
     /// Waits until the program exits; `None` if the program was stopped.
@@ -327,6 +331,7 @@ impl RunningProcess {
                 }
             }
         };
+        self.traced.record_end(status.as_ref().copied());
         // Processes that the program left running are killed too.
         self.group.kill();
         if !is_read {

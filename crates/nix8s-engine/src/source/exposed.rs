@@ -3,6 +3,8 @@
 //! Before Nix evaluates a flake, it copies the files that Git knows if the flake is in a Git repository, and otherwise
 //! the whole directory.
 
+use crate::real::trace;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
@@ -80,7 +82,9 @@ pub fn contains_private_key(text: &str) -> bool {
 
 /// The files below a directory that Git tracks, except for the key that the operator adds to a NICO flake with a warning of its own.
 fn list_tracked_files(directory: &Path) -> BTreeSet<PathBuf> {
-    let listed = std::process::Command::new("git").args(["ls-files", "-z"]).current_dir(directory).output();
+    let listed = trace::collect_output(
+        std::process::Command::new("git").args(["ls-files", "-z"]).current_dir(directory),
+    );
     let names = listed.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     names
         .split_terminator('\0')

@@ -1,6 +1,7 @@
 //! The entry point: parses the command line, runs the command, and turns the result into an exit code.
 
 pub mod arguments;
+mod debug_log;
 mod help;
 mod hints;
 mod usage;
@@ -38,6 +39,7 @@ pub fn run_command_line() -> Exit {
     let out = Output::new(cli.global.output, cli.global.detail(), cli.global.color)
         .with_simulate(cli.global.simulate);
     let run = |()| {
+        cli.global.debug_log.as_deref().map_or(Ok(()), debug_log::start_logging)?;
         let project = snapshot::inherit_project()?.into();
         dispatch_command(&Cx { global: &cli.global, out: &out, project }, &cli.command)
     };

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::sync::OnceLock;
 
 use nix8s_core::redacted::Redacted;
+use nix8s_engine::real::trace;
 use rustix::termios;
 use rustix::termios::LocalModes;
 use rustix::termios::OptionalActions;
@@ -49,7 +50,7 @@ pub fn get_sudo_password() -> Option<Redacted> {
 }
 
 fn ask_program(mut program: Command) -> io::Result<Redacted> {
-    let output = program.arg(PROMPT).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
+    let output = trace::collect_output(program.arg(PROMPT).stdin(Stdio::null()).stderr(Stdio::inherit()))?;
     if !output.status.success() {
         return Err(io::Error::other("the program in $SUDO_ASKPASS failed"));
     }

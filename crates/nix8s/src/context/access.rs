@@ -15,6 +15,7 @@ use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;
 use nix8s_engine::real::SshOptions;
+use nix8s_engine::real::trace;
 use nix8s_engine::state::dir::StateKind;
 
 use crate::computer::real_time;
@@ -103,7 +104,10 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
 pub fn become_program(argv: &[String]) -> CliError {
     use std::os::unix::process::CommandExt;
     let (program, arguments) = argv.split_first().expect("there is a program");
-    let error = std::process::Command::new(program).args(arguments).exec();
+    let mut command = std::process::Command::new(program);
+    let traced = trace::TracedProgram::begin(command.args(arguments));
+    let error = command.exec();
+    traced.record_end(Err(&error));
     let missing = error.kind() == io::ErrorKind::NotFound;
     let kind = if missing { ErrorKind::NoProgram } else { ErrorKind::ProgramFailed };
     let wrong = CliError::new(kind, format!("could not start {program}")).because(error);

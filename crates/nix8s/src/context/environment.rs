@@ -58,6 +58,7 @@ pub fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> Result<Vec<(&'static
     let named = [
         ("NIX8S_STATE_DIR", base),
         ("NIX8S_CONFIG", cx.global.config.as_deref()),
+        ("NIX8S_DEBUG_LOG", cx.global.debug_log.as_deref()),
         ("SOPS_AGE_KEY_FILE", cx.global.identity.as_deref()),
         (nix8s_engine::real::snapshot::VARIABLE, snapshot.as_deref()),
     ];

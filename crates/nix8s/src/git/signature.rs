@@ -1,5 +1,7 @@
 //! Verifies the signature of a commit with Git itself.
 
+use nix8s_engine::real::trace;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +40,7 @@ impl Repository {
             let mut gpg = Command::new("gpg");
             gpg.args(["--batch", "--no-autostart", "--import"]).arg(&file).env("GNUPGHOME", keyring.path());
             // Without an agent, gpg reports an error after a successful import. A missing key fails the verification.
-            gpg.output()
+            trace::collect_output(&mut gpg)
                 .map_err(|error| CliError::new(ErrorKind::NoProgram, "could not run gpg").because(error))?;
         }
         let allowed = format!("gpg.ssh.allowedSignersFile={}", file.display());

@@ -117,8 +117,12 @@ fn a_token_is_in_no_message() {
 
 #[test]
 fn a_server_that_hangs_is_given_up() {
-    let child = Command::new("sleep").arg("1000").process_group(0).spawn().unwrap();
-    assert_eq!(wait_with_timeout(child, Duration::from_millis(50)).unwrap(), None);
+    let mut sleep = Command::new("sleep");
+    let child = sleep.arg("1000").process_group(0).spawn().unwrap();
+    assert_eq!(
+        wait_with_timeout(child, Duration::from_millis(50), &trace::TracedProgram::begin(&sleep)).unwrap(),
+        None
+    );
 }
 
 #[test]

@@ -20,6 +20,7 @@ use nix8s_boot::server::Server;
 use nix8s_boot::server::lock;
 use nix8s_core::model::Discovery;
 use nix8s_core::model::MacAddr;
+use nix8s_engine::real::trace;
 
 use crate::netboot::reports;
 use crate::netboot::reports::SharedFleet;
@@ -136,6 +137,7 @@ fn scan_host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(I
     }
     let mut scan = Command::new("ssh-keyscan");
     scan.args(["-T", SCAN_TIMEOUT_S, "-t", "ed25519", "-f", "-"]);
+    let traced = trace::TracedProgram::begin(&scan);
     let mut running = scan.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
     let mut input = running.stdin.take()?;
     // A thread writes the input, because ssh-keyscan starts printing before it has read a long list.
@@ -143,6 +145,7 @@ fn scan_host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(I
         scope.spawn(move || input.write_all(list.as_bytes()));
         running.wait_with_output().ok()
     })?;
+    traced.record_end(Ok(output.status));
     let shown = String::from_utf8_lossy(&output.stdout);
     let key = |line: &str| {
         let (address, key) = line.split_once(' ')?;

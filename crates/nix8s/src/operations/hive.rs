@@ -18,6 +18,7 @@ use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::PrivateDir;
+use nix8s_engine::real::trace;
 
 use crate::cluster::OpenCluster;
 use crate::computer::real_time;
@@ -167,7 +168,7 @@ pub fn run_colmena(
         }
         _ => None,
     };
-    match colmena.args(words).status() {
+    match trace::wait_for_status(colmena.args(words)) {
         Ok(status) if status.success() => Ok(Exit::Done),
         Ok(status) => Err(CliError::new(ErrorKind::ProgramFailed, format!("colmena failed ({status})"))),
         Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error)),

@@ -19,6 +19,7 @@ use nix8s_engine::operator::state;
 use nix8s_engine::operator::state::SavedState;
 use nix8s_engine::operator::state::StateOptions;
 use nix8s_engine::port::KubeError;
+use nix8s_engine::real::trace;
 use tokio::runtime::Handle;
 
 use crate::computer::signal;
@@ -237,11 +238,12 @@ impl<'a> BorrowedCluster<'a> {
         let places = [
             ("NIX8S_CONFIG", flags.config),
             ("NIX8S_STATE_DIR", flags.state_dir),
+            ("NIX8S_DEBUG_LOG", flags.debug_log),
             ("SOPS_AGE_KEY_FILE", flags.identity),
         ];
         let places = places.into_iter().filter_map(|(name, path)| Some((name, path?)));
         let status = std::env::current_exe()
-            .and_then(|own| Command::new(own).args(&self.args.command).envs(places).status())
+            .and_then(|own| trace::wait_for_status(Command::new(own).args(&self.args.command).envs(places)))
             .map_err(|error| {
                 CliError::new(ErrorKind::Computer, "could not run the command").because(error)
             })?;

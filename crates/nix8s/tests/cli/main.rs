@@ -8,6 +8,7 @@ mod backup;
 mod bmc;
 mod certs;
 mod complete;
+mod debug_log;
 mod desk;
 mod destroy;
 mod discover;

@@ -35,6 +35,7 @@ use super::build_start_failure;
 use crate::port::ExecError;
 use crate::real::input::Input;
 use crate::real::process::FinishedProcess;
+use crate::real::trace;
 
 /// How many connections to one SSH server are opened at the same time: by default, sshd starts to refuse connections at
 /// random when ten have not logged in yet (`MaxStartups 10:30:100`, `sshd_config`(5)).
@@ -115,6 +116,7 @@ impl Link {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+        drop(trace::TracedProgram::begin(&exit));
         exit.spawn().ok()
     }
 

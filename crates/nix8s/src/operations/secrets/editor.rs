@@ -16,6 +16,7 @@ use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::document;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::PrivateDir;
+use nix8s_engine::real::trace;
 use rustix::process::Pid;
 use rustix::process::Signal;
 use rustix::process::kill_process;
@@ -115,15 +116,14 @@ fn run_editor(path: &Path, signals: &mpsc::Receiver<i32>) -> io::Result<Option<E
     let from = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
     let editor = from("VISUAL").or_else(|| from("EDITOR")).unwrap_or_else(|| "vi".to_owned());
     // The variable may contain a command with arguments, so a shell runs it; the path is added as the last argument.
-    let mut child = std::process::Command::new("sh")
-        .arg("-c")
-        .arg(format!("exec {editor} \"$1\""))
-        .arg("sh")
-        .arg(path)
-        .spawn()?;
+    let mut shell = std::process::Command::new("sh");
+    shell.arg("-c").arg(format!("exec {editor} \"$1\"")).arg("sh").arg(path);
+    let traced = trace::TracedProgram::begin(&shell);
+    let mut child = shell.spawn()?;
     let mut asked = 0;
     loop {
         if let Some(status) = child.try_wait()? {
+            traced.record_end(Ok(status));
             return Ok((asked == 0).then_some(status));
         }
         // SIGINT is ignored here, because Ctrl-C also reaches the editor, which handles the signal.
