@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::CommandFactory;
-use clap::Parser;
+use clap::FromArgMatches;
 use clap_complete::CompleteEnv;
 
 use crate::cli::arguments::Cli;
@@ -24,14 +24,18 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::global::Global;
+use crate::json;
+use crate::json::project::DoneOutput;
+use crate::output::Format;
 use crate::output::Output;
 use crate::report::failure::print_error;
+use crate::report::json::VERSION;
 
 /// Runs the command line of this process.
 pub fn run_command_line() -> Exit {
     answer_completion_request();
-    let cli = match Cli::try_parse_from(read_arguments()) {
-        Ok(cli) => cli,
+    let (cli, name) = match parse_arguments() {
+        Ok(parsed) => parsed,
         Err(error) => {
             return usage::report_usage_error(error);
         }
@@ -41,7 +45,7 @@ pub fn run_command_line() -> Exit {
     let run = |()| {
         cli.global.debug_log.as_deref().map_or(Ok(()), debug_log::start_logging)?;
         let project = snapshot::inherit_project()?.into();
-        dispatch_command(&Cx { global: &cli.global, out: &out, project }, &cli.command)
+        run_command(&Cx { global: &cli.global, out: &out, project }, &cli.command, &name)
     };
     let exit = match check_flags(&cli.global, &cli.command).and_then(run) {
         Ok(exit) => exit,
@@ -58,6 +62,31 @@ pub fn run_command_line() -> Exit {
             if exit == Exit::Done { error.kind.exit() } else { exit }
         }
     }
+}
+
+/// Parses the command line. Also returns the words that name the command, such as `node list`.
+fn parse_arguments() -> Result<(Cli, String), clap::Error> {
+    let matches = Cli::command().try_get_matches_from(read_arguments())?;
+    let words = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
+    let name = words.map(|(word, _)| word).collect::<Vec<_>>().join(" ");
+    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
+    Ok((cli, name))
+}
+
+/// Runs a command so that, with `-o json`, it prints a document or is refused.
+fn run_command(cx: &Cx<'_>, command: &Command, name: &str) -> Result<Exit, CliError> {
+    if cx.out.format == Format::Json && json::refuses_json(name) {
+        let message = format!("`{name}` prints a log or the output of another program, which is not JSON");
+        return Err(CliError::new(ErrorKind::Usage, message).hint("Remove `-o json`."));
+    }
+    if json::may_print_done(name) {
+        cx.out.keep_text();
+    }
+    let exit = dispatch_command(cx, command)?;
+    if let Some(text) = cx.out.take_kept_text().filter(|_| exit == Exit::Done) {
+        cx.out.print_json(&DoneOutput { version: VERSION, command: name, text: &text });
+    }
+    Ok(exit)
 }
 
 fn dispatch_command(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {

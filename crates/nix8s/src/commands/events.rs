@@ -44,26 +44,20 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
     let EventsArgs { cluster, node, last, follow } = args;
     let query =
         EventQuery { cluster: cluster.as_deref(), node: node.as_deref(), last: *last, follow: *follow };
-    stream_events(cx, &query, |events, has_several_clusters| {
-        cx.out.print_data(&render_events(cx, events, has_several_clusters));
+    stream_events(cx, &query, |events, has_several_clusters| match cx.out.format {
+        Format::Json => {
+            for (cluster, event) in events {
+                cx.out.print_json_line(&EventLine { cluster, event });
+            }
+        }
+        Format::Text => cx.out.print_data(&render_events(cx, events, has_several_clusters)),
     })
 }
 
 fn render_events(cx: &Cx<'_>, events: &[(ClusterName, Event)], several: bool) -> String {
-    let mut text = String::new();
-    for (cluster, event) in events {
-        match cx.out.format {
-            Format::Json => {
-                let line =
-                    serde_json::to_string(&EventLine { cluster, event }).expect("events are plain data");
-                text.push_str(&line);
-            }
-            Format::Text => {
-                let prefix = if several { format!("{} ", cx.out.paint.dim(cluster)) } else { String::new() };
-                text.push_str(&format!("{prefix}{}", event::render_line(event, cx.out.paint)));
-            }
-        }
-        text.push('\n');
-    }
-    text
+    let render = |(cluster, event): &(ClusterName, Event)| {
+        let prefix = if several { format!("{} ", cx.out.paint.dim(cluster)) } else { String::new() };
+        format!("{prefix}{}\n", event::render_line(event, cx.out.paint))
+    };
+    events.iter().map(render).collect()
 }

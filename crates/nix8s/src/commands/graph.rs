@@ -96,16 +96,21 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
                 .hint("Choose a format with --format or with the file extension."));
         }
     };
+    let (document, path) = (
+        GraphOutput { version: VERSION, graph: &graph },
+        out.as_ref().filter(|path| path.as_os_str() != "-"),
+    );
     let text = match (cx.out.format, format) {
-        (Format::Json, _) => {
-            let document = GraphOutput { version: VERSION, graph: &graph }.to_value();
-            format!("{document:#}\n")
+        (Format::Json, _) if path.is_none() => {
+            cx.out.print_json(&document);
+            return Ok(Exit::Done);
         }
+        (Format::Json, _) => format!("{:#}\n", document.to_value()),
         (Format::Text, Drawing::Svg) => graph::render_svg(&graph),
         (Format::Text, Drawing::Dot) => graph::render_dot(&graph),
         (Format::Text, Drawing::Mermaid) => graph::render_mermaid(&graph),
     };
-    match out.as_ref().filter(|path| path.as_os_str() != "-") {
+    match path {
         None => cx.out.print_data(&text),
         Some(path) => user_file::write_output(path, &text)?,
     }

@@ -15,6 +15,7 @@ use crate::context::project;
 use crate::context::systems::explain_file_error;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::machines::IsoOutput;
 use crate::operations::iso::ImageTarget;
 use crate::operations::iso::build_image;
 use crate::operations::iso::confirm_and_write;
@@ -22,6 +23,8 @@ use crate::operations::iso::ensure_disk_is_usable;
 use crate::operations::iso::ensure_image_is_for;
 use crate::operations::iso::find_image_in;
 use crate::operations::iso::generic::build_generic_image;
+use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -90,8 +93,14 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         (None, Some(found)) => build_image(cx, found)?,
         (None, None) => build_generic_image(cx, &args.key, args.system.as_deref())?,
     };
+    let print_result = |text: &str| match cx.out.format {
+        Format::Text => cx.out.print_data(text),
+        Format::Json => {
+            cx.out.print_json(&IsoOutput { version: VERSION, image: &image, device: args.write.as_deref() });
+        }
+    };
     let Some(device) = &args.write else {
-        cx.out.print_data(&format!("{}\n", image.display()));
+        print_result(&format!("{}\n", image.display()));
         cx.out.print_message("To write the image to a USB stick, add `--write DEVICE`.");
         return Ok(Exit::Done);
     };
@@ -102,7 +111,7 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         return Err(continue_as_root(cx, &image, device, args.yes));
     }
     confirm_and_write(cx, &image, device, args.yes)?;
-    cx.out.print_data(&format!(
+    print_result(&format!(
         "{} now boots {}.\n",
         device.display(),
         if found.is_some() { name } else { "the nix8s installer" }
@@ -128,6 +137,7 @@ fn continue_as_root(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> CliE
     let [program, image, device] = [&program, image, device].map(|path| path.display().to_string());
     let argv = ["sudo", "--", &program, "iso", "build", "--image", &image, "--write", &device]
         .into_iter()
-        .chain(yes.then_some("--yes"));
+        .chain(yes.then_some("--yes"))
+        .chain((cx.out.format == Format::Json).then_some("--output=json"));
     access::become_program(&argv.map(str::to_owned).collect::<Vec<_>>())
 }

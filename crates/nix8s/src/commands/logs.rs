@@ -41,7 +41,6 @@ pub struct LogsArgs {
 pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
     let LogsArgs { node, unit, lines, follow } = args;
     access::refuse_simulated(cx, "logs")?;
-    access::refuse_json(cx, "logs")?;
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let lines = lines.to_string();
     let mut journal = vec!["journalctl", "--no-pager", "--quiet", "--lines", &lines];

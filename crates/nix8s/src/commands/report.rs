@@ -81,6 +81,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
         Some(_) | None => None,
     };
     let view = planned.as_ref().map(|(cluster, planned)| planned.view(cluster));
+    let path = out.as_ref().filter(|path| path.as_os_str() != "-");
     let text = match cx.out.format {
         Format::Text => html::render_standalone_page(&Page {
             overview: &overview,
@@ -98,12 +99,15 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
                 cluster: &overview,
                 plan: view.map(document::convert_plan),
                 runs: &runs,
+            };
+            if path.is_none() {
+                cx.out.print_json(&document);
+                return Ok(Exit::Done);
             }
-            .to_value();
-            format!("{document:#}\n")
+            format!("{:#}\n", document.to_value())
         }
     };
-    match out.as_ref().filter(|path| path.as_os_str() != "-") {
+    match path {
         None => cx.out.print_data(&text),
         Some(path) => {
             user_file::write_output(path, &text)?;

@@ -37,7 +37,6 @@ pub struct SshArgs {
 pub fn run(cx: &Cx<'_>, args: &SshArgs) -> Result<Exit, CliError> {
     let SshArgs { node, command } = args;
     access::refuse_simulated(cx, "ssh")?;
-    access::refuse_json(cx, "ssh")?;
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let mut argv = access::prepare_ssh_argv(cx, &found)?;
     if !command.is_empty() {

@@ -2,11 +2,20 @@
 
 use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;
+use nix8s_core::backup::LastBackup;
 use nix8s_core::backup::Manifest;
 use nix8s_core::model::ClusterName;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
+
+/// The backup that was just made.
+#[derive(Serialize, JsonSchema)]
+pub struct BackupNowOutput<'a> {
+    pub version: u32,
+    #[serde(flatten)]
+    pub backup: &'a LastBackup,
+}
 
 /// The backups of a cluster, newest first.
 #[derive(Serialize, JsonSchema)]

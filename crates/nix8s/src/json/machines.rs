@@ -184,3 +184,24 @@ pub struct NodeAddOutput<'a> {
     /// The content of the file.
     pub text: &'a str,
 }
+
+/// The configuration file of an approved machine.
+#[derive(Serialize, JsonSchema)]
+pub struct NodeApproveOutput<'a> {
+    pub version: u32,
+    pub path: &'a Path,
+    /// The content of the file.
+    pub text: &'a str,
+    /// Whether the file was written; false with `--print`.
+    #[serde(rename = "written")]
+    pub is_written: bool,
+}
+
+/// An installer image.
+#[derive(Serialize, JsonSchema)]
+pub struct IsoOutput<'a> {
+    pub version: u32,
+    pub image: &'a Path,
+    /// The disk that the image was written to.
+    pub device: Option<&'a Path>,
+}

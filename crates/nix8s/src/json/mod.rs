@@ -7,7 +7,6 @@ pub mod machines;
 pub mod project;
 pub mod secrets;
 
-use nix8s_core::backup::LastBackup;
 use nix8s_core::observed::KubeconfigSeen;
 use nix8s_core::tool;
 
@@ -16,12 +15,38 @@ use crate::report::drill::DrillReport;
 use crate::report::json::Message;
 use crate::report::json::RequestOutput;
 
+/// The commands that pass on the output of another program, or print a log. They refuse `-o json`.
+const WITHOUT_JSON: [&str; 5] = ["ssh", "logs", "hive build", "hive deploy", "operator run"];
+
+/// The commands that print JSON whose format another project defines, or that run another command of nix8s.
+#[cfg(test)]
+const WITH_FOREIGN_JSON: [&str; 4] = ["config schema", "monitoring", "operator manifests", "operator exec"];
+
+/// Whether a command refuses `-o json`.
+pub fn refuses_json(command: &str) -> bool {
+    WITHOUT_JSON.contains(&command)
+}
+
+/// Whether a command, perhaps with one of its flags, has no result but its success and its text.
+pub fn may_print_done(command: &str) -> bool {
+    <project::DoneOutput<'_>>::COMMANDS.iter().any(|declared| strip_flag(declared) == command)
+}
+
+fn strip_flag(declared: &str) -> &str {
+    declared.split_once(" --").map_or(declared, |(command, _)| command)
+}
+
 /// Makes each type printable and adds it to the schema, so that neither can be forgotten.
 macro_rules! documents {
     ($(sorted_keys = $sorted:literal { $($type:ty: [$($command:literal),+],)+ })+) => {
         $($(impl Document for $type {
             const HAS_SORTED_KEYS: bool = $sorted;
+            const COMMANDS: &'static [&'static str] = &[$($command),+];
         })+)+
+
+        /// Each command that prints a document, with the flag that selects the document, if any.
+        #[cfg(test)]
+        const DECLARED: &[&str] = &[$($($($command,)+)+)+];
 
         /// Adds all documents to a schema. Returns each command with a reference to its document.
         #[cfg(test)]
@@ -35,11 +60,18 @@ documents! {
     sorted_keys = true {
         Message<'_>: [
             "apply", "run", "destroy", "restore", "recover", "certs rotate", "secrets deliver --cancel",
-            "lima up", "pxe serve", "status --watch", "reboot", "shutdown", "start", "rollback"
+            "lima up", "pxe serve", "status --watch", "reboot", "shutdown", "start", "rollback",
+            "node rebuild --now"
         ],
         RequestOutput<'_>: [
             "node delete", "node undelete", "node drain", "node undrain", "node replace",
-            "node rebuild", "node reinstall", "node retry", "certs renew", "reboot --later"
+            "node rebuild", "node reinstall", "node retry", "certs renew", "reboot --later",
+            "reboot --cancel", "node rebuild --now"
+        ],
+        project::DoneOutput<'_>: [
+            "secrets set", "secrets remove", "secrets edit", "rollback --release", "operator chart", "update",
+            "state push", "state clean", "pxe settings", "pxe images", "completions", "man", "run --unit",
+            "pxe serve --unit"
         ],
         backups::BackupListOutput<'_>: ["backup list"],
         backups::BackupShowOutput<'_>: ["backup show"],
@@ -60,6 +92,8 @@ documents! {
         clusters::SupportOutput<'_>: ["support"],
         clusters::OperatorPlanOutput<'_>: ["operator plan"],
         machines::NodeAddOutput<'_>: ["node add"],
+        machines::NodeApproveOutput<'_>: ["node approve"],
+        machines::IsoOutput<'_>: ["iso build"],
         machines::NodeListOutput<'_>: ["node list"],
         machines::NodeShowOutput<'_>: ["node show"],
         machines::HardwareOutput<'_>: ["node hardware"],
@@ -87,7 +121,7 @@ documents! {
         clusters::EventLine<'_>: ["events"],
         DrillReport: ["rehearse --lose"],
         KubeconfigSeen: ["kubeconfig --check"],
-        LastBackup: ["backup now"],
+        backups::BackupNowOutput<'_>: ["backup now"],
         tool::objects::Printed: ["objects"],
         tool::secrets::Checked: ["secrets check"],
     }
@@ -96,4 +130,38 @@ documents! {
 /// Only nix8s itself reads the output of `doctor --knock`, so the schema leaves it out.
 impl Document for tool::reachability::Reachability {
     const HAS_SORTED_KEYS: bool = false;
+    const COMMANDS: &'static [&'static str] = &[];
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::CommandFactory;
+
+    use super::*;
+
+    fn list_commands(command: &clap::Command, above: &str) -> Vec<String> {
+        let visible = command.get_subcommands().filter(|below| !below.is_hide_set());
+        visible
+            .flat_map(|below| match format!("{above}{}", below.get_name()) {
+                name if below.has_subcommands() => list_commands(below, &format!("{name} ")),
+                name => vec![name],
+            })
+            .collect()
+    }
+
+    #[test]
+    fn every_command_declares_what_it_prints_as_json() {
+        let declared = DECLARED.iter().chain(&WITHOUT_JSON).chain(&WITH_FOREIGN_JSON);
+        let declared: BTreeSet<&str> = declared.map(|declared| strip_flag(declared)).collect();
+        let commands = list_commands(&crate::cli::arguments::Cli::command(), "");
+        // A group of commands may have one row.
+        let find_row = |command: &String| {
+            let group = command.split(' ').next();
+            declared.get(command.as_str()).or_else(|| declared.get(group?)).copied()
+        };
+        assert_eq!(commands.iter().find(|command| find_row(command).is_none()), None);
+        assert_eq!(commands.iter().filter_map(find_row).collect::<BTreeSet<_>>(), declared);
+    }
 }

@@ -11,6 +11,15 @@ use serde_json::Value;
 use crate::explain::page::PageJson;
 use crate::operations::validate::ValidationCheck;
 
+/// The success of a command that has no other result.
+#[derive(Serialize, JsonSchema)]
+pub struct DoneOutput<'a> {
+    pub version: u32,
+    pub command: &'a str,
+    /// What the command prints on stdout without `-o json`, such as a systemd unit. Often empty.
+    pub text: &'a str,
+}
+
 /// The files of a new project.
 #[derive(Serialize, JsonSchema)]
 pub struct InitOutput<'a> {

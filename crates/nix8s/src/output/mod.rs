@@ -20,6 +20,7 @@ use clap::builder::styling::AnsiColor;
 use clap::builder::styling::Style;
 use indicatif::ProgressBar;
 use indicatif::WeakProgressBar;
+use nix8s_core::redacted::Redacted;
 use nix8s_core::syntax::json::escape_control_characters;
 use nix8s_core::syntax::json::is_control;
 use nix8s_engine::redaction::redact;
@@ -121,6 +122,9 @@ pub trait Document: Serialize {
     /// Whether keys are printed in alphabetical order, instead of the order of the type's fields.
     const HAS_SORTED_KEYS: bool;
 
+    /// The commands that print this document.
+    const COMMANDS: &'static [&'static str];
+
     /// Converts the document to a tree, whose keys are sorted.
     fn to_value(&self) -> Value {
         serde_json::to_value(self).expect("documents have text keys and cannot fail to serialise")
@@ -144,6 +148,8 @@ pub struct Output {
     reveals: AtomicBool,
     /// The messages so far, if they are collected instead of printed.
     collected: Option<Mutex<Vec<String>>>,
+    /// With `-o json`, the text that is kept for the command's only document. `None` once the command has printed a document.
+    kept_text: Mutex<Option<String>>,
     /// The progress bar that draws the live lines.
     bar: Mutex<WeakProgressBar>,
 }
@@ -165,6 +171,7 @@ impl Output {
             failed: Mutex::new(None),
             reveals: AtomicBool::new(false),
             collected: None,
+            kept_text: Mutex::default(),
             bar: Mutex::default(),
         }
     }
@@ -182,7 +189,7 @@ impl Output {
     /// Writes data to stdout. The first write error is kept for later and stops all further output: a reader that has closed the
     /// pipe (`| head`) must not stop a run that changes machines.
     pub fn print_data(&self, text: &str) {
-        self.write_stdout(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
+        self.write_text(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
     }
 
     /// Writes data that is meant for people, such as a plan. On a terminal, long lines are wrapped.
@@ -190,16 +197,40 @@ impl Output {
         // `--simulate` is added to suggested commands before the text is wrapped, because the flag makes lines longer.
         let text = redact(text);
         let text = if self.simulate { add_simulate_flags(&text) } else { Cow::Borrowed(&*text) };
-        self.write_stdout(&fit_terminal(&text, io::stdout()));
+        self.write_text(&fit_terminal(&text, io::stdout()));
+    }
+
+    /// Writes data that is not JSON. With `-o json`, such text never reaches stdout.
+    fn write_text(&self, text: &str) {
+        if self.format == Format::Text {
+            return self.write_stdout(&if self.simulate { add_simulate_flags(text) } else { text.into() });
+        }
+        match &mut *self.lock_kept_text() {
+            Some(kept) => kept.push_str(text),
+            None if text.trim().is_empty() => {}
+            None => self.print_message(text.trim_end()),
+        }
+    }
+
+    /// With `-o json`, keeps text for [`Self::take_kept_text`] instead of printing it as a message.
+    pub fn keep_text(&self) {
+        *self.lock_kept_text() = (self.format == Format::Json).then(String::new);
+    }
+
+    /// The text since [`Self::keep_text`], unless the command has printed a document.
+    pub fn take_kept_text(&self) -> Option<String> {
+        self.lock_kept_text().take()
+    }
+
+    fn lock_kept_text(&self) -> MutexGuard<'_, Option<String>> {
+        self.kept_text.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn write_stdout(&self, text: &str) {
         if self.has_write_failed() {
             return;
         }
-        let text =
-            if self.simulate && self.format == Format::Text { add_simulate_flags(text) } else { text.into() };
-        if let Err(error) = self.hide_live_lines(|| stream::write_stdout(&text)) {
+        if let Err(error) = self.hide_live_lines(|| stream::write_stdout(text)) {
             self.lock_write_error().get_or_insert(error);
         }
     }
@@ -231,7 +262,16 @@ impl Output {
         self.write_json(serde_json::to_string_pretty(value));
     }
 
+    /// Writes JSON with the values of secrets, for the nix8s process that has started this one.
+    pub fn print_secret_json(&self, json: &Redacted) {
+        self.write_stdout(json.expose());
+        self.write_stdout("\n");
+    }
+
     fn write_json(&self, text: serde_json::Result<String>) {
+        if let Some(kept) = self.take_kept_text().filter(|kept| !kept.is_empty()) {
+            self.print_message(kept.trim_end());
+        }
         let text = text.expect("documents have text keys and cannot fail to serialise");
         let text = if self.reveals.load(Ordering::Relaxed) {
             text
@@ -279,8 +319,7 @@ impl Output {
 
     /// Returns an output with the same settings that collects its messages instead of printing them.
     pub fn fork_collecting(&self) -> Self {
-        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, collected: _, bar: _ } =
-            *self;
+        let Self { format, detail, paint, paint_err, simulate, .. } = *self;
         Self {
             format,
             detail,
@@ -290,6 +329,7 @@ impl Output {
             failed: Mutex::default(),
             reveals: AtomicBool::new(false),
             collected: Some(Mutex::default()),
+            kept_text: Mutex::default(),
             bar: Mutex::default(),
         }
     }

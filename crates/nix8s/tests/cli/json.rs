@@ -93,6 +93,10 @@ fn output_matches_the_schema_from_installation_to_removal() {
         "simulate power-on w1",
         "simulate new-machine",
         "discover",
+        "node approve 52:54:00:5e:00:01 --template metal --print",
+        "rollback --release",
+        "reboot w1 --later",
+        "reboot w1 --cancel",
         "destroy prod --confirm prod",
     ] {
         check_success(&format!("{line} --simulate"), |args| project.run(args));
@@ -120,6 +124,9 @@ fn output_about_a_project_matches_the_schema() {
         "secrets show --reveal",
         "kubeconfig --check",
         "init other",
+        "completions bash",
+        "run --unit",
+        "state clean",
     ] {
         check_success(line, |args| desk.run(args));
     }
@@ -134,4 +141,13 @@ fn the_schema_refuses_a_missing_field_and_a_wrong_type() {
     mistyped["plans"][0]["cluster"] = Value::Null;
     assert!(find_error("PlanOutput", &incomplete).is_some());
     assert!(find_error("PlanOutput", &mistyped).is_some());
+}
+
+#[test]
+fn a_command_without_json_output_refuses_the_flag_in_json() {
+    let project = Project::new(SMALL);
+    for line in ["ssh w1", "logs w1", "hive build", "operator run"] {
+        let ran = project.run(&["-o", "json"].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+        assert_eq!((ran.code, ran.json()["type"].as_str()), (64, Some("error")), "{line}");
+    }
 }

@@ -12,8 +12,10 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::backups::BackupNowOutput;
 use crate::operations::refusal::ensure_no_restore_is_unfinished;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::words::format_sentence_list;
 
 const EXAMPLES: &str = "\
@@ -61,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     ensure_no_restore_is_unfinished(cx, &cluster)?;
     let last = backups::create_backup(cx, &cluster, candidates)?;
     match cx.out.format {
-        Format::Json => cx.out.print_json(&last),
+        Format::Json => cx.out.print_json(&BackupNowOutput { version: VERSION, backup: &last }),
         Format::Text => cx.out.print_data(&format!(
             "{} ({}) is stored in {}\n",
             last.name,

@@ -11,8 +11,11 @@ use crate::context::confirmation::Approver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::machines::NodeApproveOutput;
 use crate::netboot::new_member;
 use crate::netboot::new_member::MemberRequest;
+use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -59,11 +62,21 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
     };
     let draft = new_member::draft_member(cx, &wish)?;
     cx.out.print_data(&draft.text);
+    if !print {
+        confirm_writing(cx, *yes, &draft.path)?;
+        draft.write(cx)?;
+    }
+    if cx.out.format == Format::Json {
+        cx.out.print_json(&NodeApproveOutput {
+            version: VERSION,
+            path: &draft.path,
+            text: &draft.text,
+            is_written: !print,
+        });
+    }
     if *print {
         return Ok(Exit::Done);
     }
-    confirm_writing(cx, *yes, &draft.path)?;
-    draft.write(cx)?;
     let next: String = draft.next.iter().map(|next| format!("{next} ")).collect();
     cx.out
         .print_message(&format!("Wrote {}. {next}`nix8s apply` installs the machine.", draft.path.display()));

@@ -41,6 +41,6 @@ pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
         true => collect_unlock_keys(cx, &cluster, &machine)?,
         false => prepare_machine_files(cx, &cluster, &machine, installer_key.as_ref())?,
     };
-    cx.out.print_data(&format!("{}\n", secrets::render_files(&files).expose()));
+    cx.out.print_secret_json(&secrets::render_files(&files));
     Ok(Exit::Done)
 }

@@ -47,6 +47,6 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
         vault.trust_created_vms(&host_keys)?;
         texts.clear();
     }
-    cx.out.print_data(&format!("{}\n", secrets::render_first_boot_data(&texts).expose()));
+    cx.out.print_secret_json(&secrets::render_first_boot_data(&texts));
     Ok(Exit::Done)
 }

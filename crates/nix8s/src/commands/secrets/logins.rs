@@ -27,6 +27,6 @@ pub fn run(cx: &Cx<'_>, args: &LoginsArgs) -> Result<Exit, CliError> {
     super::ensure_json_pipe(cx, "logins")?;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let keys = delivery::list_login_keys(&vault::open_vault(cx, &cluster)?.read()?.merge_secrets());
-    cx.out.print_data(&format!("{}\n", secrets::render_login_keys(&keys).expose()));
+    cx.out.print_secret_json(&secrets::render_login_keys(&keys));
     Ok(Exit::Done)
 }

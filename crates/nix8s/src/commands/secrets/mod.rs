@@ -142,11 +142,9 @@ fn format_next_steps(follows: &[Follow]) -> String {
     follows.iter().map(line).collect()
 }
 
-/// Allows secret values in the output if it is JSON and does not go to a terminal, and fails otherwise: the values are for
-/// programs.
+/// Fails unless the output is JSON and does not go to a terminal: the secret values in it are for programs.
 fn ensure_json_pipe(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json && !std::io::stdout().is_terminal() {
-        cx.out.reveal_secrets();
         return Ok(());
     }
     let message = format!("`secrets {verb}` is an internal command that needs `-o json` and a pipe");

@@ -73,6 +73,6 @@ pub(super) fn print_values(cx: &Cx<'_>, of: &ClusterArgument) -> Result<Exit, Cl
     let salt =
         digest::sha256(all.values.get(&Secret::DeployKey).map_or("", |key| key.text.expose()).as_bytes())
             .into();
-    cx.out.print_data(secrets::render_user_values(&secrets::UserValues { secrets: all.user, salt }).expose());
+    cx.out.print_secret_json(&secrets::render_user_values(&secrets::UserValues { secrets: all.user, salt }));
     Ok(Exit::Done)
 }
