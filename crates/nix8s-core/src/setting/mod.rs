@@ -54,6 +54,21 @@ pub struct Key {
     pub resolves_secrets: bool,
     /// The kind of file that the value names.
     pub file: Option<FileKind>,
+    /// The part of a system that a change of the value affects.
+    pub part: Option<Part>,
+}
+
+/// A part of a machine's system. The part decides whether a change of a setting restarts Kubernetes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// Kubernetes on every machine that the key applies to.
+    Kubernetes,
+    /// Kubernetes on control planes. Only for keys of a cluster.
+    ControlPlane,
+    /// The network.
+    Network,
+    /// Anything that changes without an interruption.
+    Other,
 }
 
 /// What a key configures. A key of a cluster or a machine has the scope [`Scope::System`], unless its row says otherwise.
@@ -91,6 +106,7 @@ pub const fn key(name: &'static str, kind: Kind, about: &'static str) -> Key {
         scope: None,
         resolves_secrets: false,
         file: None,
+        part: None,
     }
 }
 
@@ -136,6 +152,12 @@ impl Key {
     /// Declares that the value names files of this kind.
     pub const fn with_file(self, kind: FileKind) -> Self {
         Self { file: Some(kind), ..self }
+    }
+
+    /// Declares the part of a system that this key, and the keys below it, affect. Inside a list or a map with the user's names, only
+    /// the row of that list or map counts.
+    pub const fn with_part(self, part: Part) -> Self {
+        Self { part: Some(part), ..self }
     }
 
     /// Allows references to secrets in the value. The code that uses the value has to resolve them.

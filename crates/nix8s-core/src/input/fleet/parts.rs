@@ -1,9 +1,16 @@
 //! Digests of the settings of a machine's system, by the part of the system that they affect.
 //!
 //! The digests leave out settings that depend on other members, and settings that need no new system, such as labels and taints.
+//!
+//! A key joins a digest through `with_part` in its row of the schema. The lists of paths in this file do not grow, and cannot move to
+//! the schema: installed systems have digests in this order, and another digest would restart their machines.
+
+use std::sync::LazyLock;
 
 use super::super::get;
 use super::super::get::is_feature_enabled;
+use super::super::schema::cluster::CLUSTER;
+use super::super::schema::cluster::MEMBER;
 use super::linstor;
 use super::monitoring;
 use super::settings::Settings;
@@ -13,8 +20,18 @@ use crate::model::Distribution;
 use crate::model::Parts;
 use crate::model::Power;
 use crate::model::Role;
+use crate::setting::Key;
+use crate::setting::KeyStatus;
+use crate::setting::Kind;
+use crate::setting::Part;
 use crate::syntax::json::write_canonical;
 use crate::syntax::tree::Tree;
+
+/// The path of a key whose row names a part.
+type DeclaredKey = (Vec<&'static str>, Part);
+
+static CLUSTER_KEYS: LazyLock<Vec<DeclaredKey>> = LazyLock::new(|| list_declared_keys(&CLUSTER));
+static MACHINE_KEYS: LazyLock<Vec<DeclaredKey>> = LazyLock::new(|| list_declared_keys(&MEMBER));
 
 /// The settings of a cluster that affect the systems of its machines.
 #[derive(Debug)]
@@ -51,13 +68,13 @@ impl ClusterParts {
         } else {
             append_values(&mut common, cluster, &[&[&own, "config"]]);
         }
-        append_values(&mut common, cluster, &[&["cozystack", "maxPods"], &["secrets", "encryptionAtRest"]]);
+        append_declared(&mut common, cluster, &CLUSTER_KEYS, Part::Kubernetes);
         let mut control_plane = common.clone();
         append_values(&mut control_plane, cluster, &[&[&own, "extraArgs", "control-plane"], &["etcd"]]);
         append_values(&mut control_plane, cluster, &[&[&own, "config"], &[&own, "apiServerAddresses"]]);
         append_values(&mut control_plane, cluster, &[&["oidc"], &["audit"], &["ha", "publicIp"]]);
         append_values(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
-        append_values(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
+        append_declared(&mut control_plane, cluster, &CLUSTER_KEYS, Part::ControlPlane);
         let has_metallb = cluster.get("metallb").is_some_and(is_feature_enabled);
         if has_metallb && distribution == Distribution::K3s {
             control_plane.push_str("without servicelb;");
@@ -65,10 +82,12 @@ impl ClusterParts {
         let mut worker = common;
         append_values(&mut worker, cluster, &[&[&own, "extraArgs", "worker"]]);
         let mut network = String::new();
-        append_values(&mut network, cluster, &[&["domain"], &["network", "mesh"]]);
+        append_values(&mut network, cluster, &[&["domain"]]);
+        append_declared(&mut network, cluster, &CLUSTER_KEYS, Part::Network);
         let mut everywhere = String::new();
         append_values(&mut everywhere, document, &[&["users"]]);
         append_values(&mut everywhere, cluster, &[&["secrets", "sshPubKey"], &["proxy"]]);
+        append_declared(&mut everywhere, cluster, &CLUSTER_KEYS, Part::Other);
         // These features open firewall ports.
         everywhere.extend(has_metallb.then_some("metallb;"));
         everywhere.extend(monitoring::is_on(cluster).then_some("monitoring;"));
@@ -93,6 +112,11 @@ pub fn digest_settings(
         more.iter().for_each(|more| text.push_str(more));
         digest::short_sha256(text.as_bytes())
     };
+    let declared = |part| {
+        let mut text = String::new();
+        append_declared(&mut text, tree, &MACHINE_KEYS, part);
+        text
+    };
     let kubernetes = match role {
         Role::ControlPlane => &cluster.control_plane,
         Role::Worker => &cluster.worker,
@@ -113,11 +137,8 @@ pub fn digest_settings(
             &["ssh", "rootLogin"],
         ],
     );
-    append_values(
-        &mut rest,
-        tree,
-        &[&["extensions", "monitoring"], &["extensions", "storage"], &["extensions", "linstor"]],
-    );
+    append_values(&mut rest, tree, &[&["extensions", "monitoring"], &["extensions", "storage"]]);
+    rest.push_str(&declared(Part::Other));
     // The SSH user and port affect the system, but writing their default values must not change the digest.
     for (key, usual) in [("port", "22"), ("user", "root")] {
         if get::text(tree, &["ssh", key]).is_some_and(|written| written != usual) {
@@ -154,7 +175,7 @@ pub fn digest_settings(
         ),
         kubernetes: section(
             &[&["extensions", "gpu", "containerRuntime"], &["k3s"], &["kubeadm"], &["k0s"]],
-            &[kubernetes],
+            &[kubernetes, &declared(Part::Kubernetes)],
         ),
         // Disk paths are left out, because partitions are mounted by their own names.
         disks: section(
@@ -171,9 +192,27 @@ pub fn digest_settings(
         ),
         network: section(
             &[&["network"], &["nixos", "networking"]],
-            &[&cluster.network, address.unwrap_or("")],
+            &[&cluster.network, address.unwrap_or(""), &declared(Part::Network)],
         ),
         rest: digest::short_sha256(rest.as_bytes()),
+    }
+}
+
+/// Lists the keys in the order of their paths, so that the order of the rows does not affect a digest.
+fn list_declared_keys(table: &Kind) -> Vec<DeclaredKey> {
+    let list_from = |key: &'static Key| {
+        let below = key.part.map_or_else(|| list_declared_keys(&key.kind), |part| vec![(Vec::new(), part)]);
+        below.into_iter().map(|(path, part)| ([vec![key.name], path].concat(), part))
+    };
+    let supported = table.keys().into_iter().filter(|key| !matches!(key.note, KeyStatus::Older(_)));
+    let mut keys: Vec<DeclaredKey> = supported.flat_map(list_from).collect();
+    keys.sort_by(|a, b| a.0.cmp(&b.0));
+    keys
+}
+
+fn append_declared(out: &mut String, tree: &Tree, keys: &[DeclaredKey], part: Part) {
+    for (path, _) in keys.iter().filter(|(_, declared)| *declared == part) {
+        append_values(out, tree, &[path]);
     }
 }
 

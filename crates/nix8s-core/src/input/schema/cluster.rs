@@ -5,6 +5,7 @@ use super::node;
 use super::platform;
 use super::script::COMMAND;
 use super::script::SCRIPTS;
+use crate::setting::Part;
 use crate::distribution;
 use crate::provision;
 use crate::setting::Kind;
@@ -100,7 +101,7 @@ pub const NETWORK: Kind = Kind::Table(&[&[
         Kind::Words(&["none", "wireguard"], &[]),
         "none",
         "Encrypts pod traffic between the machines. Works with the built-in pod network of k3s, and with flannel or Cilium on kubeadm.",
-    ),
+    ).with_part(Part::Network),
 ]]);
 
 const KUBERNETES: Kind = Kind::Table(&[&[
@@ -113,9 +114,9 @@ const HA: Kind = Kind::Table(&[&[
     key("vip", Kind::Text(&form::IP), "The virtual IP of the Kubernetes API: an unused address that moves between the control planes."),
     key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to `vip`. Members in other networks, and this computer, reach the API at this address.").with_scope(Scope::System),
     key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "How the virtual IP is provided: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). The default is kube-vip with kubeadm or Cozystack, and otherwise keepalived."),
-    key("interface", Kind::Text(&form::INTERFACE), "The network interface for the virtual IP. The default is the interface that has the machine's `ip`.").with_scope(Scope::System),
+    key("interface", Kind::Text(&form::INTERFACE), "The network interface for the virtual IP. The default is the interface that has the machine's `ip`.").with_scope(Scope::System).with_part(Part::ControlPlane),
     key("port", Kind::Int(1, 65_535), "The port of the API at `vip`. With HAProxy, the default is 8443."),
-    key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. Each cluster in a network needs a different id. The default is computed from the cluster's name.").with_scope(Scope::System),
+    key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. Each cluster in a network needs a different id. The default is computed from the cluster's name.").with_scope(Scope::System).with_part(Part::ControlPlane),
     key("firstServer", Kind::Text(&form::TEXT), "The control plane that initialises the cluster. The default is the first control plane in alphabetical order. Later changes have no effect."),
     deprecated_key("enable", Kind::Flag, "ha.mode"),
     deprecated_key("haproxy", HAPROXY, "ha.mode: haproxy"),
@@ -165,7 +166,7 @@ const SECRETS: Kind = Kind::Table(&[&[
         Kind::Flag,
         "false",
         "Encrypt Secrets in etcd, with k3s or kubeadm.",
-    )
+    ).with_part(Part::Kubernetes)
     .with_scope(Scope::System),
     key(
         "files",

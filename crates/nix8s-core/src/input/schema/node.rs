@@ -2,6 +2,7 @@
 
 use super::upkeep::ENCRYPTION;
 use super::upkeep::POWER;
+use crate::setting::Part;
 use crate::provision;
 use crate::provision::external;
 use crate::provision::lima;
@@ -332,7 +333,7 @@ const EXTENSIONS: Kind = Kind::Table(&[&[
     key("zfs", ZFS, "ZFS file systems and pools."),
     key("monitoring", MONITORING, "Metrics of the machine for Prometheus."),
     key("storage", STORAGE, "Tools for storage: LVM with thin pools, iSCSI, multipath, NFS."),
-    key("linstor", LINSTOR, "Disks for LINSTOR."),
+    key("linstor", LINSTOR, "Disks for LINSTOR.").with_part(Part::Other),
 ]]);
 
 const DRBD: Kind = Kind::Table(&[&[

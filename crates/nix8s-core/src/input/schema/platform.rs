@@ -1,5 +1,6 @@
 //! Platforms and applications on top of Kubernetes: Cozystack, storage, MetalLB, monitoring, charts and manifests.
 
+use crate::setting::Part;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Scope;
@@ -17,7 +18,7 @@ pub const COZYSTACK: Kind = Kind::Table(&[&[
     key("host", Kind::Text(&form::DOMAIN), "The domain of Cozystack's dashboard and tenants."),
     key_with_default("variant", Kind::Text(&form::PLAIN), "isp-full-generic", "The variant of Cozystack."),
     key("network", NETWORKS, "Networks for Cozystack, if they differ from the cluster's networks."),
-    key_with_default("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
+    key_with_default("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine.").with_part(Part::Kubernetes),
     key_with_default("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
     key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. These values override the values that nix8s generates.").with_secrets().with_scope(Scope::Nix8s),
     deprecated_key("linstor", LINSTOR, "linstor"),
