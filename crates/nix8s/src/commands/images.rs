@@ -6,6 +6,8 @@ use crate::context::Cx;
 use crate::context::access;
 use crate::context::complete;
 use crate::context::project;
+use crate::context::state_dir;
+use crate::context::systems::Purpose;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::clusters::ImagesOutput;
@@ -35,7 +37,8 @@ pub struct ImagesArgs {
 pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "images")?;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, args.cluster.as_deref())?;
-    let images = list_images(cx, &cluster, &open_flake(cx, &cluster)?.reference, locate_chart_cache(cx)?)?;
+    let flake = open_flake(cx, &cluster, Purpose::Systems(&*state_dir::open_to_read(cx, &cluster.name)?))?;
+    let images = list_images(cx, &cluster, &flake.reference, locate_chart_cache(cx)?)?;
     match cx.out.format {
         Format::Json => cx.out.print_json(&ImagesOutput { cluster: &cluster.name, images: &images }),
         Format::Text => images.iter().for_each(|image| cx.out.print_data(&format!("{image}\n"))),

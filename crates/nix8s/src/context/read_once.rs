@@ -26,6 +26,14 @@ use tempfile::TempDir;
 
 use super::file_tree::FileTree;
 
+/// The text of nix8s.lock.
+#[derive(Clone)]
+pub(super) struct Lock {
+    pub text: String,
+    /// Whether Nix has just made the text, because the project has no lock for its release.
+    pub is_new: bool,
+}
+
 /// The parts of a project that have been read.
 #[derive(Default)]
 pub struct Project {
@@ -44,8 +52,8 @@ pub struct Project {
     pub(super) is_written: ReadOnce<()>,
     /// The directory of the project's own flake, if that flake has the systems.
     pub(super) user_flake: ReadOnce<Option<PathBuf>>,
-    /// The text of nix8s.lock.
-    pub(super) lock: ReadOnce<String>,
+    /// The lock of the generated flake.
+    pub(super) lock: ReadOnce<Lock>,
     pub(super) modules: Mutex<BTreeMap<ClusterName, Arc<FileTree>>>,
     /// The flakes from which runs take their systems.
     pub(super) flakes: Mutex<BTreeMap<ClusterName, Arc<Flake>>>,

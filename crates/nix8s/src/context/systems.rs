@@ -68,8 +68,11 @@ pub fn is_flake_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
 /// Why a command needs a flake.
 #[derive(Clone, Copy)]
 pub enum Purpose<'s> {
-    /// To plan or to deploy the systems. The releases of new machines are recorded if the state is locked.
+    /// To plan or to deploy the systems. Only with a locked state are the releases of new machines recorded, and is another release of
+    /// nixpkgs pinned: a plan may be of a draft.
     Systems(&'s StateDir),
+    /// To pack the systems into a bundle, which only works together with the lock file that it was made from.
+    Bundle(&'s StateDir),
     /// To build an image, which needs nix8s-node: an installer without that program reports nothing.
     Image(&'s StateDir),
     /// To check the systems, as if all machines were new. Neither the project nor the state is changed.
@@ -113,7 +116,9 @@ pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster, purpose: Purpose<'_>) -> Resul
     Ok(Arc::new(match (cluster.systems_from, purpose) {
         (Some(_), _) => pinned::wrap_own_flake(cx, cluster, purpose)?,
         (None, Purpose::Check) => Flake::new(source),
-        (None, Purpose::Systems(_) | Purpose::Image(_)) => pinned::pin_flake(cx, &source),
+        (None, Purpose::Systems(_) | Purpose::Bundle(_) | Purpose::Image(_)) => {
+            pinned::pin_flake(cx, &source)
+        }
     }))
 }
 
@@ -152,7 +157,7 @@ pub fn digest_project(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError
     } else {
         parts.push(digest_tree(&*generated::read_modules(cx, cluster)?));
         parts.extend(match cx.project.lock.get() {
-            Some(text) => Some(text.clone()),
+            Some(lock) => Some(lock.text.clone()),
             None => generated::read_lock(cx, cluster)?,
         });
     }

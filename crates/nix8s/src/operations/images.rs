@@ -14,8 +14,8 @@ use nix8s_core::tool::nix;
 use crate::context::Cx;
 use crate::context::read_once::Flake;
 use crate::context::snapshot::ObjectFiles;
-use crate::context::state_dir;
 use crate::context::systems;
+use crate::context::systems::Purpose;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -25,7 +25,7 @@ use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::SetErrorCause;
 
 /// Prepares the flake from which `apply` would build the systems.
-pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<Arc<Flake>, CliError> {
+pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster, purpose: Purpose<'_>) -> Result<Arc<Flake>, CliError> {
     if cluster.has_own_kubernetes() {
         let message = format!(
             "nix8s cannot list the images that {} needs, because your own flake configures Kubernetes",
@@ -34,7 +34,7 @@ pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<Arc<Flake>, CliError
         return Err(CliError::new(ErrorKind::Usage, message)
             .hint("`nix8s objects` prints the charts and manifests, with their images."));
     }
-    systems::open_flake(cx, cluster, systems::Purpose::Systems(&*state_dir::open_to_read(cx, &cluster.name)?))
+    systems::open_flake(cx, cluster, purpose)
 }
 
 /// Lists the images. Charts are downloaded into the directory `charts`.

@@ -25,8 +25,8 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
         ));
     };
     nix_failure::ensure_version(nix::OLDEST_SUPPORTED)?;
-    Ok((
-        generated::read_lock(cx, cluster)?,
-        generated::write_lock(cx, cluster, nix::update_inputs, "could not look up newer inputs")?,
-    ))
+    let before = generated::read_lock(cx, cluster)?;
+    let after = generated::resolve_lock(cx, cluster, nix::update_inputs, "could not look up newer inputs")?;
+    generated::save_lock(cx, &after)?;
+    Ok((before, after))
 }

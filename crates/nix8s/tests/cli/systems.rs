@@ -147,7 +147,10 @@ fn a_project_keeps_its_releases_until_it_names_others() {
     assert_eq!(read("nix8s.lock"), lock_of("nixos-26.05"));
 
     project.write("nix8s.yaml", format!("nixpkgs: nixos-26.11\n{yaml}").as_bytes());
-    assert!(run(&project, &["plan"]).stderr.contains("Wrote nix8s.lock"));
+    assert_eq!(run(&project, &["plan"]).code, 0);
+    assert_eq!(read(project.find_flake().join("flake.lock").to_str().unwrap()), lock_of("nixos-26.11"));
+    assert_eq!(read("nix8s.lock"), lock_of("nixos-26.05"), "the plan may be of a draft");
+    assert_eq!(run(&project, &["update"]).code, 0);
     assert_eq!(read("nix8s.lock"), lock_of("nixos-26.11"), "the new branch is pinned, too");
 }
 

@@ -35,6 +35,7 @@ use crate::context::file_tree::digest_tree;
 use crate::context::file_tree::write_tree;
 use crate::context::flake_files::list_shipped_files;
 use crate::context::read_once::Flake;
+use crate::context::read_once::Lock;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -48,7 +49,9 @@ pub(super) fn generate_flake(
     let mut document = extract_document(cx, cluster)?;
     let modules = read_modules(cx, cluster)?;
     match purpose {
-        Purpose::Systems(state) | Purpose::Image(state) => pin_state_versions(&mut document, state)?,
+        Purpose::Systems(state) | Purpose::Bundle(state) | Purpose::Image(state) => {
+            pin_state_versions(&mut document, state)?;
+        }
         Purpose::Check => project_flake::keep_state_versions(&mut document, &mut BTreeMap::new(), |_| false),
     }
     let mut files = list_own_files();
@@ -83,8 +86,8 @@ pub(super) fn generate_flake(
         Entry::Plain(serde_json::to_vec(&sources).expect("digests are plain data")),
     );
     let lock = match purpose {
-        Purpose::Systems(_) | Purpose::Image(_) => {
-            Some(cx.project.lock.get_or_read(|| ensure_lock(cx, cluster))?.clone())
+        Purpose::Systems(_) | Purpose::Bundle(_) | Purpose::Image(_) => {
+            Some(ensure_lock(cx, cluster, purpose)?)
         }
         Purpose::Check => read_lock(cx, cluster)?,
     };
@@ -106,7 +109,9 @@ pub fn list_own_files() -> FileTree {
 pub fn store_flake(files: &FileTree, purpose: Purpose<'_>) -> Result<Flake, CliError> {
     let store = || {
         let (parent, temporary) = match purpose {
-            Purpose::Systems(state) | Purpose::Image(state) => (state.root().join(layout::FLAKES), None),
+            Purpose::Systems(state) | Purpose::Bundle(state) | Purpose::Image(state) => {
+                (state.root().join(layout::FLAKES), None)
+            }
             Purpose::Check => tempfile::Builder::new()
                 .prefix("nix8s-")
                 .tempdir()
@@ -186,25 +191,49 @@ Err(error) => Err(CliError::new(ErrorKind::Configuration, format!("{LOCK_FILE} i
     }
 }
 
-fn ensure_lock(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
-    if let Some(text) =
-        read_lock(cx, cluster)?.filter(|text| !project_flake::locks_other_branch(text, &cluster.nixpkgs))
-    {
-        return Ok(text);
+/// Returns the lock of the configured release, and saves it unless that would replace the lock of another release for a mere plan. If
+/// the draft were then dropped, the next run would pin the earlier release again, at its newest revision.
+fn ensure_lock(cx: &Cx<'_>, cluster: &Cluster, purpose: Purpose<'_>) -> Result<String, CliError> {
+    let is_usable = |text: &String| !project_flake::locks_other_branch(text, &cluster.nixpkgs);
+    let pinned = read_lock(cx, cluster)?;
+    let find_lock = || match pinned.clone().filter(is_usable) {
+        Some(text) => Ok(Lock { text, is_new: false }),
+        None => resolve_lock(cx, cluster, nix::lock_inputs, "could not look up the inputs of the systems")
+            .map(|text| Lock { text, is_new: true })
+            .map_err(advise_on_lookup),
+    };
+    let Lock { text, is_new } = cx.project.lock.get_or_read(find_lock)?.clone();
+    match (pinned, purpose) {
+        (pinned, _) if !is_new || pinned.as_ref().is_some_and(is_usable) => {}
+        (Some(_), Purpose::Systems(state)) if !state.is_locked() => cx.out.print_message(&format!(
+            "{LOCK_FILE} pins another release, so this command uses {} without pinning it. Run `nix8s update` first if `apply` must deploy the revision that you review.",
+            describe_lock(&text)
+        )),
+        _ => {
+            save_lock(cx, &text)?;
+            cx.out.print_message(&format!("Wrote {LOCK_FILE}: {}. Commit it with the configuration.", describe_lock(&text)));
+        }
     }
-    let text = write_lock(cx, cluster, nix::lock_inputs, "could not look up the inputs of the systems").map_err(|error| match error.kind {
-ErrorKind::NoProgram => error.hint("`nix8s apply --simulate` works without Nix, on simulated machines."),
-_ if error.hints.is_empty() => error.hint("Nix needs github.com once to resolve nixpkgs and disko; after that, nix8s.lock pins both inputs."),
-_ => error, })?;
-    cx.out.print_message(&format!(
-        "Wrote {LOCK_FILE}: {}. Commit it with the configuration.",
-        describe_lock(&text)
-    ));
     Ok(text)
 }
 
-/// Lets a Nix command lock the inputs of a temporary flake, and makes the result the project's lock file.
-pub fn write_lock(
+fn advise_on_lookup(error: CliError) -> CliError {
+    match error.kind {
+        ErrorKind::NoProgram => error.hint("`nix8s apply --simulate` works without Nix, on simulated machines."),
+        _ if error.hints.is_empty() => {
+            error.hint("Nix needs github.com once to resolve nixpkgs and disko; after that, nix8s.lock pins both inputs.")
+        }
+        _ => error,
+    }
+}
+
+/// Replaces the project's lock file.
+pub fn save_lock(cx: &Cx<'_>, text: &str) -> Result<(), CliError> {
+    user_file::replace_file(&sources::find_project_directory(cx)?.join(LOCK_FILE), text.as_bytes())
+}
+
+/// Lets a Nix command lock the inputs of a temporary flake, and returns the lock.
+pub fn resolve_lock(
     cx: &Cx<'_>,
     cluster: &Cluster,
     lock: fn(&str) -> nix8s_core::tool::Command,
@@ -213,10 +242,8 @@ pub fn write_lock(
     let flake = generate_flake(cx, cluster, Purpose::Check)?;
     run_nix(&lock(&flake.reference), doing)?;
     let made = flake.directory.as_ref().expect("the flake is generated").join("flake.lock");
-    let text = fs::read_to_string(&made)
-        .map_err(|error| explain_file_error(format!("could not read {}", made.display()), error))?;
-    user_file::replace_file(&sources::find_project_directory(cx)?.join(LOCK_FILE), text.as_bytes())?;
-    Ok(text)
+    fs::read_to_string(&made)
+        .map_err(|error| explain_file_error(format!("could not read {}", made.display()), error))
 }
 
 fn read_node_programs() -> Result<FileTree, CliError> {

@@ -23,7 +23,9 @@ use super::locate_image;
 use super::run_program;
 use crate::computer::user_file;
 use crate::context::Cx;
+use crate::context::state_dir;
 use crate::context::systems;
+use crate::context::systems::Purpose;
 use crate::context::systems::explain_file_error;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -36,7 +38,8 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
         return Err(CliError::new(ErrorKind::Configuration, message)
             .hint("Save the manifest in the project, and refer to it with `file`."));
     }
-    let flake = images::open_flake(cx, cluster)?;
+    let flake =
+        images::open_flake(cx, cluster, Purpose::Bundle(&*state_dir::open_to_read(cx, &cluster.name)?))?;
     prepare_directory(bundle)?;
     let charts = bundle.join("charts");
     let mirrors =
