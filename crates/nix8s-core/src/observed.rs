@@ -278,6 +278,12 @@ impl Probe {
         self.kubelet_end.filter(|end| *end <= now).into_iter().chain(self.certificates_end).min()
     }
 
+    /// Whether an installer or a rescue system runs in place of this machine's installed system, which may have data and secrets.
+    pub fn hides_system_of(&self, name: &MachineName) -> bool {
+        !matches!(self.os, Os::NixOs { .. })
+            && self.mark.as_ref().is_some_and(|mark| mark.booted && mark.machine == name.as_str())
+    }
+
     /// The probe of a machine about which nothing else is known: no mark, no system, no Kubernetes.
     pub fn new(os: Os, hardware: Hardware) -> Self {
         Self {

@@ -67,6 +67,10 @@ pub(crate) async fn survey_machines(world: &World, is_asked: impl Fn(&Machine) -
         let probes = join_all(group.iter().map(|machine| probe_machine(world, machine))).await;
         for (machine, probe) in group.iter().zip(probes) {
             match probe.map(|probe| SurveyedMachine::new(Arc::clone(machine), probe)) {
+                Ok(present) if present.probe.hides_system_of(&machine.name) => {
+                    let cause = "it does not run its installed system: boot it from its disk".to_owned();
+                    survey.unavailable.insert(machine.name.clone(), cause);
+                }
                 Ok(present) if machine.role == Role::ControlPlane => survey.control_planes.push(present),
                 Ok(present) => survey.workers.push(present),
                 Err(cause) => drop(survey.unavailable.insert(machine.name.clone(), cause)),
