@@ -83,7 +83,11 @@ impl<'a> Machines<'a> {
     /// Finds a control plane that has left etcd, and is expected back.
     pub fn find_returning_control_plane(&self) -> Option<&MachineView<'a>> {
         self.views.values().find(|view| {
-            view.standing == Standing::Returning
+            // A reinstallation deletes the Node only after the machine has left etcd.
+            let is_half_removed = view.situation == Situation::LeaveToErase
+                && self.etcd.is_some()
+                && self.find_etcd_member(view.name).is_none();
+            (view.standing == Standing::Returning || is_half_removed)
                 && view.is_configured_as_control_plane()
                 && view.situation != Situation::Skip
         })
