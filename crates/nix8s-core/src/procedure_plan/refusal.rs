@@ -56,6 +56,8 @@ pub enum Refusal {
         "the cluster cannot return to the earlier release: {0} does not answer, and would stay newer than the other machines"
     )]
     WouldStayNewer(MachineName),
+    #[error("{0} has an unconfirmed switch, and may roll back to the later release")]
+    MayRollBack(MachineName),
     #[error("the cluster cannot return to the earlier release: there is no system for {name}: {why}")]
     NoEarlierSystem { name: MachineName, why: String },
 
@@ -141,6 +143,7 @@ impl Refusal {
             ),
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run {}.", offer(lost(name))),
+            Self::MayRollBack(_) => "Wait a few minutes until the machine has rolled back, or reboot it. Then run the same command again.".to_owned(),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NotReturned(_) => format!("Nothing was changed. Run {} first.", offer(Remedy::Apply)),
             Self::NoCluster => format!("{} installs the cluster.", offer(Remedy::Apply)),

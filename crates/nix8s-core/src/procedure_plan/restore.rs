@@ -99,6 +99,10 @@ pub fn plan_restore(
         }
         sequence.add_set_aside(survey.other_control_planes(first.name()));
     } else {
+        // An interrupted downgrade may have left the last switch unconfirmed.
+        if begun_on.is_some() && first.probe.pending && !returns_to_earlier_release(cluster, survey) {
+            return Err(Refusal::MayRollBack(first.name().clone()));
+        }
         sequence.add_group(request.way_back.prepare);
         if Rule::ReplacementWorks.forbids(survey.members().next().is_some()) {
             sequence.add_action(&ProcedureAction::TestBackup, [first]);

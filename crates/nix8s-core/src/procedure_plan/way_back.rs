@@ -58,6 +58,9 @@ pub fn plan_downgrade(
         let runs = probe.running.as_ref().and_then(|running| running.version.as_ref());
         let (Some(runs), Some(version)) = (runs, &system.version) else { continue };
         if runs.minor <= version.minor {
+            if probe.pending {
+                return Err(Refusal::MayRollBack(name.clone()));
+            }
             continue;
         }
         let remote = is_built_on_machine(cluster.build, machine, &seen.build_platforms);

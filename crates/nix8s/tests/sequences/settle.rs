@@ -18,6 +18,8 @@ use crate::site::Answer;
 /// A remedy that is offered a third time, with no new remedy in between, leads in a circle.
 const TRIES_MAX: u32 = 2;
 const APPLIES_MAX: u32 = 100;
+/// Long enough for a machine to roll an unconfirmed switch back, in milliseconds.
+const ROLLBACK_TIME: i64 = 1_800_000;
 
 impl Play<'_> {
     pub fn settle(&mut self) -> Result<(), Problem> {
@@ -140,7 +142,16 @@ impl Play<'_> {
             );
             return Ok(true);
         }
-        let answer = self.run(&command)?;
+        let mut answer = self.run(&command)?;
+        // A restore asks the user to wait for unconfirmed switches.
+        if command.starts_with("restore")
+            && answer.code != Some(0)
+            && self.world.hosts.values().any(|host| host.switch.is_some())
+        {
+            self.world.advance(self.world.now + ROLLBACK_TIME);
+            self.site.write_world(&self.world);
+            answer = self.run(&command)?;
+        }
         if answer.code != Some(0) {
             self.follow_remedy(&command, &answer, tries)?;
         }
