@@ -6,6 +6,7 @@ use nix8s_engine::procedure::Request;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::procedures;
@@ -43,6 +44,7 @@ pub struct RecoverArgs {
 pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     let RecoverArgs { cluster, lost, on, confirm } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
-    let request = Request::Recover(procedures::resolve_restart(&cluster, lost, on.as_deref())?);
+    let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    let request = Request::Recover(procedures::resolve_restart(&cluster, &history, lost, on.as_deref())?);
     Order::new(cx, cluster, request).confirm_and_run(confirm.as_deref())
 }

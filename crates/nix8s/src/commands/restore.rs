@@ -6,6 +6,7 @@ use nix8s_engine::procedure::Request;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::procedures;
@@ -49,7 +50,8 @@ pub struct RestoreArgs {
 pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let RestoreArgs { cluster, from, on, lost, other_cluster, confirm } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
-    let restart = procedures::resolve_restart(&cluster, lost, on.as_deref())?;
+    let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    let restart = procedures::resolve_restart(&cluster, &history, lost, on.as_deref())?;
     let request = Request::Restore { restart, other_cluster: *other_cluster };
     let supplies = procedures::open_restore_supplies(cx, &cluster, from)?;
     Order { cx, cluster, request, supplies }.confirm_and_run(confirm.as_deref())

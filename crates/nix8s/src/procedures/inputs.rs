@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -19,10 +20,22 @@ use crate::context::vault::supply::decrypt_secrets;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Resolves the control planes that `--lost` and `--on` name.
-pub fn resolve_restart(cluster: &Cluster, lost: &[String], on: Option<&str>) -> Result<Restart, CliError> {
-    let lost: BTreeSet<_> =
-        lost.iter().map(|name| find_control_plane(cluster, name)).collect::<Result<_, _>>()?;
+/// Resolves the control planes that `--lost` and `--on` name. The command that finishes a procedure may name a lost machine that has
+/// left the configuration since; the roster decides about such a machine.
+pub fn resolve_restart(
+    cluster: &Cluster,
+    history: &History,
+    lost: &[String],
+    on: Option<&str>,
+) -> Result<Restart, CliError> {
+    let has_left = |named: &str| {
+        history.machines.keys().any(|name| name.as_str() == named && !cluster.machines.contains_key(name))
+    };
+    let lost: BTreeSet<_> = lost
+        .iter()
+        .filter(|name| !has_left(name))
+        .map(|name| find_control_plane(cluster, name))
+        .collect::<Result<_, _>>()?;
     match on.map(|name| find_control_plane(cluster, name)).transpose()? {
         Some(on) if lost.contains(&on) => {
             Err(CliError::new(ErrorKind::Usage, format!("{on} is listed in both --on and --lost")))

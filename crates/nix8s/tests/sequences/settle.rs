@@ -62,7 +62,11 @@ impl Play<'_> {
             let has_former_etcd = host.kube.datastore.is_some()
                 && self.world.common.etcd.as_ref().is_some_and(|etcd| !etcd.members.contains_key(&name));
             if (!host.power || has_former_etcd) && self.intent.lost.contains(&name) {
-                self.run(&format!("simulate new-disk {name}"))?;
+                if self.config.members.contains(&name.as_str()[2..]) {
+                    self.run(&format!("simulate new-disk {name}"))?;
+                } else {
+                    self.alter_world(alter::power_off, &name);
+                }
             } else if !host.power
                 || (matches!(host.os, Running::Installer | Running::Foreign(_)) && host.installed.is_some())
             {

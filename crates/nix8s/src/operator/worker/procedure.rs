@@ -111,7 +111,13 @@ impl Runner<'_> {
     }
 
     fn resolve_machines(&self, Ticket { request, .. }: &Ticket) -> Result<Restart, CliError> {
-        procedures::resolve_restart(self.work.cluster, &request.lost, request.control_plane.as_deref())
+        let history = state_dir::read_history(self.work.state)?;
+        procedures::resolve_restart(
+            self.work.cluster,
+            &history,
+            &request.lost,
+            request.control_plane.as_deref(),
+        )
     }
 
     fn plan_procedure(&self, ticket: &Ticket) -> Result<Planned<'_>, CliError> {
