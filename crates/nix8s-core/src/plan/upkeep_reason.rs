@@ -41,6 +41,8 @@ macro_rules! add_upkeep_reasons {
     [Refused] FirstWasRemoved { name: MachineName } "the cluster cannot be initialised, because {name} was removed: run {}" => Undelete { machine: name };
     [Refused] AllControlPlanesWereRemoved { name: MachineName }
         "a restore or a new cluster needs a control plane, but all control planes were removed: run {}" => Undelete { machine: name };
+    [Refused] JoinTargetIsNotConfigured { name: MachineName, other: MachineName }
+        "{name} can only join through the control plane {other}, which is not in the configuration: {}" => KeepConfigured;
     [NeedsErase] MayHideUnrecordedData { name: MachineName }
         "{name} does not run its installed system, whose disks may have the last copy of the cluster's data: boot from its disk, or give that \
          data up with {}"

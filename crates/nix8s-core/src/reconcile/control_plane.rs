@@ -342,7 +342,7 @@ fn explain_blocked_join(
         return Reason::JoinsAfterChange { name, other: other.clone() };
     }
     if cx.find_join_target(view.name).is_none() {
-        return Reason::NoControlPlaneToJoin { name };
+        return joining::explain_missing_join_target(cx, &name);
     }
     if let Some(only) = cx.views.values().find(|v| cx.is_without_etcd(v)) {
         return Reason::DataIsInFile { name, only: only.name.clone() };

@@ -100,7 +100,7 @@ fn plan_join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder
         return out.add_wait(Some(name), Reason::WouldJoin { name: name.clone() });
     }
     let Some(via) = cx.find_join_target(name) else {
-        return out.add_wait(Some(name), Reason::NoControlPlaneToJoin { name: name.clone() });
+        return out.add_wait(Some(name), joining::explain_missing_join_target(cx, name));
     };
     let in_doubt = Rule::Order.refuses(cx.find_possible_rollback());
     let doubt =

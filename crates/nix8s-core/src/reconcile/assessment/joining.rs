@@ -142,3 +142,15 @@ pub fn list_blocking_members<'m>(
     let joins = |m: &EtcdMember| !m.name.is_empty() && m.name != joining.as_str();
     members.iter().filter(move |m| if m.learner { joins(m) } else { !m.healthy })
 }
+
+/// Explains why no control plane can accept this machine.
+pub fn explain_missing_join_target(cx: &Machines<'_>, name: &MachineName) -> Reason {
+    let mut nodes = cx.api.into_iter().flat_map(|api| &api.nodes);
+    let name = name.clone();
+    match nodes
+        .find(|(other, node)| node.control_plane && node.ready && !cx.cluster.machines.contains_key(*other))
+    {
+        Some((other, _)) => Reason::JoinTargetIsNotConfigured { name, other: other.clone() },
+        None => Reason::NoControlPlaneToJoin { name },
+    }
+}
