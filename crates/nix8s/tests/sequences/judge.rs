@@ -8,6 +8,7 @@ use nix8s_core::observed::Cordon;
 use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
 use nix8s_sim::world::host::Host;
+use nix8s_sim::world::host::Running;
 use serde_json::Value;
 
 use crate::action::APPLY;
@@ -42,10 +43,16 @@ pub struct Intent {
     deployed: Option<Config>,
     /// Whether the user has rolled `deployed` back.
     is_held: bool,
+    /// Whether the second computer has run a command.
+    has_two_computers: bool,
 }
 
 fn require(holds: bool, problem: &str) -> Result<(), Problem> {
     if holds { Ok(()) } else { Err(problem.to_owned()) }
+}
+
+fn has_shared_record(host: &Host) -> bool {
+    host.installed.as_ref().is_some_and(|installed| installed.shared_record.is_some())
 }
 
 impl Intent {
@@ -68,6 +75,11 @@ impl Intent {
         self.lost
             .extend(words.windows(2).filter(|pair| pair[0] == "--lost").map(|pair| name_machine(pair[1])));
         self.deployed.take_if(|deployed| change.is_approved_apply() && deployed != change.config);
+        self.has_two_computers |= change.site.elsewhere;
+        // With the last copy of the shared record, each computer loses the decisions of the other.
+        if self.has_two_computers && !change.before.hosts.values().any(has_shared_record) {
+            (self.deleted, self.removed, self.is_held) = Default::default();
+        }
         match words[..] {
             ["node", "reinstall", member] => {
                 _ = self.reinstalled.insert((name_machine(member), change.site.elsewhere));
@@ -122,7 +134,14 @@ impl Intent {
                     "a system was deployed without approval",
                 )?;
             }
+            // A computer that cannot read the shared record does not know the hold, and may install a blank machine.
+            let is_readable =
+                |host: &Host| host.power && host.os == Running::NixOs && has_shared_record(host);
+            let may_be_unknown = self.has_two_computers
+                && before.installed.is_none()
+                && !change.before.hosts.values().any(is_readable);
             if self.is_held
+                && !may_be_unknown
                 && self.deployed.is_some()
                 && change.is_approved_apply()
                 && change.config.members.contains(&name.as_str()[2..])
