@@ -7,6 +7,9 @@ use crate::syntax::text::is_blank;
 /// The size limit of a key, a certificate or a password. cryptsetup reads no larger key file either.
 pub const CREDENTIAL_BYTES_MAX: u64 = 8 << 20;
 
+/// The size limit of a file. The largest files in projects are chart archives, and binaries for installer images.
+pub const FILE_BYTES_MAX: u64 = 256 << 20;
+
 /// What a path in the configuration names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileKind {
@@ -40,10 +43,18 @@ impl FileKind {
         matches!(self, Self::Credential | Self::Passphrase)
     }
 
+    /// Whether every run needs the file, for its systems or for its objects.
+    pub fn is_deployed(self) -> bool {
+        matches!(self, Self::Module | Self::Manifest | Self::Manifests | Self::Kustomization | Self::Chart)
+    }
+
     /// Says what is wrong with the content of a certificate, a credential or a passphrase.
     pub fn find_content_problem(self, bytes: &[u8]) -> Option<&'static str> {
         match decode(bytes) {
             Ok(text) if self == Self::Passphrase => normalise_passphrase(&text).err(),
+            Ok(text) if text.contains("BEGIN OPENSSH PRIVATE KEY-----\r") => {
+                Some("has Windows line endings, which OpenSSH cannot read")
+            }
             _ => is_blank(&decode_lossy(bytes)).then_some("is empty"),
         }
     }
@@ -66,6 +77,13 @@ pub fn normalise_passphrase(text: &str) -> Result<&str, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ssh_key_that_was_saved_on_windows_is_named() {
+        let has_problem = |text: &str| FileKind::Credential.find_content_problem(text.as_bytes()).is_some();
+        let key = concat!("-----BEGIN OPENSSH ", "PRIVATE KEY-----\nAAAA\n");
+        assert!(has_problem(&key.replace('\n', "\r\n")) && !has_problem(key) && !has_problem("password\r\n"));
+    }
 
     #[test]
     fn a_passphrase_is_what_a_person_would_type() {

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::setting::file::CREDENTIAL_BYTES_MAX;
+use nix8s_core::setting::file::FILE_BYTES_MAX;
 use nix8s_core::setting::file::FileKind;
 use tempfile::NamedTempFile;
 
@@ -34,6 +35,12 @@ pub fn find_file_problem(project: &Path, kind: FileKind, name: &str) -> Option<S
     };
     match fs::metadata(&path) {
         Err(error) => Some(explain(error)),
+        Ok(about) if kind == FileKind::Manifest && !about.is_file() => {
+            Some("is not a regular file".to_owned())
+        }
+        Ok(about) if about.len() > FILE_BYTES_MAX && kind.is_deployed() => {
+            Some(format!("is larger than {} MiB", FILE_BYTES_MAX >> 20))
+        }
         // Objects and modules are checked when they are rendered and evaluated, which is a part of planning.
         Ok(_) if !kind.is_secret() && kind != FileKind::Certificate => None,
         Ok(about) if about.is_dir() => Some("is a directory".to_owned()),

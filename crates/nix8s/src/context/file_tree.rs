@@ -8,9 +8,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::digest;
-
-/// The size limit of a file. The largest files in projects are chart archives, and binaries for installer images.
-const FILE_BYTES_MAX: u64 = 256 << 20;
+use nix8s_core::setting::file::FILE_BYTES_MAX;
 
 /// Entries by their relative paths.
 pub type FileTree = BTreeMap<PathBuf, Entry>;

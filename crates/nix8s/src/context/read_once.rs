@@ -4,6 +4,7 @@
 //! directory are not among the parts, because runs write them or must notice their rotation.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -52,6 +53,8 @@ pub struct Project {
     pub(super) is_written: ReadOnce<()>,
     /// The directory of the project's own flake, if that flake has the systems.
     pub(super) user_flake: ReadOnce<Option<PathBuf>>,
+    /// What is wrong with the files that the configuration names.
+    pub(super) unusable: ReadOnce<BTreeSet<String>>,
     /// The lock of the generated flake.
     pub(super) lock: ReadOnce<Lock>,
     pub(super) modules: Mutex<BTreeMap<ClusterName, Arc<FileTree>>>,

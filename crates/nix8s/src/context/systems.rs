@@ -89,6 +89,9 @@ pub fn prepare_systems(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
         return Ok(());
     }
     warn_about_files(cx, cluster, &history)?;
+    for problem in list_unusable_files(cx)? {
+        cx.out.print_warning(&format!("{problem}; run `nix8s validate` for details."));
+    }
     let flake = open_flake(cx, cluster, Purpose::Systems(state))?;
     cx.project.flakes.lock().unwrap_or_else(PoisonError::into_inner).insert(cluster.name.clone(), flake);
     Ok(())
@@ -162,6 +165,22 @@ pub fn digest_project(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError
         });
     }
     Ok(digest::sha256(parts.concat().as_bytes()))
+}
+
+/// Describes the modules, manifests and charts that could not be used when this function was first called for the project.
+pub fn list_unusable_files<'c>(cx: &'c Cx<'_>) -> Result<&'c BTreeSet<String>, CliError> {
+    cx.project.unusable.get_or_read(|| {
+        let directory = sources::find_deployed_directory(cx)?;
+        // The modules of a user's flake may come from anywhere.
+        let has_own_modules = find_source_directory(cx).is_some();
+        let files = sources::load_configuration(cx)?.files.iter();
+        let needed =
+            files.filter(|(kind, _)| kind.is_deployed() && (has_own_modules || *kind != FileKind::Module));
+        let describe = |(kind, name): &(FileKind, String)| {
+            user_file::find_file_problem(&directory, *kind, name).map(|problem| format!("{name} {problem}"))
+        };
+        Ok(needed.filter_map(describe).collect())
+    })
 }
 
 /// Names the unusable keys, certificates and passphrases that the cluster's machines need. Another computer may have them, so they stop

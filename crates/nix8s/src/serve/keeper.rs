@@ -108,6 +108,7 @@ pub fn keep_cluster(
     let mut state = state_dir::open_locked(cx, &wanted.name, state_dir::SERVICE_COMMAND)?;
     handover::offer_handover(&state).map_err(|error| state_dir::explain_io_error(&state, error))?;
     catch_up::prepare_run(cx, &wanted, &state)?;
+    systems::list_unusable_files(cx)?;
     systems::prepare_systems(cx, &wanted, &state)?;
     let patience = wanted.reconciler.timeout + LIVENESS_MARGIN;
     let board = SharedBoard::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
@@ -336,6 +337,13 @@ impl Keeper<'_> {
         let mut known = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
+        }
+        // A file that was unusable before must not block all other changes.
+        if let Some(problem) =
+            systems::list_unusable_files(cx)?.difference(systems::list_unusable_files(&self.cx)?).next()
+        {
+            return Err(CliError::new(ErrorKind::Configuration, problem)
+                .hint("Restore the file, or remove it from the configuration."));
         }
         systems::prepare_systems(cx, found, state)?;
         if let Some(answer) = systems::find_prepared_flake(cx, found).and_then(|flake| flake.failure.clone())

@@ -142,6 +142,12 @@ fn a_loop_keeps_a_cluster_as_configured_and_applies_changes() {
     let (status, why) = kept.get("/readyz");
     assert!(status == 503 && why.contains("configuration"), "{why}");
 
+    // So is a configuration that names a missing file.
+    let manifest = "'1.34'\n    manifests: { resources: { web: { file: gone.yaml } } }";
+    project.write("nix8s.yaml", SMALL.replace("'1.34'", manifest).as_bytes());
+    read_until(&mut kept.stderr, "gone.yaml");
+    read_until(&mut kept.stderr, "stays in use until this is fixed");
+
     // Where there is no other cluster, none is listed.
     project.write("nix8s.yaml", b"clusters: {}\n");
     read_until(&mut kept.stderr, "`nix8s destroy prod");
