@@ -55,7 +55,9 @@ impl World {
         }
         let down = |(other, node): &(&MachineName, &crate::world::node::Node)| {
             let wanted = self.fleet.machines.get(*other).is_some_and(|m| m.role == Role::Worker && !m.skip);
-            let managed = node.cordon() == Cordon::Managed;
+            // `skip` is the way to tell nix8s that a worker no longer counts.
+            let is_skipped = self.fleet.machines.get(*other).is_some_and(|m| m.skip);
+            let managed = node.cordon() == Cordon::Managed && !is_skipped;
             *other != name
                 && !node.control_plane
                 && (managed || (wanted && !node.ready && self.is_known_unhealthy(other)))
