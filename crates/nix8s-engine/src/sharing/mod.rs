@@ -43,7 +43,7 @@ pub struct Sharing {
     digest: Option<String>,
     /// The installed control planes that answered the last probe.
     holders: Vec<Arc<Machine>>,
-    /// Whether all control planes have answered, so that a missing record has never existed or is lost.
+    /// Whether all control planes have answered, and no installer hides a copy, so that a missing record has never existed or is lost.
     may_create: bool,
     /// Whether a control plane is known to have this computer's copy.
     is_published: bool,
@@ -160,7 +160,10 @@ impl Sharing {
     ) -> io::Result<bool> {
         let find_probe = |machine: &Arc<Machine>| machines.get(&machine.name)?.probe.as_ref();
         self.holders = list_control_planes(world, journal.history());
-        self.may_create = self.holders.iter().all(|machine| find_probe(machine).is_some());
+        self.may_create = self
+            .holders
+            .iter()
+            .all(|machine| find_probe(machine).is_some_and(|probe| !probe.hides_system_of(&machine.name)));
         self.holders.retain(|machine| {
             machines.get(&machine.name).is_some_and(|seen| is_installed(world, &machine.name, seen))
         });
