@@ -47,6 +47,18 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 fn plan_removal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
     if let Some(reason) = find_removal_obstacle(cx, view) {
+        // A machine that was removed while it was still configured needs nothing more, and is usually switched off by now.
+        let has_left = view.standing == Standing::Removed
+            && view.is_node_absent()
+            && cx.find_etcd_member(name).is_none();
+        if has_left && cx.is_selected(name) {
+            out.add_step(
+                Risk::None,
+                Effect::Forget { machine: name.clone(), tombstone: false },
+                Purpose::HasLeft,
+            );
+            return;
+        }
         return out.add_wait(Some(name), reason);
     }
     if view.has_unconfirmed_switch() {
