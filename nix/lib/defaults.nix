@@ -1,4 +1,4 @@
-# The default values of the configuration, from the JSON Schema that nix8s generates (crates/nix8s-core/src/input/schema).
+# The default values of the configuration, from the JSON Schema that nix8s generates (crates/nix8s-core/src/config/input/schema).
 { lib }:
 let
   of =

@@ -1,6 +1,6 @@
 # Resolves a configuration into all clusters and machines, with defaults applied and deprecated keys replaced. Modules receive the
 # result and never compute it again. Defaults that depend on other settings are computed both here and in Rust
-# (crates/nix8s-core/src/input/fleet), and a test compares the results.
+# (crates/nix8s-core/src/config/input/fleet), and a test compares the results.
 { lib }:
 let
   resolve = import ./resolve.nix { inherit lib; };
@@ -342,7 +342,7 @@ let
         given.network.serviceCidr or defaults.cluster.network.serviceCidr
       );
       hasCozystack = given ? cozystack && given.cozystack != { } && given.cozystack.enable or true;
-      # The name of the pod network, spelled as in Rust (crates/nix8s-core/src/input/fleet/network.rs).
+      # The name of the pod network, spelled as in Rust (crates/nix8s-core/src/config/input/fleet/network.rs).
       connects =
         let
           cni = given.network.cni or null;

@@ -1,5 +1,5 @@
 # Replaces deprecated keys in a configuration before it is resolved; Rust does the same in
-# crates/nix8s-core/src/input/deprecated_keys.rs.
+# crates/nix8s-core/src/config/input/deprecated_keys.rs.
 { lib }:
 let
   # The old and new paths of each key. If both are set, the new path wins.

@@ -1,5 +1,5 @@
 # Generates the types of options from the JSON Schema of the configuration (`nix8s config schema`): keys are
-# declared only once, in crates/nix8s-core/src/input/schema.
+# declared only once, in crates/nix8s-core/src/config/input/schema.
 #
 # Keys that are not set have no value at all, because a default here would override the value of a template.
 # So the value of a table contains only the keys that were set, and keeps `null`, which removes an inherited

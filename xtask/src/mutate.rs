@@ -1,6 +1,6 @@
 //! Tests the checks: disables each [P] rule of the planner and shows that the simulation notices.
 //!
-//! The test `teeth` of `nix8s-sim` runs the seeds for each of `nix8s_core::plan::rule::RULES`. It needs
+//! The test `teeth` of `nix8s-sim` runs the seeds for each of `nix8s_core::planner::plan::rule::RULES`. It needs
 //! core's feature `mutation`, which a release never has, and runs separately because the feature recompiles
 //! core.
 

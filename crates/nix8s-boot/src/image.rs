@@ -8,7 +8,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::syntax::text;
+use nix8s_core::value::syntax::text;
 
 use crate::kernel::Cpu;
 use crate::kernel::Header;

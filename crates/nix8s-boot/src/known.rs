@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 
 use jiff::Timestamp;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
+use nix8s_core::state::history::History;
 use nix8s_core::tool::on_node::report::PublicKey;
 
 use crate::reports::AcceptedReport;

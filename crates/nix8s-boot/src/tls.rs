@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::digest::sha256;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::digest::sha256;
+use nix8s_core::value::redacted::Redacted;
 use rustls::ServerConfig;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;

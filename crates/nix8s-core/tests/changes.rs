@@ -1,14 +1,14 @@
 //! Every key of a cluster or a machine either takes effect on a running cluster, or is blocked. A new key fails these tests
 //! until `ROWS` says how the key takes effect.
 
-use nix8s_core::digest::short_sha256;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::load_systems_document;
-use nix8s_core::input::schema::keys;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::load_systems_document;
+use nix8s_core::config::input::schema::keys;
 use nix8s_core::model::Cluster;
-use nix8s_core::observed::Foundation;
+use nix8s_core::state::observed::Foundation;
+use nix8s_core::value::digest::short_sha256;
 use serde_json::Value;
 use serde_json::json;
 

@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use insta::assert_snapshot;
 use jiff::Timestamp;
+use nix8s_core::config::input;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::doctor::node_program::NodePrograms;
 use nix8s_core::doctor::*;
-use nix8s_core::hardware::Hardware;
-use nix8s_core::history::History;
-use nix8s_core::input;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::*;
+use nix8s_core::model::hardware::Hardware;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::list_wanted;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::*;
 use nix8s_core::tool::reachability::PortState;
 use nix8s_core::tool::reachability::Reachability;
 use nix8s_core::tool::version::ProgramVersion;
@@ -190,7 +190,7 @@ fn a_machine_that_does_not_answer_is_a_finding() {
                 message: "Permission denied (publickey).".to_owned()
             }),
             problems_with_reach(SshReachability::Denied {
-                sudo: Some(nix8s_core::observed::SudoDenial::NoPassword),
+                sudo: Some(nix8s_core::state::observed::SudoDenial::NoPassword),
                 message: "sudo: a password is required".to_owned()
             }),
             problems_with_reach(SshReachability::Unknown),

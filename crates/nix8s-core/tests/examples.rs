@@ -2,17 +2,17 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Loaded;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::schema::DOCUMENT;
-use nix8s_core::input::schema::validate::list_known_paths;
-use nix8s_core::input::schema::validate::list_used_paths;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Severity;
-use nix8s_core::syntax::parse::parse_source;
-use nix8s_core::syntax::report::Report;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Loaded;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::schema::DOCUMENT;
+use nix8s_core::config::input::schema::validate::list_known_paths;
+use nix8s_core::config::input::schema::validate::list_used_paths;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Severity;
+use nix8s_core::value::syntax::parse::parse_source;
+use nix8s_core::value::syntax::report::Report;
 
 fn example(name: &str) -> Loaded {
     let path = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));

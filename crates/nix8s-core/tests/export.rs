@@ -2,15 +2,15 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::export::cluster_nix;
-use nix8s_core::export::colmena;
-use nix8s_core::import::SourceFormat;
-use nix8s_core::import::import_document;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::load_resolved_document;
-use nix8s_core::input::load_written_document;
+use nix8s_core::config::export::cluster_nix;
+use nix8s_core::config::export::colmena;
+use nix8s_core::config::import::SourceFormat;
+use nix8s_core::config::import::import_document;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::load_resolved_document;
+use nix8s_core::config::input::load_written_document;
 use serde_json::Value;
 use serde_json::json;
 

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::load_resolved_document;
-use nix8s_core::input::schema::keys;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::load_resolved_document;
+use nix8s_core::config::input::schema::keys;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::HaMode;

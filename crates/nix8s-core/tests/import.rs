@@ -3,14 +3,14 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::import::Imported;
-use nix8s_core::import::Note;
-use nix8s_core::import::SourceFormat;
-use nix8s_core::import::Why;
-use nix8s_core::import::import_document;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::import::Imported;
+use nix8s_core::config::import::Note;
+use nix8s_core::config::import::SourceFormat;
+use nix8s_core::config::import::Why;
+use nix8s_core::config::import::import_document;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 use serde_json::Value;
 use serde_json::json;
 

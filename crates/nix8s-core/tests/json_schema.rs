@@ -3,10 +3,10 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::input::schema::json_schema::build_json_schema;
-use nix8s_core::syntax::json;
-use nix8s_core::syntax::parse::parse_source;
-use nix8s_core::syntax::report::Report;
+use nix8s_core::config::input::schema::json_schema::build_json_schema;
+use nix8s_core::value::syntax::json;
+use nix8s_core::value::syntax::parse::parse_source;
+use nix8s_core::value::syntax::report::Report;
 use serde_json::Value;
 
 fn read(name: &str, bytes: &[u8]) -> Value {

@@ -1,8 +1,8 @@
 //! Malicious and broken sources: each results in a clear error, never in a panic or a hang.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 
 fn source(name: &str, at: DocumentPart, bytes: impl Into<Vec<u8>>) -> Source {
     Source { name: name.to_owned(), at, bytes: bytes.into() }
@@ -15,7 +15,7 @@ fn problems(bytes: impl Into<Vec<u8>>) -> Vec<String> {
 
 fn problems_of(sources: &[Source]) -> Vec<String> {
     let loaded = load(sources);
-    let line = |d: nix8s_core::syntax::Diagnostic| {
+    let line = |d: nix8s_core::value::syntax::Diagnostic| {
         let place = d.place.map_or_else(String::new, |p| format!("{}:{}:{} ", p.file, p.line, p.column));
         format!("{place}{} {}", d.code, d.message)
     };

@@ -8,14 +8,13 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::history::History;
-use nix8s_core::input;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
+use nix8s_core::config::input;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Role;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::NixosConfiguration;
@@ -27,6 +26,7 @@ use nix8s_core::operator::describe;
 use nix8s_core::operator::describe::Destination;
 use nix8s_core::operator::describe::NotConvertible;
 use nix8s_core::operator::standalone;
+use nix8s_core::state::history::History;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::json;

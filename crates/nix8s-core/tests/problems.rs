@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Severity;
 
 const MARK: &str = "---- says\n";
 
@@ -234,7 +234,7 @@ fn every_code_in_the_table_has_a_case() {
         let (document, _) = text.split_once(MARK).expect("a case holds a document and its messages");
         seen.extend(diagnosed(document).1.iter().map(|d| d.code));
     }
-    let table: BTreeSet<&str> = nix8s_core::syntax::code::ALL.iter().map(|code| code.id).collect();
+    let table: BTreeSet<&str> = nix8s_core::value::syntax::code::ALL.iter().map(|code| code.id).collect();
     assert_eq!(seen, table);
-    assert_eq!(table.len(), nix8s_core::syntax::code::ALL.len(), "each code is in the table once");
+    assert_eq!(table.len(), nix8s_core::value::syntax::code::ALL.len(), "each code is in the table once");
 }

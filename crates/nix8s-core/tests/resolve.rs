@@ -4,10 +4,10 @@
 
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_resolved_members;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_resolved_members;
+use nix8s_core::value::syntax::Severity;
 use serde_json::Value;
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 //! How a run ends.
 
-use nix8s_core::approval::Risk;
-use nix8s_core::plan::Violation;
-use nix8s_core::plan::Wait;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Violation;
+use nix8s_core::planner::plan::Wait;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::earlier_run::EarlierRun;
-use nix8s_core::history::History;
-use nix8s_core::hold::HeldMachine;
-use nix8s_core::hold::Hold;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::System;
-use nix8s_core::roster::Roster;
-use nix8s_core::roster::Standing;
+use nix8s_core::state::earlier_run::EarlierRun;
+use nix8s_core::state::history::History;
+use nix8s_core::state::hold::HeldMachine;
+use nix8s_core::state::hold::Hold;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::System;
+use nix8s_core::state::roster::Roster;
+use nix8s_core::state::roster::Standing;
 use nix8s_core::tool::on_node::system::parse_system;
 use nix8s_core::tool::on_node::system::read_description;
 

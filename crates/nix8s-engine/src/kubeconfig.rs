@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use jiff::Timestamp;
-use nix8s_core::authority::certificate;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
+use nix8s_core::secret::authority::certificate;
 use serde_json::Value;
 use serde_json::json;
 

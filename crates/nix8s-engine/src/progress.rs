@@ -6,12 +6,12 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::event::Failure;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::event::Failure;
 
 use crate::ending::Ending;
 

@@ -9,8 +9,8 @@ use std::sync::PoisonError;
 use std::sync::RwLock;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::redactor::Redactor;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::redactor::Redactor;
 use serde_json::Value;
 
 static REDACTOR: LazyLock<RwLock<Redactor>> = LazyLock::new(RwLock::default);

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::effect::EffectKind;
 use nix8s_core::objects::Inventory;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
-use nix8s_core::reconcile;
-use nix8s_core::saved_plan;
-use nix8s_core::saved_plan::ObjectSources;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::reconcile;
+use nix8s_core::planner::saved_plan;
+use nix8s_core::planner::saved_plan::ObjectSources;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::observed::Observed;
 use nix8s_core::tool::objects::PrintedSet;
 
 use crate::objects;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use nix8s_core::backup::Manifest;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::PublicKeys;
+use nix8s_core::secret::backup::Manifest;
+use nix8s_core::value::redacted::Redacted;
 
 /// The secret inputs of a procedure. Other runs have no supplies.
 #[derive(Clone, Default)]

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use nix8s_core::model::EXTENSION_RECONCILER;
 use nix8s_core::model::UserReconciler;
-use nix8s_core::reconcile::RECONCILERS;
+use nix8s_core::planner::reconcile::RECONCILERS;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::script;
@@ -50,7 +50,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(300);
 const HEALTHY_AFTER: Duration = Duration::from_secs(600);
 
 /// Names of nix8s's own reconcilers that have no step in a plan.
-pub fn list_settled_reconcilers(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
+pub fn list_settled_reconcilers(plan: &nix8s_core::planner::plan::Plan) -> BTreeSet<String> {
     let busy: BTreeSet<&str> = plan.steps.iter().map(|step| step.by).collect();
     let names = RECONCILERS.iter().map(|reconciler| reconciler.name).chain([EXTENSION_RECONCILER]);
     names.filter(|name| !busy.contains(name)).map(str::to_owned).collect()

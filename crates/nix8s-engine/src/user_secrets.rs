@@ -1,12 +1,12 @@
 //! Resolves references to the user's secrets when a step needs the values.
 
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::MissingSecret;
-use nix8s_core::redacted::reference::UserSecrets;
-use nix8s_core::redacted::reference::has_reference;
 use nix8s_core::secret::user_files;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::secrets::UserValues;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::MissingSecret;
+use nix8s_core::value::redacted::reference::UserSecrets;
+use nix8s_core::value::redacted::reference::has_reference;
 
 use crate::redaction::register_secrets;
 use crate::world::World;

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::digest;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::ChartOutline;
@@ -23,10 +22,11 @@ use nix8s_core::objects::keep_ignored_fields;
 use nix8s_core::objects::keep_injected_bundles;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::Revision;
-use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::tool::objects::ChartInput;
 use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::PrintedSet;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::redactor::redact_strings_of;
 use serde_json::Value;
 
 use crate::redaction::redact;

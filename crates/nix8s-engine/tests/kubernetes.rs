@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::Arc;
 
-use nix8s_core::effect::MetadataPatch;
-use nix8s_core::observed::MANAGED_ANNOTATION;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::observed::MANAGED_ANNOTATION;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::Pod;
 use nix8s_engine::port::Store;

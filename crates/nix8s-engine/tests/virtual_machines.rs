@@ -10,11 +10,11 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use nix8s_core::created::ResourceAction;
-use nix8s_core::created::VmState;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::TerraformProgram;
 use nix8s_core::model::VmSettings;
+use nix8s_core::model::created::ResourceAction;
+use nix8s_core::model::created::VmState;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::lima;

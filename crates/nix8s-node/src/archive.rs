@@ -17,8 +17,8 @@ use age::x25519;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use nix8s_core::backup::Manifest;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::backup::Manifest;
+use nix8s_core::value::redacted::Redacted;
 use serde_json::Value;
 use sha2::Digest;
 use sha2::Sha256;
@@ -151,7 +151,7 @@ pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
 /// Fails with [`io::ErrorKind::Unsupported`] if the manifest is in a later format that this nix8s cannot parse.
 fn read_manifest(entry: impl Read) -> io::Result<Manifest> {
     let manifest: Value = serde_json::from_reader(entry)?;
-    let is_newer = manifest["version"].as_u64() > Some(nix8s_core::backup::FORMAT.into());
+    let is_newer = manifest["version"].as_u64() > Some(nix8s_core::secret::backup::FORMAT.into());
     serde_json::from_value(manifest).map_err(|error| match is_newer {
         true => io::Error::new(io::ErrorKind::Unsupported, "the backup was created by a newer nix8s"),
         false => error.into(),

@@ -7,16 +7,16 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
-use nix8s_core::backup::FORMAT;
-use nix8s_core::backup::Manifest;
 use nix8s_core::model::Distribution;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::backup::FORMAT;
+use nix8s_core::secret::backup::Manifest;
 use nix8s_core::tool::backup::BackupRequest;
 use nix8s_core::tool::backup::DIGEST_PREFIX;
 use nix8s_core::tool::backup::UID_PREFIX;
 use nix8s_core::tool::backup::print_uid;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node::ETCD_SCRIPT;
+use nix8s_core::value::redacted::Redacted;
 
 use super::failed;
 use super::machine::Machine;

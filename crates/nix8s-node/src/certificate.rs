@@ -7,8 +7,8 @@ use std::time::SystemTime;
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
-use nix8s_core::digest;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::Redacted;
 use ring::rand::SecureRandom;
 use ring::rand::SystemRandom;
 use ring::signature;
@@ -348,7 +348,7 @@ fn build_ca_extensions(
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::authority::Trust;
+    use nix8s_core::secret::authority::Trust;
 
     use super::*;
 

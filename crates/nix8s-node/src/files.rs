@@ -5,19 +5,19 @@ use std::os::unix::fs::PermissionsExt;
 use std::thread;
 use std::time::Duration;
 
-use nix8s_core::distribution;
-use nix8s_core::observed::IdentityMark;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::model::distribution;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::HOST_KEY;
 use nix8s_core::secret::delivery::INITRD_KEY;
 use nix8s_core::secret::delivery::INSTALLER_KEYS;
 use nix8s_core::secret::delivery::SECRETS_DIR;
+use nix8s_core::state::observed::IdentityMark;
 use nix8s_core::tool::k3s::SAVED_TOKEN;
 use nix8s_core::tool::nixos_anywhere::IDENTITY_FILE;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::secrets;
+use nix8s_core::value::redacted::Redacted;
 
 use super::failed;
 use super::kubernetes;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::io;
 
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k0s::ROLE_FILE;
 use nix8s_core::tool::k0s::TOKEN_FILE;
 use nix8s_core::tool::k0s::VERIFY_LOGIN_SCRIPT;
+use nix8s_core::value::redacted::Redacted;
 
 use super::failed;
 use super::machine::Machine;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::HttpGate;
-use nix8s_core::observed::Cleanup;
+use nix8s_core::state::observed::Cleanup;
 use nix8s_core::tool;
 use nix8s_core::tool::on_node;
 use serde::Deserialize;

@@ -33,11 +33,11 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use machine::Machine;
-use nix8s_core::authority::Goal;
-use nix8s_core::hardware::RULE_DISK;
-use nix8s_core::observed::Cleanup;
-use nix8s_core::observed::IdentityMark;
-use nix8s_core::procedure::RECORD_FILE;
+use nix8s_core::model::hardware::RULE_DISK;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::RECORD_FILE;
+use nix8s_core::state::observed::Cleanup;
+use nix8s_core::state::observed::IdentityMark;
 use nix8s_core::tool::on_node::ExpectedMachine;
 use nix8s_core::tool::on_node::request::K0sTurn;
 use nix8s_core::tool::on_node::request::KubeadmAuthorities;

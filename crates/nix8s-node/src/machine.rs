@@ -10,10 +10,10 @@ use std::process::Stdio;
 
 use crate::file;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::Probe;
-use nix8s_core::switch;
-use nix8s_core::switch::BootFiles;
-use nix8s_core::switch::Inhibitors;
+use nix8s_core::model::switch;
+use nix8s_core::model::switch::BootFiles;
+use nix8s_core::model::switch::Inhibitors;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::on_node;
 

@@ -4,9 +4,9 @@
 use std::fs;
 use std::fs::File;
 
-use nix8s_core::switch::PENDING_SWITCH_FILE;
-use nix8s_core::switch::PendingSwitch;
-use nix8s_core::switch::SwitchResult;
+use nix8s_core::model::switch::PENDING_SWITCH_FILE;
+use nix8s_core::model::switch::PendingSwitch;
+use nix8s_core::model::switch::SwitchResult;
 use rustix::fs::FlockOperation;
 use rustix::fs::flock;
 use rustix::io::Errno;

@@ -1,6 +1,6 @@
 //! The timers that roll a machine back to its previous system if the new system is not confirmed.
 
-use nix8s_core::switch::PendingSwitch;
+use nix8s_core::model::switch::PendingSwitch;
 
 use super::machine::Machine;
 use super::switch::find_own_program;

@@ -7,9 +7,9 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use nix8s_core::digest;
 use nix8s_core::model::SecretFile;
 use nix8s_core::secret::user_files::SecretFileBundle;
+use nix8s_core::value::digest;
 
 use crate::error::NodeError;
 use crate::failed;

@@ -7,14 +7,14 @@ use std::fs;
 
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
-use nix8s_core::switch;
-use nix8s_core::switch::ActivationMethod;
-use nix8s_core::switch::ActivationResult;
-use nix8s_core::switch::AfterBoot;
-use nix8s_core::switch::ConfirmationResult;
-use nix8s_core::switch::PendingSwitch;
-use nix8s_core::switch::RollbackMethod;
-use nix8s_core::switch::SwitchResult;
+use nix8s_core::model::switch;
+use nix8s_core::model::switch::ActivationMethod;
+use nix8s_core::model::switch::ActivationResult;
+use nix8s_core::model::switch::AfterBoot;
+use nix8s_core::model::switch::ConfirmationResult;
+use nix8s_core::model::switch::PendingSwitch;
+use nix8s_core::model::switch::RollbackMethod;
+use nix8s_core::model::switch::SwitchResult;
 use nix8s_core::tool::on_node::NEEDS_REBOOT;
 use nix8s_core::tool::on_node::request::SwitchArgs;
 

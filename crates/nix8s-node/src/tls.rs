@@ -7,7 +7,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use nix8s_core::digest::sha256;
+use nix8s_core::value::digest::sha256;
 use rustls::ClientConfig;
 use rustls::ClientConnection;
 use rustls::DigitallySignedStruct;

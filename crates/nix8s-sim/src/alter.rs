@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::CORDON_ANNOTATION;
+use nix8s_core::state::observed::CORDON_ANNOTATION;
 
 use crate::world::Ms;
 use crate::world::World;
@@ -60,7 +60,7 @@ pub fn cordon_node(world: &mut World, name: &MachineName) {
 pub fn uncordon_node(world: &mut World, name: &MachineName) {
     if let Some(node) = world.node_mut(name) {
         node.unschedulable = None;
-        node.annotations.remove(nix8s_core::observed::CORDON_ANNOTATION);
+        node.annotations.remove(nix8s_core::state::observed::CORDON_ANNOTATION);
     }
 }
 

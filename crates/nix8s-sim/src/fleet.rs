@@ -36,7 +36,7 @@ use nix8s_core::model::Ssh;
 use nix8s_core::model::Strategy;
 use nix8s_core::model::Transition;
 use nix8s_core::model::Version;
-use nix8s_core::platform;
+use nix8s_core::objects::platform;
 
 use crate::random::Random;
 use crate::random::hash_text;

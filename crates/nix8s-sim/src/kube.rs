@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::CORDON_ANNOTATION;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::observed::ObservedNode;
-use nix8s_core::observed::PAUSED_ANNOTATION;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::observed::CORDON_ANNOTATION;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::ObservedApi;
+use nix8s_core::state::observed::ObservedNode;
+use nix8s_core::state::observed::PAUSED_ANNOTATION;
 use nix8s_engine::port::EvictionOutcome;
 use nix8s_engine::port::Kube;
 use nix8s_engine::port::KubeError;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use nix8s_core::hardware::DiskDetails;
-use nix8s_core::hardware::RULE_DISK;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Role;
+use nix8s_core::model::hardware::DiskDetails;
+use nix8s_core::model::hardware::RULE_DISK;
 
 use crate::alter;
 use crate::random::Random;

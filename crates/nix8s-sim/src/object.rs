@@ -1,7 +1,6 @@
 //! Kubernetes objects of any kind in the simulated API server, and the output of `nix8s objects`.
 
 use async_trait::async_trait;
-use nix8s_core::digest;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
 use nix8s_core::objects::FIELD_MANAGER;
@@ -10,6 +9,7 @@ use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
 use nix8s_core::tool::objects::Printed;
 use nix8s_core::tool::objects::PrintedSet;
+use nix8s_core::value::digest;
 use nix8s_engine::port::ApplyOptions;
 use nix8s_engine::port::KubeError;
 use nix8s_engine::port::Objects;

@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_engine::port::Store;
 use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::snapshot;

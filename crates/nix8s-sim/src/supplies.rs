@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use nix8s_core::model::Distribution;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::supplies::DecryptedBackup;
 use nix8s_engine::supplies::DecryptedSecrets;
 use nix8s_engine::supplies::SecretsFile;

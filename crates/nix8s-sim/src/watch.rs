@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::observed::Cordon;
 
 use crate::world::Ms;
 use crate::world::World;

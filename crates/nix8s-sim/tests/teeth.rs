@@ -5,10 +5,10 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
-use nix8s_core::plan::rule::EnforcedBy;
-use nix8s_core::plan::rule::RULES;
-use nix8s_core::plan::rule::RuleRow;
-use nix8s_core::plan::rule::disable_rule;
+use nix8s_core::planner::plan::rule::EnforcedBy;
+use nix8s_core::planner::plan::rule::RULES;
+use nix8s_core::planner::plan::rule::RuleRow;
+use nix8s_core::planner::plan::rule::disable_rule;
 use nix8s_sim::explore;
 use nix8s_sim::explore::Problem;
 use nix8s_sim::explore::Scope;

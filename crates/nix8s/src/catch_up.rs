@@ -5,7 +5,7 @@ use std::sync::Arc;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Machine;
-use nix8s_core::selector::is_selector;
+use nix8s_core::model::selector::is_selector;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::world::World;

@@ -3,8 +3,8 @@
 use std::error::Error;
 use std::fmt;
 
-use nix8s_core::plan::Remedy;
-use nix8s_core::syntax::Diagnostic;
+use nix8s_core::planner::plan::Remedy;
+use nix8s_core::value::syntax::Diagnostic;
 use nix8s_node::error::ErrorKind as NodeKind;
 use nix8s_node::error::NodeError;
 
@@ -94,7 +94,7 @@ impl Exit {
 }
 
 /// The kind of error that ended a command. Each has a permanent code with a page in `nix8s explain`. Codes below
-/// N8S-0200 are those of problems in the configuration (`nix8s_core::syntax::code`).
+/// N8S-0200 are those of problems in the configuration (`nix8s_core::value::syntax::code`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The command line is wrong.

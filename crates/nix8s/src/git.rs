@@ -16,9 +16,9 @@ use std::process::Stdio;
 use std::time::Duration;
 use std::time::Instant;
 
-use nix8s_core::digest;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::ssh;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::real::trace;
 use nix8s_engine::redaction;
 use nix8s_engine::state::dir::Durability;

@@ -5,11 +5,11 @@ use crate::repository::Repository;
 
 /// Directories in which each file is one row of a list in `mod.rs`, and their files that are not rows.
 const ROWS: &[(&str, &[&str])] = &[
-    ("crates/nix8s-core/src/distribution", &["known_flags"]),
-    ("crates/nix8s-core/src/provision", &[]),
+    ("crates/nix8s-core/src/model/distribution", &["known_flags"]),
+    ("crates/nix8s-core/src/model/provision", &[]),
     // These modules are used by reconcilers, or forecast their next plans.
     (
-        "crates/nix8s-core/src/reconcile",
+        "crates/nix8s-core/src/planner/reconcile",
         &["builder", "forecast", "former_etcd", "heal", "power_control", "rollout", "unlock"],
     ),
 ];

@@ -15,14 +15,14 @@ struct Table {
 
 const TABLES: &[Table] = &[
     Table {
-        source: "crates/nix8s-core/src/effect/kind.rs",
+        source: "crates/nix8s-core/src/state/effect/kind.rs",
         document: "docs/concepts/plan.md",
         begins: "\nkinds! {",
         ends: "\n}\n",
         name: |line| find_quoted(line).map(|name| format!("| `{name}` |")),
     },
     Table {
-        source: "crates/nix8s-core/src/plan/rule.rs",
+        source: "crates/nix8s-core/src/planner/plan/rule.rs",
         document: "docs/concepts/plan.md",
         begins: "pub const RULES",
         ends: "};",
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn a_name_that_is_missing_in_the_document_is_found() {
         let source = (
-            "crates/nix8s-core/src/effect/kind.rs",
+            "crates/nix8s-core/src/state/effect/kind.rs",
             "\nkinds! {\n    LeaveEtcd \"leave-etcd\" \"remove\";\n    Join \"join\" \"join\";\n}\n",
         );
         let whole = with(&[source, ("docs/concepts/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);

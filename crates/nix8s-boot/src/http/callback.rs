@@ -11,9 +11,9 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::response::Response;
 use jiff::Timestamp;
-use nix8s_core::digest;
 use nix8s_core::model::MacAddr;
 use nix8s_core::tool::on_node::report::Report;
+use nix8s_core::value::digest;
 
 use super::connection::CLIENT_TIMEOUT;
 use super::connection::Client;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::history::History;
-use nix8s_core::history::Provisioned;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 use nix8s_core::model::EraseScope;
+use nix8s_core::state::history::History;
+use nix8s_core::state::history::Provisioned;
 use serde_json::json;
 
 use super::*;

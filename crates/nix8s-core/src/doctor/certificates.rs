@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use super::Check;
 use super::Facts;
 use super::Finding;
-use crate::authority::certificate::AUTHORITY_WARNING;
-use crate::authority::certificate::RENEWAL_MARGIN;
 use crate::model::Cluster;
 use crate::model::MachineName;
+use crate::secret::authority::certificate::AUTHORITY_WARNING;
+use crate::secret::authority::certificate::RENEWAL_MARGIN;
 
 /// Reports the expiry of the CA, and of the certificate that expires first. Machines that report no certificates are skipped.
 pub fn check_expiry(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use super::Facts;
 use super::Finding;
 use crate::model::Cluster;
 use crate::model::List;
-use crate::observed::KubeconfigSeen;
+use crate::state::observed::KubeconfigSeen;
 
 pub fn check_etcd(cluster: &Cluster, facts: &Facts) -> Option<Finding> {
     let probes = facts

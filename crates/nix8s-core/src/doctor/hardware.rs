@@ -3,13 +3,13 @@
 use super::Check;
 use super::Facts;
 use super::Finding;
-use crate::fit::find_misfits;
 use crate::model::Cluster;
 use crate::model::HardwareCheck;
 use crate::model::Machine;
-use crate::observed::Os;
-use crate::observed::Probe;
-use crate::plan::Misfit;
+use crate::planner::fit::find_misfits;
+use crate::planner::plan::Misfit;
+use crate::state::observed::Os;
+use crate::state::observed::Probe;
 
 /// The machines that answer and that nix8s would erase and install, now or after an approval.
 pub fn list_machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Vec<(&'a Machine, &'a Probe)> {

@@ -13,10 +13,10 @@ use super::join_with_commas;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
-use crate::observed::DiskSpace;
-use crate::observed::Os;
-use crate::observed::Probe;
-use crate::observed::SshReachability;
+use crate::state::observed::DiskSpace;
+use crate::state::observed::Os;
+use crate::state::observed::Probe;
+use crate::state::observed::SshReachability;
 use crate::tool::ssh::find_connection_hint;
 use crate::tool::ssh::known_hosts;
 

@@ -4,7 +4,7 @@ use super::Check;
 use super::Facts;
 use super::Finding;
 use crate::model::Cluster;
-use crate::procedure::find_unfinished;
+use crate::secret::procedure::find_unfinished;
 
 pub fn check_procedure(cluster: &Cluster, facts: &Facts) -> Option<Finding> {
     let records =

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use super::Check;
 use super::Facts;
 use super::Finding;
-use crate::end_of_support::Release;
-use crate::end_of_support::Support;
 use crate::model::Cluster;
 use crate::model::Role;
+use crate::model::end_of_support::Release;
+use crate::model::end_of_support::Support;
 
 /// Returns one finding for each release.
 pub fn check_releases(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {

@@ -32,8 +32,8 @@ use super::ScriptBody;
 use super::SecretSettings;
 use super::Terraform;
 use super::Version;
-use crate::maintenance::Maintenance;
-use crate::provision::FirstSystem;
+use crate::model::provision::FirstSystem;
+use crate::value::maintenance::Maintenance;
 
 /// The branch of nixpkgs for configurations without the key `nixpkgs`. Do not change this value: a change would update the
 /// machines of all such projects. New projects get a current release from their template.

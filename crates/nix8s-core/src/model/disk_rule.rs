@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::hardware::Disk;
-use crate::hardware::DiskKind;
-use crate::hardware::RULE_DISK;
+use crate::model::hardware::Disk;
+use crate::model::hardware::DiskKind;
+use crate::model::hardware::RULE_DISK;
 
 /// Smaller disks cannot hold NixOS and Kubernetes. They are boot areas of flash memory, or virtual media of a BMC.
 const SYSTEM_BYTES_MIN: u64 = 7_500_000_000;
@@ -53,8 +53,8 @@ impl DiskRule {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hardware::DiskContent;
-    use crate::hardware::DiskDetails;
+    use crate::model::hardware::DiskContent;
+    use crate::model::hardware::DiskDetails;
 
     fn select(rule: &DiskRule) -> Option<String> {
         let make_disk = |(serial, kind, model, gigabytes): (&str, DiskKind, &str, u64)| Disk {

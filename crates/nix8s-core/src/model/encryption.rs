@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::digest;
+use crate::value::digest;
 
 /// The type of the LUKS token that systemd-cryptenroll writes for a TPM.
 const TPM_TOKEN: &str = "systemd-tpm2";

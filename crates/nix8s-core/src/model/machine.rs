@@ -307,7 +307,7 @@ impl NodeMeta {
 pub struct Disks {
     /// The system disk.
     pub main: Option<String>,
-    /// The rule that selects the system disk. `main` is then [`crate::hardware::RULE_DISK`].
+    /// The rule that selects the system disk. `main` is then [`crate::model::hardware::RULE_DISK`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<DiskRule>,
     /// With the profile `raid`, the mirror of the system disk: the first of `install.disks.data`.

@@ -2,18 +2,29 @@
 
 mod access;
 pub mod anywhere;
+pub mod approval;
 pub mod backup;
 pub mod cluster;
+pub mod created;
 mod disk_rule;
+pub mod distribution;
 mod encryption;
+pub mod end_of_support;
+pub mod evaluation;
+pub mod hardware;
 pub mod machine;
 pub mod objects;
 mod power;
+pub mod provision;
 pub mod pxe;
 pub mod requirements;
 mod script;
 pub mod secret;
+pub mod selector;
+pub mod setting;
 pub mod settings;
+pub mod switch;
+pub(crate) mod system;
 pub mod terraform;
 
 use std::collections::BTreeMap;
@@ -37,8 +48,8 @@ pub use secret::*;
 pub use settings::*;
 pub use terraform::*;
 
-pub use crate::distribution::Distribution;
-pub use crate::provision::Provisioner;
+pub use crate::model::distribution::Distribution;
+pub use crate::model::provision::Provisioner;
 pub use crate::value::*;
 
 /// Everything that one configuration describes.

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::Serializer;
 use serde_json::Value;
 
-use crate::digest;
+use crate::value::digest;
 
 /// Objects that are applied together: an entry of `manifests.resources` or of `helm.charts`, or the pools of `metallb`.
 #[derive(Debug, Clone, PartialEq, Serialize)]

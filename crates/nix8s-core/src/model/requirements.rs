@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::hardware::InterfaceKind;
-use crate::hardware::Modules;
-use crate::hardware::Needs;
+use crate::model::hardware::InterfaceKind;
+use crate::model::hardware::Modules;
+use crate::model::hardware::Needs;
 
 /// What the configuration requires of a machine's hardware.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

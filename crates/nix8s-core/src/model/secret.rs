@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::ClusterName;
 use super::MachineName;
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// Where a cluster's secrets are stored: `secrets`.
 #[derive(Debug, Clone, Serialize)]

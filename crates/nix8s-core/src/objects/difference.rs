@@ -12,9 +12,9 @@ use super::former;
 use super::owner;
 use super::path::format_path;
 use super::path::list_item_names;
-use crate::redacted::credential::find_credentials;
-use crate::redacted::credential::replace_ranges;
-use crate::redacted::word;
+use crate::value::redacted::credential::find_credentials;
+use crate::value::redacted::credential::replace_ranges;
+use crate::value::redacted::word;
 
 /// A field that differs. A map or list that was added or removed as a whole is one difference.
 #[derive(Debug, Clone, PartialEq, Eq)]

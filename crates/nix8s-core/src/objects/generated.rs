@@ -14,7 +14,7 @@ use self::text::TextVersions;
 use super::path::PathSegment;
 use super::path::format_path;
 use super::path::list_parts;
-use crate::authority::certificate;
+use crate::secret::authority::certificate;
 
 /// JSON pointers to the values in which two renderings of the same object differ.
 pub fn list_generated_pointers(one: &Value, other: &Value) -> Vec<String> {
@@ -238,8 +238,10 @@ mod tests {
     #[test]
     fn encoded_and_hashed_copies_of_a_password_agree_with_the_password() {
         let render = |user: &str, password: &str| {
-            let (login, sum) =
-                (STANDARD.encode(format!("{user}:{password}")), crate::digest::sha256(password.as_bytes()));
+            let (login, sum) = (
+                STANDARD.encode(format!("{user}:{password}")),
+                crate::value::digest::sha256(password.as_bytes()),
+            );
             json!({ "password": password, "login": login, "header": format!("Basic {login}"), "edited": login, "sum": sum })
         };
         let (mut first, second, mut former) =

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::id::ObjectId;
-use crate::digest;
 use crate::model::ObjectSet;
+use crate::value::digest;
 
 /// A chart as it was last applied as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::ObjectId;
 use super::PathSegment;
 use super::path::list_parts;
-use crate::digest;
+use crate::value::digest;
 
 /// The field manager of nix8s.
 pub const FIELD_MANAGER: &str = "nix8s";

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::syntax::parse::kubernetes::ParseError;
-use crate::syntax::parse::kubernetes::parse_documents;
+use crate::value::syntax::parse::kubernetes::ParseError;
+use crate::value::syntax::parse::kubernetes::parse_documents;
 
 /// Parses all objects in a YAML or JSON text.
 ///

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::hook::ChartOperation;
 use super::read::parse_objects;
-use crate::syntax::parse::kubernetes::ParseError;
+use crate::value::syntax::parse::kubernetes::ParseError;
 
 /// Identifies a release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

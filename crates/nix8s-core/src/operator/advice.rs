@@ -4,9 +4,9 @@ use super::Kind;
 use super::Metadata;
 use super::RETRY_ANNOTATION;
 use super::annotation::find_approval_word;
-use crate::plan::Remedy;
-use crate::plan::Wait;
-use crate::plan::reword_remedies;
+use crate::planner::plan::Remedy;
+use crate::planner::plan::Wait;
+use crate::planner::plan::reword_remedies;
 
 /// Renders a wait for the status of an object.
 pub fn render_wait(wait: &Wait, kind: Kind, metadata: &Metadata) -> String {
@@ -59,7 +59,7 @@ pub fn render_refusal(message: &str, remedies: &[Remedy]) -> String {
 mod tests {
     use super::*;
     use crate::model::MachineName;
-    use crate::plan::Reason;
+    use crate::planner::plan::Reason;
 
     #[test]
     fn commands_become_those_for_the_object_and_nothing_else_changes() {
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn a_refused_request_names_fields_instead_of_flags() {
-        let refusal = crate::procedure_plan::Refusal::Diverged {
+        let refusal = crate::planner::procedure_plan::Refusal::Diverged {
             first: "cp1".parse().unwrap(),
             other: "cp2".parse().unwrap(),
         };

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 
 use super::KubernetesCluster;
 use super::machine::MachineStatus;
-use crate::approval::Approval;
-use crate::approval::Risk;
-use crate::hardware::DiskContent;
-use crate::history::History;
 use crate::model::Cluster;
 use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::Transition;
-use crate::observed::Probe;
-use crate::plan::Reason;
-use crate::plan::Wait;
+use crate::model::approval::Approval;
+use crate::model::approval::Risk;
+use crate::model::hardware::DiskContent;
+use crate::planner::plan::Reason;
+use crate::planner::plan::Wait;
+use crate::state::history::History;
+use crate::state::observed::Probe;
 
 /// The annotation with the approvals, which are words separated by spaces or commas.
 pub const APPROVE_ANNOTATION: &str = "nix8s.io/approve";
@@ -184,7 +184,7 @@ pub fn find_approval_word(wait: &Wait) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Occurrences;
+    use crate::state::history::Occurrences;
 
     fn granted(text: &str) -> (Approval, Vec<String>) {
         let mut approval =

@@ -14,15 +14,15 @@ use super::Machine;
 use super::claim::Claim;
 use super::machine::MachineSpec;
 use super::pod;
-use crate::export::nix;
-use crate::input;
-use crate::input::DocumentPart;
-use crate::input::Source;
-use crate::setting::form;
-use crate::setting::form::Form;
-use crate::syntax::Diagnostic;
-use crate::syntax::Severity;
-use crate::syntax::json::merge_into;
+use crate::config::export::nix;
+use crate::config::input;
+use crate::config::input::DocumentPart;
+use crate::config::input::Source;
+use crate::model::setting::form;
+use crate::model::setting::form::Form;
+use crate::value::syntax::Diagnostic;
+use crate::value::syntax::Severity;
+use crate::value::syntax::json::merge_into;
 
 /// An invalid value in a custom resource, with the path of its field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -140,7 +140,7 @@ impl NixosConfigurationStatus {
 }
 
 fn digest_as_json(value: &impl Serialize) -> String {
-    crate::digest::short_sha256(
+    crate::value::digest::short_sha256(
         serde_json::to_string(value).expect("plain data with text for keys").as_bytes(),
     )
 }

@@ -23,9 +23,9 @@ use super::nixos_configuration::NixosConfigurationStatus;
 use super::nixos_configuration::ValueType;
 use super::status;
 use super::status::ClusterObservation;
-use crate::effect::Stage;
-use crate::plan::Wait;
-use crate::syntax::json::merge_into;
+use crate::planner::plan::Wait;
+use crate::state::effect::Stage;
+use crate::value::syntax::json::merge_into;
 
 /// A placeholder for the Kubernetes version, which every configuration needs. Kubernetes is not installed.
 pub const PLACEHOLDER_VERSION: &str = "1.34";
@@ -83,8 +83,8 @@ pub fn choose_provisioner(configuration: &NixosConfiguration) -> &'static str {
 pub fn read_file_content(
     file: &AdditionalFile,
     machine: Option<&Machine>,
-    secret: Option<&BTreeMap<String, crate::redacted::Redacted>>,
-) -> Result<crate::redacted::Redacted, String> {
+    secret: Option<&BTreeMap<String, crate::value::redacted::Redacted>>,
+) -> Result<crate::value::redacted::Redacted, String> {
     match file.value_type {
         ValueType::Inline => {
             let text = file.inline.clone().ok_or("`inline` is missing: set it to the file's content")?;
@@ -128,7 +128,7 @@ pub fn build_document(
     let (name, spec) = (&configuration.metadata.name, &configuration.spec);
     let machine_name = &spec.machine_ref.name;
     let mut refusals = Vec::new();
-    convert::check_form(&crate::setting::form::LABEL, name, "metadata.name", &mut refusals);
+    convert::check_form(&crate::model::setting::form::LABEL, name, "metadata.name", &mut refusals);
     let mut members = Map::new();
     if let Some(machine) = machines.get(machine_name) {
         refusals.extend(convert::check_machine_spec(machine_name, &machine.spec));

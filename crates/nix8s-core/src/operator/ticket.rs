@@ -13,8 +13,8 @@ use super::condition::truncate_to_seconds;
 use super::procedure::ProcedureRequest;
 use super::procedure::ProcedureStatus;
 use super::procedure::RequestPhase;
-use crate::procedure::ProcedureRecord;
-use crate::procedure::ProcedureStage;
+use crate::secret::procedure::ProcedureRecord;
+use crate::secret::procedure::ProcedureStage;
 
 /// How long a confirmed procedure may wait for its first change. A pause that ends days later must not start a restore.
 const START_DELAY_MAX: SignedDuration = SignedDuration::from_hours(1);

@@ -11,8 +11,8 @@ use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::model::Unlock;
-use crate::redacted::Redacted;
 use crate::secret::Secret;
+use crate::value::redacted::Redacted;
 
 /// The directory for secrets on a machine, without the leading slash.
 pub const SECRETS_DIR: &str = "var/lib/nix8s/secrets";

@@ -14,14 +14,14 @@ use super::is_key;
 use super::normalize_private_key;
 use crate::model::ClusterName;
 use crate::model::MachineName;
-use crate::redacted::Redacted;
-use crate::redacted::reference::parse_name;
 use crate::secret::Secret;
-use crate::syntax::parse;
-use crate::syntax::report::Report;
-use crate::syntax::tree;
-use crate::syntax::tree::Entry;
-use crate::syntax::tree::Tree;
+use crate::value::redacted::Redacted;
+use crate::value::redacted::reference::parse_name;
+use crate::value::syntax::parse;
+use crate::value::syntax::report::Report;
+use crate::value::syntax::tree;
+use crate::value::syntax::tree::Entry;
+use crate::value::syntax::tree::Tree;
 
 /// The version of this format.
 const VERSION: i64 = 1;
@@ -132,7 +132,9 @@ pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSe
         // The message may quote the document; the title does not.
         let wrong = problems.iter().map(|problem| DocumentProblem {
             line: problem.place.as_ref().map_or(0, |place| place.line),
-            what: crate::syntax::code::find(problem.code).map_or(problem.code, |code| code.title).to_owned(),
+            what: crate::value::syntax::code::find(problem.code)
+                .map_or(problem.code, |code| code.title)
+                .to_owned(),
         });
         let wrong: Vec<DocumentProblem> = wrong.collect();
         return Err(if wrong.is_empty() {

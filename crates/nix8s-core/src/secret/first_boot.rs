@@ -5,7 +5,7 @@ use serde_json::json;
 use sha2::Digest;
 use sha2::Sha256;
 
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// Derives the seed of the temporary host key that a machine uses before it is installed. The seed reveals nothing about the real
 /// host key, because anyone who can read the VM's settings can read the temporary key.

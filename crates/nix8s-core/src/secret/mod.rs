@@ -1,11 +1,14 @@
 //! The secrets of a cluster: which exist, how they are stored, and which machine gets which. Values are
-//! passed as [`Redacted`](crate::redacted::Redacted).
+//! passed as [`Redacted`](crate::value::redacted::Redacted).
 
+pub mod authority;
+pub mod backup;
 pub mod delivery;
 pub mod document;
 pub mod first_boot;
 pub mod known_hosts;
 mod name;
+pub mod procedure;
 pub mod rotation_plan;
 pub mod store;
 pub mod user_files;

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use crate::redacted::Redacted;
-use crate::redacted::reference::UserSecrets;
 use crate::secret::Secret;
+use crate::value::redacted::Redacted;
+use crate::value::redacted::reference::UserSecrets;
 
 /// The secrets of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::digest;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::SecretFile;
-use crate::redacted::Redacted;
-use crate::redacted::reference::MissingSecret;
-use crate::redacted::reference::UserSecrets;
-use crate::redacted::reference::resolve_text;
+use crate::value::digest;
+use crate::value::redacted::Redacted;
+use crate::value::redacted::reference::MissingSecret;
+use crate::value::redacted::reference::UserSecrets;
+use crate::value::redacted::reference::resolve_text;
 
 /// The digest of each file that can be rendered, by its position in `secrets.files`.
 pub type FileDigests = BTreeMap<usize, String>;

@@ -6,9 +6,9 @@ use super::backup::build_kubectl_argv;
 use super::k0s;
 use super::k3s;
 use super::kubeadm;
-use crate::authority::Goal;
 use crate::model::Distribution;
 use crate::model::Machine;
+use crate::secret::authority::Goal;
 
 /// Prints the certificates of the CAs that a machine trusts.
 pub fn print_trusted(machine: &Machine, distribution: Distribution) -> Command {

@@ -14,13 +14,13 @@ use super::Upload;
 use super::on_node::NodeRequest;
 use super::on_node::request::RecoveryArgs;
 use super::parse_json;
-use crate::backup::BackupCheck;
-use crate::backup::LastBackup;
 use crate::model::ClusterName;
 use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::MachineName;
-use crate::redacted::Redacted;
+use crate::secret::backup::BackupCheck;
+use crate::secret::backup::LastBackup;
+use crate::value::redacted::Redacted;
 
 /// Enough for some gigabytes over a slow connection.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(3600);

@@ -10,8 +10,8 @@ use super::FILES;
 use super::on_node::NodeRequest;
 use crate::model::Bmc;
 use crate::model::MacAddr;
-use crate::redacted::Redacted;
 use crate::secret::delivery::File;
+use crate::value::redacted::Redacted;
 
 /// How long a BMC may take to answer one request.
 pub const TIME_LIMIT: Duration = Duration::from_secs(30);

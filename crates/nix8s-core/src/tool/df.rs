@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::SHORT_TIMEOUT;
-use crate::observed::DiskSpace;
+use crate::state::observed::DiskSpace;
 
 /// Asks for the space at a path on this computer.
 pub fn measure_space(path: &str) -> Command {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::UnexpectedOutput;
-use crate::observed::CopyState;
-use crate::observed::Volume;
+use crate::state::observed::CopyState;
+use crate::state::observed::Volume;
 
 #[derive(Deserialize)]
 struct Resource {

@@ -1,6 +1,6 @@
 //! The description of a known error message of an external program. Each program's list is in that program's file.
 
-use crate::effect::FailureClass;
+use crate::state::effect::FailureClass;
 
 /// A known error message of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

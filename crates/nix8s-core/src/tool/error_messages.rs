@@ -36,7 +36,7 @@ mod tests {
 
     use super::*;
     use crate::doctor::node_program::describe_missing;
-    use crate::effect::FailureClass;
+    use crate::state::effect::FailureClass;
 
     fn of(argv: &[&str], stderr: &str) -> Option<FailureClass> {
         let command = Command::local(argv.iter().copied(), Duration::from_secs(1));

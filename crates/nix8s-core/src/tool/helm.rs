@@ -15,8 +15,8 @@ use super::SHORT_TIMEOUT;
 use super::objects::ChartInput;
 use crate::model::Chart;
 use crate::model::Version;
-use crate::redacted::Redacted;
 use crate::secret::delivery::File;
+use crate::value::redacted::Redacted;
 
 /// Charts are small, but the connection may be slow.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);

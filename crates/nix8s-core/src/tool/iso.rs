@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Command;
 use super::nix::ENABLE_FLAKES;
 use super::nix::quote_string;
-use crate::digest;
 use crate::model::Machine;
+use crate::value::digest;
 
 /// The name of the image that needs no configuration (`nix/provisioners/generic.nix`).
 pub const GENERIC: &str = "installer";

@@ -8,7 +8,7 @@ use super::on_node::NodeRequest;
 use super::on_node::request::K0sTurn;
 use crate::model::Machine;
 use crate::model::Role;
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// The file that says whether the machine initialises the cluster, joins it, or is a member. The unit of k0s
 /// does not start without it.

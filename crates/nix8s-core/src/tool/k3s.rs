@@ -3,9 +3,9 @@
 use super::Command;
 use super::curl;
 use super::on_node::NodeRequest;
-use crate::authority::Goal;
 use crate::model::Machine;
-use crate::redacted::Redacted;
+use crate::secret::authority::Goal;
+use crate::value::redacted::Redacted;
 
 /// The file with the role of k3s on a machine, written when the machine may start it.
 pub const ROLE_FILE: &str = "/var/lib/nix8s/k3s.yaml";
@@ -161,8 +161,8 @@ echo no"#;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::input::DocumentPart;
-    use crate::input::Source;
+    use crate::config::input::DocumentPart;
+    use crate::config::input::Source;
 
     #[test]
     fn curl_reads_every_token_as_it_is() {
@@ -193,7 +193,7 @@ mod tests {
 clusters: { prod: { version: '1.34', members: { cp1: { node: m, role: control-plane, ip: 10.0.0.1 } } } }
 provisioning: { nixos-anywhere: {} }";
         let source = Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into() };
-        let fleet = crate::input::load(&[source]).fleet.unwrap();
+        let fleet = crate::config::input::load(&[source]).fleet.unwrap();
         let machine = fleet.clusters.values().next().unwrap().machines.values().next().unwrap();
         assert!(restart(machine).timeout.as_secs() >= minutes * 60 + 90);
     }

@@ -9,13 +9,13 @@ use super::error_message::permanent;
 use super::error_message::transient;
 use super::on_node::NodeRequest;
 use super::on_node::request::KubeadmAuthorities;
-use crate::authority::Goal;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Version;
-use crate::redacted::Redacted;
+use crate::secret::authority::Goal;
+use crate::value::redacted::Redacted;
 
 /// Long enough to pull images over a slow connection.
 pub(super) const KUBEADM_TIMEOUT: Duration = Duration::from_secs(900);

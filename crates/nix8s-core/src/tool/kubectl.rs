@@ -13,7 +13,7 @@ use super::backup::build_kubectl_argv;
 use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::MachineName;
-use crate::observed::PAUSED_ANNOTATION;
+use crate::state::observed::PAUSED_ANNOTATION;
 
 /// How kubectl prints a missing field.
 const NONE: &str = "<none>";
@@ -54,7 +54,7 @@ pub fn sign_client_certificate(
     request: &str,
     lifetime: Duration,
 ) -> [Command; 4] {
-    let name = format!("nix8s-{}", crate::digest::short_sha256(request.as_bytes()));
+    let name = format!("nix8s-{}", crate::value::digest::short_sha256(request.as_bytes()));
     let object = serde_json::json!({
         "apiVersion": "certificates.k8s.io/v1",
         "kind": "CertificateSigningRequest",

@@ -18,14 +18,14 @@ use super::UnexpectedOutput;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
-use crate::created::VmState;
-use crate::digest;
 use crate::model::API_PORT;
 use crate::model::MachineName;
 use crate::model::VmSettings;
-use crate::provision::lima::MACHINE;
-use crate::redacted::Redacted;
+use crate::model::created::VmState;
+use crate::model::provision::lima::MACHINE;
 use crate::secret::delivery::File;
+use crate::value::digest;
+use crate::value::redacted::Redacted;
 use crate::value::size::parse_size;
 
 /// Downloading an image and the first start take a while.

@@ -50,9 +50,9 @@ use std::time::Duration;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Ssh;
-use crate::redacted::Redacted;
 use crate::secret::delivery::File;
 use crate::secret::delivery::SECRETS_DIR;
+use crate::value::redacted::Redacted;
 
 /// A program to run, on this computer or on a machine. It has arguments, never shell text.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,9 +22,9 @@ use crate::model::Machine;
 use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::model::Sudo;
-use crate::observed::IdentityMark;
 use crate::secret::delivery::File;
 use crate::secret::delivery::HOST_KEY;
+use crate::state::observed::IdentityMark;
 
 /// What to install on a machine, and how much may be erased for it.
 #[derive(Debug)]
@@ -312,9 +312,9 @@ mod tests {
     use insta::assert_snapshot;
 
     use super::*;
-    use crate::input::DocumentPart;
-    use crate::input::Source;
-    use crate::input::load;
+    use crate::config::input::DocumentPart;
+    use crate::config::input::Source;
+    use crate::config::input::load;
     use std::sync::Arc;
 
     use crate::model::BuildOn;

@@ -11,7 +11,7 @@ use super::UnexpectedOutput;
 use super::bmc::TIME_LIMIT;
 use super::curl::quote_value;
 use crate::model::Bmc;
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// The collection of the computers that a Redfish service manages.
 pub const SYSTEMS: &str = "/redfish/v1/Systems";

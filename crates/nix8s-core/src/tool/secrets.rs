@@ -18,13 +18,13 @@ use super::ssh::PublicKey;
 use crate::model::ClusterName;
 use crate::model::Machine;
 use crate::model::MachineName;
-use crate::redacted::Redacted;
-use crate::redacted::reference::USER_PREFIX;
-use crate::redacted::reference::UserSecrets;
 use crate::secret::Secret;
 use crate::secret::UnknownSecretName;
 use crate::secret::delivery::File;
 use crate::secret::delivery::HOST_KEY;
+use crate::value::redacted::Redacted;
+use crate::value::redacted::reference::USER_PREFIX;
+use crate::value::redacted::reference::UserSecrets;
 
 /// Lists the secrets and whether they exist.
 pub fn list_secrets(cluster: &ClusterName) -> Command {
@@ -237,6 +237,8 @@ pub fn check_kubeconfig(cluster: &ClusterName) -> Command {
 ///
 /// # Errors
 /// If the output is not `missing`, `stale` or `works`.
-pub fn parse_kubeconfig_check(stdout: &str) -> Result<crate::observed::KubeconfigSeen, UnexpectedOutput> {
+pub fn parse_kubeconfig_check(
+    stdout: &str,
+) -> Result<crate::state::observed::KubeconfigSeen, UnexpectedOutput> {
     parse_json("nix8s kubeconfig --check", stdout)
 }

@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::Command;
 use super::FILES;
-use crate::images::ImageName;
-use crate::images::split_mirror_url;
 use crate::model::Architecture;
-use crate::redacted::Redacted;
 use crate::secret::delivery::File;
+use crate::value::images::ImageName;
+use crate::value::images::split_mirror_url;
+use crate::value::redacted::Redacted;
 
 /// Some images have several gigabytes.
 const COPY_TIMEOUT: Duration = Duration::from_secs(3600);

@@ -6,7 +6,7 @@
 use super::Command;
 use super::Output;
 use super::SHORT_TIMEOUT;
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// The files that sops reads.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

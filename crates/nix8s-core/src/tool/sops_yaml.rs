@@ -2,9 +2,9 @@
 
 use regex_lite::Regex;
 
-use crate::syntax::parse::parse_source;
-use crate::syntax::report::Report;
-use crate::syntax::tree::Tree;
+use crate::value::syntax::parse::parse_source;
+use crate::value::syntax::report::Report;
+use crate::value::syntax::tree::Tree;
 
 /// Why the recipients in `.sops.yaml` cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

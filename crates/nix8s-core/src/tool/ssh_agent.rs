@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::SHORT_TIMEOUT;
-use crate::redacted::Redacted;
+use crate::value::redacted::Redacted;
 
 /// Starts an agent that runs as long as its stdin is open, and prints its process id.
 ///

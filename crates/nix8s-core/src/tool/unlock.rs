@@ -11,9 +11,9 @@ use crate::model::Machine;
 use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::model::Unlock;
+use crate::model::setting::file::normalise_passphrase;
 use crate::secret::delivery::File;
 use crate::secret::delivery::INITRD_KEY;
-use crate::setting::file::normalise_passphrase;
 
 /// The name of the recovery key among [`UnlockKeys`].
 pub const RECOVERY_KEY: &str = "recovery-key";

@@ -1,11 +1,16 @@
-//! Single values: names, addresses, versions, sizes, ages, destinations, and how lists of them are written.
+//! Single values, such as names, addresses, versions, digests and secrets, and the syntax that they are written in.
 
 mod age;
 mod destination;
+pub mod digest;
+pub mod images;
 mod list;
+pub mod maintenance;
 mod name;
 mod networks;
+pub mod redacted;
 pub mod size;
+pub mod syntax;
 mod version;
 
 pub use age::format_age;

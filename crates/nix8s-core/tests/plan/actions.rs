@@ -2,12 +2,12 @@
 //! unchanged.
 
 use insta::assert_snapshot;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::*;
-use nix8s_core::observed::System;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::System;
 
 use crate::scripts::after;
 use crate::scripts::before;

@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 use nix8s_core::model::Distribution::K3s;
-use nix8s_core::plan::Reason;
+use nix8s_core::planner::plan::Reason;
 
 use crate::world::*;
 
@@ -28,7 +28,7 @@ fn a_server_with_sqlite_is_updated_if_outages_are_approved() {
     check-gates:cp1: after every change  after switch:cp1
     uncordon:cp1: the node can accept pods again  after check-gates:cp1
     ");
-    world.approval.denied.insert(nix8s_core::approval::Risk::Interrupts);
+    world.approval.denied.insert(nix8s_core::model::approval::Risk::Interrupts);
     assert!(world.plan().steps.is_empty());
     assert!(world.planned().contains("NeedsApproval"), "{}", world.planned());
 }

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use insta::assert_snapshot;
 use jiff::SignedDuration;
-use nix8s_core::backup::Manifest;
-use nix8s_core::backup::find_restore_obstacle;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::history::Occurrences;
 use nix8s_core::model::Backup;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::Transition;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
-use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::plan_downgrade;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::planner::procedure_plan::plan_downgrade;
+use nix8s_core::secret::backup::Manifest;
+use nix8s_core::secret::backup::find_restore_obstacle;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::history::Occurrences;
 
 use crate::world::*;
 

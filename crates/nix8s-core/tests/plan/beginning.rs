@@ -1,16 +1,16 @@
 //! Creating a cluster from blank machines.
 
 use insta::assert_snapshot;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::Failures;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K3s;
-use nix8s_core::observed::Known;
-use nix8s_core::plan::Reason;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::Failures;
+use nix8s_core::state::observed::Known;
 
 use crate::world::*;
 
@@ -99,7 +99,7 @@ fn a_failure_from_a_clock_that_was_ahead_does_not_delay_the_next_attempt() {
     let failures =
         Failures { count: 1, last, class: FailureClass::Transient, message: "no answer".to_owned() };
     world.history("w1").failures.insert(EffectKind::Install, failures);
-    let installs = |step: &nix8s_core::plan::Step| step.effect.kind() == EffectKind::Install;
+    let installs = |step: &nix8s_core::planner::plan::Step| step.effect.kind() == EffectKind::Install;
     assert!(
         world.plan().steps.iter().any(|step| installs(step) && step.effect.machine() == Some(&name("w1")))
     );

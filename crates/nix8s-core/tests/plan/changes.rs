@@ -5,24 +5,24 @@ use std::sync::Arc;
 
 use insta::assert_snapshot;
 use jiff::SignedDuration;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
-use nix8s_core::history::Failures;
 use nix8s_core::model::Disks;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::PAUSED_ANNOTATION;
-use nix8s_core::plan::Reason;
-use nix8s_core::reconcile;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::reconcile;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::history::Failures;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::PAUSED_ANNOTATION;
 
 use crate::world::*;
 
@@ -160,7 +160,7 @@ fn kubeadm_upgrades_a_worker_before_its_kubelet() {
     let probe = world.probe("cp1");
     (probe.components, probe.running) = (system.version.clone(), Some(system.clone()));
     world.history("cp1").good = Some(system.path);
-    let of_w1 = |step: &nix8s_core::plan::Step| step.effect.machine() == Some(&name("w1"));
+    let of_w1 = |step: &nix8s_core::planner::plan::Step| step.effect.machine() == Some(&name("w1"));
     let steps: Vec<_> = world.plan().steps.into_iter().filter(of_w1).collect();
     let ids: Vec<&str> = steps.iter().map(|step| step.id.as_str()).collect();
     assert_eq!(
@@ -191,7 +191,7 @@ fn a_skipped_machine_limits_the_next_version_of_the_cluster() {
         world.node(n).version = "v1.35.1".parse().unwrap();
     }
     let step = |world: &World| {
-        nix8s_core::reconcile::choose_next_version(&world.cluster, &world.seen.api).to_string()
+        nix8s_core::planner::reconcile::choose_next_version(&world.cluster, &world.seen.api).to_string()
     };
     assert_eq!(step(&world), "1.35", "cp1 still runs 1.34");
     world.node("cp1").version = "v1.35.1".parse().unwrap();
@@ -293,7 +293,7 @@ fn there_is_a_pause_between_two_machines() {
     world.seen.history.last_roll_step = Some(now() - SignedDuration::from_secs(4));
     let plan = world.plan();
     assert!(plan.steps.is_empty());
-    let pause = plan.waits.iter().find(|w| w.cause == nix8s_core::effect::Cause::Pause).unwrap();
+    let pause = plan.waits.iter().find(|w| w.cause == nix8s_core::state::effect::Cause::Pause).unwrap();
     assert_eq!(pause.until, Some(now() + SignedDuration::from_secs(6)));
 }
 
@@ -317,7 +317,7 @@ fn a_node_that_is_not_ready_is_restarted_within_a_limit() {
     world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(5));
     assert_snapshot!(world.planned(), @"restart:w1: its node is not Ready");
     let last = now() - SignedDuration::from_mins(5);
-    world.history("w1").restarts = Some(nix8s_core::history::Restarts { count: 3, last });
+    world.history("w1").restarts = Some(nix8s_core::state::history::Restarts { count: 3, last });
     assert_snapshot!(world.planned(), @"- NotReady: restarting w1 several times did not help (its node is not Ready): see `nix8s logs w1`");
 }
 
@@ -358,14 +358,16 @@ fn with_the_parallel_strategy_workers_do_not_wait_for_each_other() {
 #[test]
 fn retrying_any_machine_also_retries_failed_steps_of_the_cluster() {
     let mut world = cluster(K3s);
-    world.cluster.platform =
-        Some(nix8s_core::platform::build_installer(&nix8s_core::platform::RELEASES[0], None));
+    world.cluster.platform = Some(nix8s_core::objects::platform::build_installer(
+        &nix8s_core::objects::platform::RELEASES[0],
+        None,
+    ));
     let last = world.now;
     let (class, message) = (FailureClass::Permanent, "no such release".to_owned());
     let failures = Failures { count: 1, last, class, message };
     world.seen.history.failures.insert(EffectKind::InstallPlatform, failures);
     assert_snapshot!(world.planned(), @"- GivenUp: install-platform failed on prod: no such release. Fix the cause, then run `nix8s node retry cp1`");
-    let what = nix8s_core::event::What::Retry { machine: name("w1") };
+    let what = nix8s_core::state::event::What::Retry { machine: name("w1") };
     crate::scripts::happens(&mut world, what);
     assert_eq!(
         world.plan().steps.iter().map(|step| step.id.as_str()).collect::<Vec<_>>(),
@@ -377,7 +379,8 @@ fn retrying_any_machine_also_retries_failed_steps_of_the_cluster() {
 #[test]
 fn a_platform_is_upgraded_when_its_packages_are_ready() {
     let mut world = cluster(K3s);
-    let platform = nix8s_core::platform::build_installer(&nix8s_core::platform::RELEASES[0], None);
+    let platform =
+        nix8s_core::objects::platform::build_installer(&nix8s_core::objects::platform::RELEASES[0], None);
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.platforms.insert(platform.name.clone(), "1.0.0".to_owned());
     api.unready_packages = Some("Package a: it is being installed".to_owned());
@@ -387,7 +390,8 @@ fn a_platform_is_upgraded_when_its_packages_are_ready() {
     api.unready_packages = None;
     assert_snapshot!(world.planned(), @"install-platform: release 1.0.0 is installed");
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
-    api.platforms.insert("cozystack".to_owned(), nix8s_core::platform::RELEASES[0].version.to_owned());
+    api.platforms
+        .insert("cozystack".to_owned(), nix8s_core::objects::platform::RELEASES[0].version.to_owned());
     api.unready_packages = Some("a migration refuses".to_owned());
     assert_snapshot!(world.planned(), @"- Unknown: cozystack is not ready yet: a migration refuses");
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };

@@ -1,8 +1,8 @@
 //! Rule 18: machines with copies of replicated volumes.
 
 use nix8s_core::model::Distribution;
-use nix8s_core::observed::CopyState;
-use nix8s_core::observed::Volume;
+use nix8s_core::state::observed::CopyState;
+use nix8s_core::state::observed::Volume;
 
 use crate::world::World;
 use crate::world::name;

@@ -1,9 +1,9 @@
 //! The user's scripts for machines that are removed: which of them still run.
 
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::*;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
 
 use crate::scripts::*;
 use crate::world::*;
@@ -21,7 +21,8 @@ fn leaves(hooks: Vec<Script>) -> World {
 
 fn is_removed(world: &mut World, machine: &str) {
     world.cluster.machines.remove(&name(machine));
-    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     world.probe("cp1").membership = Some(digest);
 }
 

@@ -1,12 +1,12 @@
 //! `nix8s destroy` removes a whole cluster.
 
 use insta::assert_snapshot;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Distribution::K3s;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Os;
-use nix8s_core::plan::Wait;
-use nix8s_core::plan::list_violations;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Os;
 
 use crate::world::*;
 

@@ -1,15 +1,15 @@
 //! Machines that may soon run another system than now: switches that are rolled back, systems that have not
 //! passed their health checks.
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::history::Restarts;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::SshReachability;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::history::Restarts;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::SshReachability;
 
 use crate::world::*;
 
@@ -20,7 +20,7 @@ fn wait_of(world: &World, who: &str) -> Option<Cause> {
 }
 
 fn steps_of(world: &World, who: &str) -> Vec<String> {
-    let of = |s: &nix8s_core::plan::Step| s.effect.machine() == Some(&name(who));
+    let of = |s: &nix8s_core::planner::plan::Step| s.effect.machine() == Some(&name(who));
     world.plan().steps.into_iter().filter(of).map(|s| s.id).collect()
 }
 
@@ -281,7 +281,7 @@ fn a_machine_that_is_rolling_back_neither_initialises_nor_joins_a_cluster() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.not_joined("cp1");
     world.not_joined("w1");
-    world.seen.api = nix8s_core::observed::Known::Unknown;
+    world.seen.api = nix8s_core::state::observed::Known::Unknown;
     world.seen.history.initialized = None;
     assert_eq!(steps_of(&world, "cp1"), ["init:cp1"]);
     world.probe("cp1").pending = true;
@@ -322,8 +322,8 @@ fn a_control_plane_that_is_rolling_back_blocks_updates_of_the_others() {
     world.evaluate("a");
     world.copy_all();
     // Both were started earlier: cp3's switch was not confirmed, and cp1's had not begun.
-    world.node("cp1").cordon = nix8s_core::observed::Cordon::Managed;
-    world.node("cp3").cordon = nix8s_core::observed::Cordon::Managed;
+    world.node("cp1").cordon = nix8s_core::state::observed::Cordon::Managed;
+    world.node("cp3").cordon = nix8s_core::state::observed::Cordon::Managed;
     assert_eq!(steps_of(&world, "cp1").first().map(String::as_str), Some("drain:cp1"));
     world.probe("cp3").pending = true;
     assert_eq!(steps_of(&world, "cp1"), ["uncordon:cp1"], "it is Ready and its system is healthy");

@@ -1,21 +1,21 @@
 //! What etcd allows: learners have no vote, and a state that cannot be determined is unknown.
 
 use jiff::SignedDuration;
-use nix8s_core::effect::Effect;
 use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::List;
-use nix8s_core::observed::DiskSpace;
-use nix8s_core::observed::EtcdData;
-use nix8s_core::observed::EtcdMember;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::plan::Purpose;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Purpose;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::observed::DiskSpace;
+use nix8s_core::state::observed::EtcdData;
+use nix8s_core::state::observed::EtcdMember;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::SshReachability;
 
 use crate::world::*;
 
@@ -62,7 +62,7 @@ fn a_learner_does_not_count_towards_the_majority() {
     world.node("cp1").ready = false;
     world.history("cp1").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps(&world), ["restart:cp1"]);
-    world.approval.denied = [nix8s_core::approval::Risk::Interrupts].into();
+    world.approval.denied = [nix8s_core::model::approval::Risk::Interrupts].into();
     learns(&mut world, "cp3");
     let reason = Reason::VoteIsNeeded { name: name("cp1"), healthy: 2, voters: 2 };
     assert_eq!(reason_of(&world, "cp1"), reason);
@@ -93,7 +93,7 @@ fn a_control_plane_is_not_restarted_while_the_state_of_etcd_is_unknown() {
     assert_eq!(steps(&world), [] as [&str; 0]);
     assert_eq!(reason_of(&world, "cp2"), Reason::VoteIsUnknown { name: name("cp2") });
     // Without an API server nothing is known to work, and restarting is the only thing that may help.
-    world.seen.api = nix8s_core::observed::Known::Unknown;
+    world.seen.api = nix8s_core::state::observed::Known::Unknown;
     world.seen.history.api_silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps(&world), ["restart:cp1"]);
 }
@@ -158,7 +158,7 @@ fn a_control_plane_whose_data_is_gone_leaves_etcd_and_joins_again() {
     );
     world.history("cp3").not_ready_since = Some(since - jiff::SignedDuration::from_mins(1));
     // It is removed only to come back.
-    world.approval.denied = [nix8s_core::approval::Risk::Removes].into();
+    world.approval.denied = [nix8s_core::model::approval::Risk::Removes].into();
     assert_eq!(steps(&world), ["leave-etcd:cp3", "clean:cp3", "delete-node:cp3"]);
     assert!(world.foreseen().contains(&"join:cp3".to_owned()), "{:?}", world.foreseen());
     // etcd has data, and the others know of more.
@@ -220,7 +220,8 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     assert_eq!(rejoins(&world), ["cp2 cp3", "cp3 cp2"]);
     // A virtual address leads to any control plane that is running.
     world.cluster.ha.vip = Some("10.0.0.10".parse().unwrap());
-    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in FOUR {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -392,5 +393,5 @@ fn the_space_that_a_crashed_etcd_has_freed_does_not_hide_a_full_disk() {
     world.probe("cp2").space = vec![space];
     assert!(world.plan().waits.is_empty());
     world.probe("cp2").etcd = None;
-    assert_eq!(world.plan().waits[0].cause, nix8s_core::effect::Cause::DiskFull);
+    assert_eq!(world.plan().waits[0].cause, nix8s_core::state::effect::Cause::DiskFull);
 }

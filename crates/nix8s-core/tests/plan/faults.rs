@@ -1,17 +1,17 @@
 //! Bugs of cozystack-bootstrap and of early versions, by id: no plan repeats them.
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::KubeconfigSeen;
-use nix8s_core::observed::Os;
-use nix8s_core::plan::Reason;
-use nix8s_core::reconcile;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::reconcile;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::KubeconfigSeen;
+use nix8s_core::state::observed::Os;
 
 use crate::world::*;
 
@@ -107,8 +107,8 @@ fn there_is_one_first_server() {
 #[test]
 fn names_that_begin_alike_are_different_machines() {
     let mut world = ready(K3s, &["cp1", "w1", "w10"]);
-    world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
-    world.node("w10").cordon = nix8s_core::observed::Cordon::Foreign;
+    world.node("w1").cordon = nix8s_core::state::observed::Cordon::Managed;
+    world.node("w10").cordon = nix8s_core::state::observed::Cordon::Foreign;
     let ids: Vec<String> = world.plan().steps.into_iter().map(|s| s.id).collect();
     assert_eq!(ids, ["uncordon:w1"]);
 }

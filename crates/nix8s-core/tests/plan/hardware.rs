@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use insta::assert_snapshot;
-use nix8s_core::effect::Cause;
-use nix8s_core::hardware::*;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::EraseScope;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Os;
-use nix8s_core::plan::list_violations;
-use nix8s_core::plan::rule::Rule;
+use nix8s_core::model::hardware::*;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Os;
 
 use crate::world::*;
 

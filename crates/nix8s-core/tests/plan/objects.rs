@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use insta::assert_snapshot;
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::ObjectSet;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::ObservedObjectSet;
-use nix8s_core::observed::Known;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::Known;
 
 use crate::scripts::happens;
 use crate::world::World;

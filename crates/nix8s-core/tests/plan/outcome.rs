@@ -1,11 +1,11 @@
 //! A run without steps succeeds only if its goal is observed.
 
-use nix8s_core::approval::Task;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
-use nix8s_core::observed::EtcdMember;
-use nix8s_core::plan::Reason;
+use nix8s_core::model::approval::Task;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::EtcdMember;
 
 use crate::reinstallations::list_reasons;
 use crate::scripts::done;

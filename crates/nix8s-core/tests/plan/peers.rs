@@ -1,8 +1,8 @@
 //! Each copy names the machine that sends the shared files.
 
-use nix8s_core::effect::Effect;
 use nix8s_core::model::Architecture;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::state::effect::Effect;
 
 use crate::world::*;
 

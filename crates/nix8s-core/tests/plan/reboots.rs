@@ -1,11 +1,11 @@
 //! The plan decides whether a switch reboots its machine, and drains the node first.
 
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::event::What;
 
 use crate::reinstallations::list_kinds;
 use crate::scripts::happens;

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use insta::assert_snapshot;
-use nix8s_core::backup::Manifest;
-use nix8s_core::effect::Effect;
 use nix8s_core::model::Distribution::K3s;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::rule::Rule;
-use nix8s_core::procedure::*;
-use nix8s_core::procedure_plan::*;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::planner::procedure_plan::*;
+use nix8s_core::secret::backup::Manifest;
+use nix8s_core::secret::procedure::*;
+use nix8s_core::state::effect::Effect;
 use nix8s_core::tool::etcd_wal::LogEnd;
 
 use crate::world::*;

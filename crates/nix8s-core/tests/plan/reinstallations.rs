@@ -1,13 +1,13 @@
 //! A reinstallation never costs the cluster its data or its quorum, and never erases a data disk.
 
-use nix8s_core::effect::EffectKind;
-use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::model::hardware::DiskContent;
 use nix8s_core::model::*;
-use nix8s_core::observed::*;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::list_violations;
-use nix8s_core::plan::rule::Rule;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::observed::*;
 
 use crate::world::*;
 
@@ -157,9 +157,13 @@ fn a_forecast_removes_a_lost_member_before_a_healthy_one() {
     world.node("cp3").ready = false;
     (world.history("cp3").delete, world.history("cp3").lost) = (true, true);
     // This is the forecast of a run whose first plan only makes a backup.
-    let first = nix8s_core::plan::Plan { steps: Vec::new(), ..world.plan() };
-    let steps =
-        nix8s_core::reconcile::forecast_steps(&world.cluster, world.seen.clone(), &first, &world.approval);
+    let first = nix8s_core::planner::plan::Plan { steps: Vec::new(), ..world.plan() };
+    let steps = nix8s_core::planner::reconcile::forecast_steps(
+        &world.cluster,
+        world.seen.clone(),
+        &first,
+        &world.approval,
+    );
     let leaves = steps.iter().filter(|step| step.effect.kind() == EffectKind::LeaveEtcd);
     assert_eq!(Vec::from_iter(leaves.map(|step| step.id.as_str())), ["leave-etcd:cp3", "leave-etcd:cp2"]);
 }

@@ -1,21 +1,21 @@
 //! Members are removed.
 
 use insta::assert_snapshot;
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::hardware::Hardware;
-use nix8s_core::history::Restarts;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Reason;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::hardware::Hardware;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::Restarts;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::SshReachability;
 
 use crate::world::*;
 
@@ -23,7 +23,8 @@ fn without(names: &[&str], gone: &str) -> World {
     let mut world = ready(K3s, names);
     world.cluster.machines.remove(&name(gone));
     world.evaluate("a");
-    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in names.iter().filter(|n| **n != gone) {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -105,7 +106,8 @@ fn a_role_changes_only_when_named() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.machine("cp3").role = Role::Worker;
     world.evaluate("a");
-    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in ["cp1", "cp2", "cp3", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -123,7 +125,8 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
     api.nodes.insert(name("w9"), node);
     let plan = world.planned();
     assert!(plan.contains("write-membership:w1"), "members know unmanaged nodes, too: {plan}");
-    let digest = nix8s_core::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&world.cluster, world.seen.api.as_option()).digest;
     for n in ["cp1", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
@@ -232,15 +235,20 @@ fn steps_without_approval_wait_and_the_others_run() {
 }
 
 fn event(what: What) -> Event {
-    Event { v: nix8s_core::event::EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what }
+    Event { v: nix8s_core::state::event::EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what }
 }
 
 #[test]
 fn an_approved_reinstallation_happens_once_and_ends_with_a_removal() {
     use nix8s_core::model::EraseScope;
     let mut world = ready(K3s, &["cp1", "w1"]);
-    let event =
-        |what| Event { v: nix8s_core::event::EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what };
+    let event = |what| Event {
+        v: nix8s_core::state::event::EVENT_VERSION,
+        at: now(),
+        seq: 1,
+        run: "test".to_owned(),
+        what,
+    };
     let asked = |scope| event(What::Reinstall { machine: name("w1"), scope });
     let probe = world.probe("w1").clone();
     let install = Effect::Install {

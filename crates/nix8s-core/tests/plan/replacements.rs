@@ -1,11 +1,11 @@
 //! Machines that replace others: a member is removed only after its replacement has joined.
 
-use nix8s_core::effect::Effect;
-use nix8s_core::history::Occurrences;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Transition;
-use nix8s_core::observed::Known;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::history::Occurrences;
+use nix8s_core::state::observed::Known;
 
 use crate::world::*;
 

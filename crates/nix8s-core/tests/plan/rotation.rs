@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use insta::assert_snapshot;
-use nix8s_core::authority::Goal;
-use nix8s_core::authority::Trust;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
-use nix8s_core::plan::rule::Rule;
-use nix8s_core::procedure::Credentials;
-use nix8s_core::procedure::ProcedureStage;
-use nix8s_core::procedure_plan::*;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::planner::procedure_plan::*;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::authority::Trust;
+use nix8s_core::secret::procedure::Credentials;
+use nix8s_core::secret::procedure::ProcedureStage;
 
 use crate::recovery::find_broken_rules;
 use crate::recovery::list_steps;

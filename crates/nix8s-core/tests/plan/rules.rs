@@ -2,13 +2,6 @@
 
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
@@ -16,18 +9,25 @@ use nix8s_core::model::Provisioner;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::CopyState;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Volume;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Purpose;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::list_violations;
-use nix8s_core::plan::rule::EnforcedBy;
-use nix8s_core::plan::rule::RULES;
-use nix8s_core::plan::rule::Rule;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Purpose;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::planner::plan::rule::EnforcedBy;
+use nix8s_core::planner::plan::rule::RULES;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::CopyState;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Volume;
 
 use crate::world::*;
 

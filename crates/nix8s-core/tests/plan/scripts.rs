@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use insta::assert_snapshot;
 use jiff::SignedDuration;
-use nix8s_core::approval::Approval;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::Failure;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::model::approval::Approval;
 use nix8s_core::model::*;
-use nix8s_core::observed::Known;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::Known;
 
 use crate::world::*;
 
@@ -249,7 +249,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
     assert_eq!(steps[3].id, "script:post:w1");
     let wanted = world.seen.wanted.as_option().unwrap()[&name("w1")].clone();
     world.probe("w1").running = Some(wanted);
-    world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
+    world.node("w1").cordon = nix8s_core::state::observed::Cordon::Managed;
     fails(&mut world, "script:post:w1");
     assert_snapshot!(world.planned(), @r"
     check-gates:w1: this system has not passed its health checks on this machine yet
@@ -364,7 +364,7 @@ fn a_failed_script_blocks_later_phases_but_not_updates_that_have_started() {
     world.machine("cp1").skip = true;
     world.new_kernel();
     world.copy_all();
-    world.node("w2").cordon = nix8s_core::observed::Cordon::Managed;
+    world.node("w2").cordon = nix8s_core::state::observed::Cordon::Managed;
     let mut world = with(world, vec![script("first", phase("pre"))]);
     fails(&mut world, "script:first");
     assert_snapshot!(world.planned(), @r"
@@ -471,7 +471,7 @@ fn scripts_do_not_run_on_skipped_machines() {
         world.machine(machine).skip = true;
         world.silence(machine);
     }
-    world.seen.history = nix8s_core::history::History::default();
+    world.seen.history = nix8s_core::state::history::History::default();
     let on = Script { place: RunsOn::Node, on: Some(name("cp1")), ..script("there", phase("post")) };
     let scripts = vec![script("here", phase("pre")), of_machines(script("each", phase("post"))), on];
     let world = with(world, scripts);

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use insta::assert_snapshot;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Provisioner;
-use nix8s_core::observed::IdentityMark;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::SshReachability;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::state::observed::IdentityMark;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::SshReachability;
 
 use crate::world::*;
 

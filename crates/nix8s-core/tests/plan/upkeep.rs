@@ -2,17 +2,17 @@
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::SecretFile;
-use nix8s_core::observed::DiskSpace;
-use nix8s_core::observed::Known;
-use nix8s_core::plan::Reason;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::DiskSpace;
+use nix8s_core::state::observed::Known;
 
 use crate::world::*;
 

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::effect::Effect;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
-use nix8s_core::hardware::Hardware;
-use nix8s_core::history::*;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::model::hardware::Hardware;
 use nix8s_core::model::*;
-use nix8s_core::observed::*;
-use nix8s_core::plan::*;
-use nix8s_core::reconcile;
+use nix8s_core::planner::plan::*;
+use nix8s_core::planner::reconcile;
 use nix8s_core::secret::Secret;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::history::*;
+use nix8s_core::state::observed::*;
 
 /// The time of every plan.
 pub fn now() -> Timestamp {
@@ -56,7 +56,7 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
             secrets: Known::Known(BTreeSet::new()),
             kubeconfig: Known::Known(KubeconfigSeen::Missing),
             created: Default::default(),
-            backup: nix8s_core::backup::BackupTimes::default(),
+            backup: nix8s_core::secret::backup::BackupTimes::default(),
             history: History::default(),
         },
         cluster,
@@ -103,7 +103,7 @@ fn installer(n: &str) -> Probe {
 pub fn ready(distribution: Distribution, names: &[&str]) -> World {
     let mut world = blank(distribution, names);
     let version: Version = "v1.34.1".parse().unwrap();
-    let membership = nix8s_core::membership::render_membership(&world.cluster, None).digest;
+    let membership = nix8s_core::state::membership::render_membership(&world.cluster, None).digest;
     let etcd: Vec<EtcdMember> = names
         .iter()
         .filter(|n| n.starts_with("cp"))
@@ -299,7 +299,7 @@ pub fn show(plan: &Plan) -> String {
     for step in &plan.steps {
         let after =
             if step.after.is_empty() { String::new() } else { format!("  after {}", step.after.join(", ")) };
-        let risk = if step.risk == nix8s_core::approval::Risk::None {
+        let risk = if step.risk == nix8s_core::model::approval::Risk::None {
             String::new()
         } else {
             format!(" [{:?}]", step.risk)

@@ -1,12 +1,12 @@
 //! Who approves the plans of a run.
 
 use async_trait::async_trait;
-use nix8s_core::approval::Risk;
-use nix8s_core::evaluation::difference::SystemChange;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
-use nix8s_core::reconcile::forecast_steps;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::reconcile::forecast_steps;
+use nix8s_core::state::observed::Observed;
 
 use super::Run;
 use crate::ending::Ending;

@@ -3,7 +3,7 @@
 use std::io;
 
 use futures_util::future::join_all;
-use nix8s_core::reconcile;
+use nix8s_core::planner::reconcile;
 
 use super::records::RecordWriter;
 use crate::execute::read_admin_kubeconfig;

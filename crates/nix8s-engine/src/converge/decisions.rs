@@ -3,10 +3,10 @@
 
 use std::io;
 
-use nix8s_core::effect::EffectKind;
-use nix8s_core::event::What;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::Observed;
 
 use crate::state::journal::Journal;
 use crate::world::World;

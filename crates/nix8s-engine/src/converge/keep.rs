@@ -8,8 +8,8 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::plan::Wait;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Wait;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 

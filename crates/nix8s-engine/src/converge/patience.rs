@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::ResolvedBy;
 
 use crate::ending::Ending;
 use crate::execute::WINDOW_MIN;
@@ -200,7 +200,8 @@ mod tests {
     #[test]
     fn a_node_that_has_just_joined_is_observed_again_within_seconds() {
         let (name, now): (MachineName, _) = ("cp2".parse().unwrap(), Timestamp::UNIX_EPOCH);
-        let reason = Reason::MayRecover { name: name.clone(), why: nix8s_core::plan::Purpose::NotReady };
+        let reason =
+            Reason::MayRecover { name: name.clone(), why: nix8s_core::planner::plan::Purpose::NotReady };
         let wait = Wait::new(Some(name), reason, Some(now + Duration::from_secs(30)));
         assert_eq!(schedule_early_observation(&[wait], now, now, now), Some(now + MACHINE_POLL_MIN));
     }

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::state::observed::Observed;
 
 use crate::progress::Observer;
 use crate::progress::Progress;

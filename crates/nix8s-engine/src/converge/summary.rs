@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use nix8s_core::model::ClusterName;
-use nix8s_core::plan::Plan;
+use nix8s_core::planner::plan::Plan;
 use serde::Serialize;
 
 use super::Report;

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::evaluation::difference::SystemChange;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
 
 use super::patience::Patience;
 use super::patience::compute_next_observation;
@@ -61,7 +61,7 @@ async fn run(fakes: &Fakes, settings: &Settings, stop: &mut Stop) -> (Report, Ve
 }
 
 fn outcomes(fakes: &Fakes) -> Vec<String> {
-    let outcome = |event: nix8s_core::event::Event| match event.what {
+    let outcome = |event: nix8s_core::state::event::Event| match event.what {
         What::RunEnded { outcome } => Some(outcome),
         _ => None,
     };

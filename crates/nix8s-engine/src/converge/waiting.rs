@@ -1,11 +1,11 @@
 //! Which waits are recorded in the event log: a new wait is an event, another observation of the same wait is not.
 
 use jiff::Timestamp;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::event::What;
 
 /// Groups the causes that count as one wait: a machine that waits for its turn has one wait, whichever machine is ahead
 /// of it and for whatever reason. Otherwise a rollout over a thousand machines would record a thousand changes for each

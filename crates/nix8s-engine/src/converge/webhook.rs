@@ -5,14 +5,14 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Wait;
-use nix8s_core::redacted::reference::resolve_text;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::EffectKind;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::curl::quote_value;
+use nix8s_core::value::redacted::reference::resolve_text;
 use serde_json::json;
 use tokio::sync::mpsc;
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::Failure;
 
 use super::failure::permanent;
 use super::failure::with_hint;

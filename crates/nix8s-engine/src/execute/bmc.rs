@@ -1,13 +1,11 @@
 //! Talks to a machine's BMC, with Redfish or IPMI.
 
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
 use nix8s_core::model::Bmc;
 use nix8s_core::model::BmcProtocol;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::resolve_text;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::bmc;
@@ -17,6 +15,8 @@ use nix8s_core::tool::redfish;
 use nix8s_core::tool::redfish::Request;
 use nix8s_core::tool::redfish::Resource;
 use nix8s_core::tool::redfish::Response;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::resolve_text;
 
 use super::failure::from_exec_error;
 use super::failure::permanent;

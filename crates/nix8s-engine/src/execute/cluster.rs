@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::backup::LastBackup;
-use nix8s_core::backup::record_backup;
-use nix8s_core::backup::record_check;
-use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::backup::LastBackup;
+use nix8s_core::secret::backup::record_backup;
+use nix8s_core::secret::backup::record_check;
+use nix8s_core::state::effect::MetadataPatch;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node;

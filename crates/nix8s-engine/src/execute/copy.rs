@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::ops::Range;
 
 use futures_util::future::try_join;
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Transfer;
+use nix8s_core::value::redacted::Redacted;
 
 use super::StepResult;
 use super::access::find_machine;

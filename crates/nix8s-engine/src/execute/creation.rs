@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::created::Created;
-use nix8s_core::created::CreatedMachine;
-use nix8s_core::created::TerraformPlan;
-use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Terraform;
 use nix8s_core::model::TerraformFiles;
 use nix8s_core::model::VmSettings;
-use nix8s_core::provision::terraform::find_backend_variable;
-use nix8s_core::redacted::reference;
+use nix8s_core::model::created::Created;
+use nix8s_core::model::created::CreatedMachine;
+use nix8s_core::model::created::TerraformPlan;
+use nix8s_core::model::provision::terraform::find_backend_variable;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::error_messages::find_known_message;
@@ -21,6 +20,7 @@ use nix8s_core::tool::terraform;
 use nix8s_core::tool::terraform::EXIT_CODE_CHANGES;
 use nix8s_core::tool::terraform::TerraformWorkdir;
 use nix8s_core::tool::terraform::find_cloud;
+use nix8s_core::value::redacted::reference;
 
 use super::StepResult;
 use super::failure::from_exec_error;

@@ -1,8 +1,8 @@
 //! Failures as events record them: whether a retry can help, the error, and advice.
 
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
 use nix8s_core::model::StorePath;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::error_messages::find_known_message;

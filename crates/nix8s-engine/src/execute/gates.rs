@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::history::History;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::Probe;
-use nix8s_core::redacted::reference;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::on_node;
+use nix8s_core::value::redacted::reference;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -2,25 +2,25 @@
 
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Foundation;
-use nix8s_core::observed::Probe;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::has_reference;
-use nix8s_core::redacted::reference::resolve_text;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::delivery::SECRETS_DIR;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::observed::Foundation;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::journal;
 use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::on_node;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::has_reference;
+use nix8s_core::value::redacted::reference::resolve_text;
 
 use super::POLL;
 use super::StepResult;

@@ -1,8 +1,8 @@
 //! Fetches the admin kubeconfig from a control plane.
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::on_node;
 
 use super::StepResult;

@@ -5,10 +5,10 @@
 //! (<https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/troubleshooting-kubeadm/#kubelet-client-cert>).
 
 use futures_util::future::join_all;
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Probe;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::kubeadm;
 
 use super::failure::run_checked;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Cleanup;
+use nix8s_core::state::observed::Cleanup;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::on_node;
 

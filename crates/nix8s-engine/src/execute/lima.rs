@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::created::CreatedMachine;
-use nix8s_core::created::VmState;
-use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::VmSettings;
+use nix8s_core::model::created::CreatedMachine;
+use nix8s_core::model::created::VmState;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::lima;
 use nix8s_core::tool::lima::Ports;
 use nix8s_core::tool::secrets;

@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::event::Failure;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::AppliedObject;
 use nix8s_core::objects::ApplyMethod;
@@ -31,6 +30,7 @@ use nix8s_core::objects::find_unready_reason;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::transfer_to_helm;
 use nix8s_core::objects::transfer_to_nix8s;
+use nix8s_core::state::event::Failure;
 use serde_json::Value;
 
 use super::StepResult;

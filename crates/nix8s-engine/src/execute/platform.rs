@@ -1,12 +1,12 @@
 //! Installs a platform's operator, or changes it to another release.
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::objects::FieldManager;
-use nix8s_core::platform::ReleaseScope;
-use nix8s_core::platform::build_cilium_node;
-use nix8s_core::platform::operator_id;
-use nix8s_core::platform::read_operator_version;
+use nix8s_core::objects::platform::ReleaseScope;
+use nix8s_core::objects::platform::build_cilium_node;
+use nix8s_core::objects::platform::operator_id;
+use nix8s_core::objects::platform::read_operator_version;
+use nix8s_core::state::event::Failure;
 
 use super::StepResult;
 use super::failure::from_kube;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream;
 use jiff::Timestamp;
-use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::Failure;
 
 use super::POLL;
 use super::StepResult;

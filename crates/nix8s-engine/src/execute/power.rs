@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::event::Failure;
 use nix8s_core::model::BmcProtocol;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Power;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::bmc;
 use nix8s_core::tool::bmc::BmcAction;
 use nix8s_core::tool::on_node;

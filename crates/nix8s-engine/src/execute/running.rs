@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::effect::OnStop;
-use nix8s_core::plan::Step;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::OnStop;
 
 use crate::progress::Observer;
 use crate::progress::Progress;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::Lane;
 use nix8s_core::model::Concurrency;
-use nix8s_core::plan::Step;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::Lane;
 
 /// How many scripts run at once: most run on this computer, which has other work to do.
 const SCRIPTS_AT_ONCE: usize = 8;

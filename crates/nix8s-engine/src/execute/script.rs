@@ -1,15 +1,15 @@
 //! Runs a user's script after checking its conditions. A script runs once, and is never retried automatically.
 
-use nix8s_core::event::Failure;
-use nix8s_core::history::NOT_NEEDED_PREFIX;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::RunsOn;
 use nix8s_core::model::Script;
 use nix8s_core::model::ScriptBody;
-use nix8s_core::redacted::reference;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::history::NOT_NEEDED_PREFIX;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
+use nix8s_core::value::redacted::reference;
 
 use super::StepResult;
 use super::access::find_machine;
@@ -112,5 +112,5 @@ fn explain_exec_error(what: &str, command: &Command, error: &ExecError) -> Failu
 
 /// Makes a failure permanent. The effect of running a script twice is unknown, so the user has to decide about a retry.
 fn make_permanent(failure: Failure) -> Failure {
-    Failure { class: nix8s_core::effect::FailureClass::Permanent, ..failure }
+    Failure { class: nix8s_core::state::effect::FailureClass::Permanent, ..failure }
 }

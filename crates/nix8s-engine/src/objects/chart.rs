@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::digest;
 use nix8s_core::model::CrdPolicy;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::AppliedObject;
@@ -21,11 +20,12 @@ use nix8s_core::objects::release::Revision;
 use nix8s_core::objects::release::assess_release;
 use nix8s_core::objects::release::runs_at;
 use nix8s_core::objects::restore_generated_values;
-use nix8s_core::redacted::redactor::redact_strings_of;
-use nix8s_core::syntax::parse::kubernetes::ParseError;
 use nix8s_core::tool::helm::release::extract_error;
 use nix8s_core::tool::objects::ChartInput;
 use nix8s_core::tool::objects::PrintedSet;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::redactor::redact_strings_of;
+use nix8s_core::value::syntax::parse::kubernetes::ParseError;
 use serde_json::Value;
 use serde_json::json;
 

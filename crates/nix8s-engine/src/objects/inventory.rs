@@ -103,8 +103,8 @@ fn decode_inventory(bytes: &[u8]) -> Option<Inventory> {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::digest;
     use nix8s_core::objects::AppliedObject;
+    use nix8s_core::value::digest;
 
     use super::*;
 

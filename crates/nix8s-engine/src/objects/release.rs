@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use nix8s_core::export::yaml;
+use nix8s_core::config::export::yaml;
 use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::digest;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::ChartOperation;
 use nix8s_core::objects::Inventory;
+use nix8s_core::value::digest;
 
 use super::chart::ChartSet;
 use super::intact::find_intact_charts;

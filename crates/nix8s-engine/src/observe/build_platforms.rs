@@ -1,7 +1,7 @@
 //! Asks Nix on this computer for which platforms it can build.
 
-use nix8s_core::observed::BuildPlatforms;
-use nix8s_core::observed::Known;
+use nix8s_core::state::observed::BuildPlatforms;
+use nix8s_core::state::observed::Known;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::BuildSettings;

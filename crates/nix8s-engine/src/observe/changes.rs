@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::event::What;
-use nix8s_core::history::MachineHistory;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::ScriptTrigger;
-use nix8s_core::observed::Observed;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::ObservedNode;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::observed::is_healthy_voter;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::MachineHistory;
+use nix8s_core::state::observed::Observed;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::ObservedNode;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::SshReachability;
+use nix8s_core::state::observed::is_healthy_voter;
 
 use crate::world::World;
 
@@ -87,7 +87,7 @@ fn cluster_exists(world: &World, seen: &Observed) -> bool {
     seen.api.as_option().is_some() || world.cluster.control_planes().any(datastore)
 }
 
-fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::IdentityMark) -> bool {
+fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::state::observed::IdentityMark) -> bool {
     mark.cluster == world.cluster.name.as_str() && mark.machine == name.as_str()
 }
 

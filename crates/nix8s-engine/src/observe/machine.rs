@@ -1,8 +1,8 @@
 //! Observes one machine.
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::SshReachability;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::SshReachability;
 use nix8s_core::tool::on_node;
 
 use crate::initrd;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nix8s_core::history::History;
 use nix8s_core::objects::ObservedObjectSet;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::ObservedApi;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::ObservedApi;
 
 use crate::objects::compare_sets;
 use crate::objects::read_inventories;

@@ -1,9 +1,9 @@
 //! Observes which Cozystack release runs, and which of its parts are not ready.
 
 use nix8s_core::objects::find_unready_reason;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::platform;
-use nix8s_core::platform::ReleaseScope;
+use nix8s_core::objects::platform;
+use nix8s_core::objects::platform::ReleaseScope;
+use nix8s_core::state::observed::ObservedApi;
 
 use crate::objects::explain_why_not_ready;
 use crate::port::KubeError;

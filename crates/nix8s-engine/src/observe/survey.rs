@@ -5,17 +5,16 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use nix8s_core::authority::Trust;
-use nix8s_core::authority::read_staged_trust;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Probe;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::SurveyedMachine;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::SurveyedMachine;
+use nix8s_core::secret::authority::Trust;
+use nix8s_core::secret::authority::read_staged_trust;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::authority;
 use nix8s_core::tool::backup;
@@ -23,6 +22,7 @@ use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubectl;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::on_node;
+use nix8s_core::value::redacted::Redacted;
 
 use crate::world::World;
 

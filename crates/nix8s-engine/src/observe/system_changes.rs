@@ -5,16 +5,16 @@ use std::path::Path;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::effect::Effect;
-use nix8s_core::evaluation::difference::SystemChange;
-use nix8s_core::evaluation::difference::compare_packages;
-use nix8s_core::evaluation::difference::list_restarted_units;
-use nix8s_core::evaluation::difference::merge_equal_changes;
-use nix8s_core::evaluation::origin::ChangeSource;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::model::evaluation::difference::compare_packages;
+use nix8s_core::model::evaluation::difference::list_restarted_units;
+use nix8s_core::model::evaluation::difference::merge_equal_changes;
+use nix8s_core::model::evaluation::origin::ChangeSource;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::observed::Observed;
 use nix8s_core::tool::on_node::contents;
 
 use crate::state::evaluations::find_evaluation;

@@ -1,17 +1,17 @@
 //! What an observation concludes, and what it does not.
 
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Parts;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Observed;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::observed::System;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Observed;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::SshReachability;
+use nix8s_core::state::observed::System;
 
 use super::observe;
 use super::systems::warn_about_other_release;

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use nix8s_core::event::Event;
+use nix8s_core::state::event::Event;
 
 use super::state::SavedState;
 use crate::port::Store;

@@ -33,7 +33,7 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::MANAGER;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::VERSION;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use serde_json::Value;
 use serde_json::json;
 

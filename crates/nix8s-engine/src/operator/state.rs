@@ -19,9 +19,9 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
-use nix8s_core::event::Event;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
+use nix8s_core::state::event::Event;
 use tokio::runtime::Handle;
 
 use super::resources::ResourceRef;

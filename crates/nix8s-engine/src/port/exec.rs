@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use nix8s_core::observed::SudoDenial;
+use nix8s_core::state::observed::SudoDenial;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::ssh::ConnectionFailureCause;

@@ -1,10 +1,10 @@
 //! A cluster's API server.
 
 use async_trait::async_trait;
-use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::observed::ObservedNode;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::observed::ObservedApi;
+use nix8s_core::state::observed::ObservedNode;
 
 use super::KubeError;
 use super::Objects;
@@ -20,7 +20,7 @@ pub trait Kube: Send + Sync {
         Ok(self.inspect().await?.nodes.remove(node))
     }
 
-    /// Marks a node unschedulable with [`nix8s_core::observed::CORDON_ANNOTATION`] set to `owner`. If another user
+    /// Marks a node unschedulable with [`nix8s_core::state::observed::CORDON_ANNOTATION`] set to `owner`. If another user
     /// cordoned it, the node and its annotation stay unchanged.
     async fn cordon(&self, node: &MachineName, owner: &str) -> Result<(), KubeError>;
 
@@ -28,7 +28,7 @@ pub trait Kube: Send + Sync {
     async fn uncordon(&self, node: &MachineName) -> Result<(), KubeError>;
 
     /// Cordons a node for the user, even if it was cordoned before, and sets
-    /// [`nix8s_core::observed::PAUSED_ANNOTATION`]; or removes such a cordon, and no other.
+    /// [`nix8s_core::state::observed::PAUSED_ANNOTATION`]; or removes such a cordon, and no other.
     async fn set_paused(&self, node: &MachineName, paused: bool) -> Result<(), KubeError>;
 
     /// Pods on a node that a drain has to evict: no mirror pods, no DaemonSet pods, none that have ended.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use nix8s_core::event::Event;
+use nix8s_core::state::event::Event;
 
 /// A position in the event log: between two events.
 #[derive(

@@ -2,25 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::backup;
-use nix8s_core::history::History;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Ha;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::procedure_plan;
-use nix8s_core::procedure_plan::BackupToken;
-use nix8s_core::procedure_plan::DowngradeSteps;
-use nix8s_core::procedure_plan::ProcedurePlan;
-use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::RestoreRequest;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::ensure_no_member_is_left_out;
-use nix8s_core::roster::Roster;
-use nix8s_core::roster::Standing;
+use nix8s_core::planner::procedure_plan;
+use nix8s_core::planner::procedure_plan::BackupToken;
+use nix8s_core::planner::procedure_plan::DowngradeSteps;
+use nix8s_core::planner::procedure_plan::ProcedurePlan;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::planner::procedure_plan::RestoreRequest;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::ensure_no_member_is_left_out;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::backup;
 use nix8s_core::secret::delivery;
+use nix8s_core::state::history::History;
+use nix8s_core::state::roster::Roster;
+use nix8s_core::state::roster::Standing;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::backup::check_keys;

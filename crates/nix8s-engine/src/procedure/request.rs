@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::approval::Task;
-use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::plan::Violation;
-use nix8s_core::procedure::Credentials;
-use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::approval::Task;
+use nix8s_core::planner::plan::Violation;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::Credentials;
 
 /// A procedure that the user has ordered.
 #[derive(Debug, Clone, PartialEq, Eq)]

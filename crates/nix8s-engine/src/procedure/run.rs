@@ -3,20 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::plan::Plan;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure::ProcedureStage;
-use nix8s_core::procedure_plan;
-use nix8s_core::procedure_plan::DowngradeSteps;
-use nix8s_core::procedure_plan::ProcedurePlan;
-use nix8s_core::procedure_plan::Refusal;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::SurveyedMachine;
-use nix8s_core::roster::Roster;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::procedure_plan;
+use nix8s_core::planner::procedure_plan::DowngradeSteps;
+use nix8s_core::planner::procedure_plan::ProcedurePlan;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::SurveyedMachine;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::secret::procedure::ProcedureStage;
+use nix8s_core::state::event::What;
+use nix8s_core::state::roster::Roster;
 
 use super::prepare::PreparedProcedure;
 use super::prepare::prepare_with_history;

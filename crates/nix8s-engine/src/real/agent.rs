@@ -5,8 +5,8 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::ssh_agent;
+use nix8s_core::value::redacted::Redacted;
 use rustix::process::Pid;
 use rustix::process::Signal;
 use tokio::io::AsyncBufReadExt;

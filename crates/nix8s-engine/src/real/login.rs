@@ -9,13 +9,13 @@ use std::sync::PoisonError;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
-use nix8s_core::observed::SudoDenial;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::observed::SudoDenial;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
+use nix8s_core::value::redacted::Redacted;
 
 use super::Processes;
 use super::agent::Agent;

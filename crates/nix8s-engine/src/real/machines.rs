@@ -16,8 +16,8 @@ use futures_util::future::BoxFuture;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
-use nix8s_core::observed::SudoDenial;
 use nix8s_core::secret::delivery;
+use nix8s_core::state::observed::SudoDenial;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::Host;
@@ -255,7 +255,7 @@ impl Machines {
     /// Writes a file on a machine atomically, readable by root only.
     async fn upload(&self, name: &MachineName, ssh: &Ssh, upload: &Upload) -> Result<Output, ExecError> {
         let Upload { path, content } = upload;
-        let digest = &nix8s_core::digest::sha256(content);
+        let digest = &nix8s_core::value::digest::sha256(content);
         let host = ssh.host.as_deref().ok_or(ExecError::NoAddress)?;
         let target = Target { name, ssh, host };
         let Remote { line, input } =

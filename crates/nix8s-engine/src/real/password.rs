@@ -10,10 +10,10 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use nix8s_core::digest;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::tool::ssh::password;
+use nix8s_core::value::digest;
 
 use super::SystemRng;
 use crate::port::Rng;

@@ -12,9 +12,9 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::digest;
 use nix8s_core::doctor::node_program;
 use nix8s_core::doctor::node_program::NodePrograms;
+use nix8s_core::value::digest;
 
 /// The binaries for machines.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::digest;
+use nix8s_core::value::digest;
 
 /// The variable in which a nix8s subprocess gets the directory of the snapshot.
 pub const VARIABLE: &str = "NIX8S_SNAPSHOT";

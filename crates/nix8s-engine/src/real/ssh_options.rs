@@ -8,12 +8,12 @@ use std::path::PathBuf;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
-use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::ssh;
 use nix8s_core::tool::ssh::Prompting;
 use nix8s_core::tool::ssh::SshFiles;
 use nix8s_core::tool::ssh::known_hosts;
+use nix8s_core::value::syntax::text::decode_lossy;
 
 use crate::state::layout;
 
@@ -95,7 +95,8 @@ impl SshOptions {
         let directory = self.state.join(layout::HOST_KEYS);
         create_private_directory(&directory)?;
         // A command that reads a draft may pin another key at the same time.
-        let path = directory.join(format!("{name}-{}", nix8s_core::digest::short_sha256(key.as_bytes())));
+        let path =
+            directory.join(format!("{name}-{}", nix8s_core::value::digest::short_sha256(key.as_bytes())));
         let line = known_hosts::render_single_key_file(key);
         // Another command may be reading the file, whose content depends only on the configuration.
         if std::fs::read_to_string(&path).ok().as_ref() != Some(&line) {

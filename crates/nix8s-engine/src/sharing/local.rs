@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::What;
-use nix8s_core::history::Contact;
-use nix8s_core::history::Fact;
-use nix8s_core::history::History;
-use nix8s_core::setting::form;
-use nix8s_core::shared_record::SharedRecord;
+use nix8s_core::model::setting::form;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::Contact;
+use nix8s_core::state::history::Fact;
+use nix8s_core::state::history::History;
+use nix8s_core::state::shared_record::SharedRecord;
 use serde::Deserialize;
 use serde::Serialize;
 

@@ -10,17 +10,17 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use nix8s_core::digest;
-use nix8s_core::history::Fact;
-use nix8s_core::history::History;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::Os;
-use nix8s_core::roster::list_current_control_planes;
-use nix8s_core::shared_record;
-use nix8s_core::shared_record::SharedRecord;
+use nix8s_core::state::history::Fact;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::roster::list_current_control_planes;
+use nix8s_core::state::shared_record;
+use nix8s_core::state::shared_record::SharedRecord;
 use nix8s_core::tool::on_node;
+use nix8s_core::value::digest;
 use serde::Deserialize;
 
 use crate::state::journal::Journal;

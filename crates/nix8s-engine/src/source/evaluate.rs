@@ -1,9 +1,9 @@
 //! Evaluates an expression with Nix, and returns its output or the reason for a failure.
 
-use nix8s_core::syntax::parse::SOURCE_MAX;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Refusal;
+use nix8s_core::value::syntax::parse::SOURCE_MAX;
 
 use crate::port::Exec;
 use crate::port::ExecError;

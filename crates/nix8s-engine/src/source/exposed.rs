@@ -11,7 +11,7 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::decode_lossy;
 
 /// The names of configuration keys for files with keys and passwords.
 const SECRET_FILE_KEYS: [&str; 2] = ["keyFile", "passwordFile"];

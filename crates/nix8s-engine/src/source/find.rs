@@ -8,11 +8,11 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::manifest;
-use nix8s_core::syntax::parse::SOURCE_MAX;
-use nix8s_core::syntax::text;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::manifest;
+use nix8s_core::value::syntax::parse::SOURCE_MAX;
+use nix8s_core::value::syntax::text;
 
 use super::DOCUMENT_NAMES;
 use super::FLAKE;

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
+use nix8s_core::config::input::DocumentPart;
 
 use super::Search;
 use super::find_configuration;

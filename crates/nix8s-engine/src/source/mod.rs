@@ -11,10 +11,10 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::syntax::parse::SOURCE_MAX;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::tool::nix;
+use nix8s_core::value::syntax::parse::SOURCE_MAX;
 
 use crate::port::Exec;
 use evaluate::EvaluateError;

@@ -6,8 +6,8 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
-use nix8s_core::created::Created;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::created::Created;
 
 use super::dir::Durability;
 use super::file;

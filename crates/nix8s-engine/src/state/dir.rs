@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 
-use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
+use nix8s_core::state::event::Event;
 
 use super::file;
 pub use super::file::Durability;

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use nix8s_core::evaluation::difference::Contents;
-use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
+use nix8s_core::model::evaluation::difference::Contents;
+use nix8s_core::model::evaluation::origin::Origin;
 use serde::Deserialize;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -107,7 +107,7 @@ impl IndexEntry {
         let origin = serde_json::to_vec(&evaluation.origin).expect("an origin is plain data");
         Self {
             system: evaluation.system.clone(),
-            origin: nix8s_core::digest::short_sha256(&origin),
+            origin: nix8s_core::value::digest::short_sha256(&origin),
             is_from_machine: evaluation.is_from_machine,
         }
     }

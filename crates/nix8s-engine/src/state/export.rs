@@ -7,19 +7,19 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::digest;
-use nix8s_core::history::History;
-use nix8s_core::history::MachineHistory;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::Observed;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::SshReachability;
+use nix8s_core::state::history::History;
+use nix8s_core::state::history::MachineHistory;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::Observed;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::SshReachability;
+use nix8s_core::value::digest;
 use serde::Deserialize;
 use serde::Serialize;
 

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::Observed;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::observed::System;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::Observed;
+use nix8s_core::state::observed::ObservedApi;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::SshReachability;
+use nix8s_core::state::observed::System;
 use tempfile::TempDir;
 
 use super::dir::Access;
@@ -50,12 +50,12 @@ fn seen(cluster: &Cluster) -> Observed {
         needs: None,
     };
     let machine = |n: &MachineName| {
-        let probe = nix8s_core::observed::Probe { running: Some(wanted(n)), ..probe(n.as_str()) };
+        let probe = nix8s_core::state::observed::Probe { running: Some(wanted(n)), ..probe(n.as_str()) };
         (n.clone(), ObservedMachine { reach: SshReachability::Answered, probe: Some(probe) })
     };
     let mut history = History::default();
     history.machine_mut(&name("w1")).joined =
-        Some(nix8s_core::history::Joined { role: Role::Worker, uid: None, at: Timestamp::UNIX_EPOCH });
+        Some(nix8s_core::state::history::Joined { role: Role::Worker, uid: None, at: Timestamp::UNIX_EPOCH });
     Observed {
         at: Timestamp::UNIX_EPOCH,
         machines: cluster.machines.keys().map(machine).collect(),
@@ -71,7 +71,7 @@ fn seen(cluster: &Cluster) -> Observed {
         secrets: Known::Known(BTreeSet::new()),
         created: Default::default(),
         kubeconfig: Known::Unknown,
-        backup: nix8s_core::backup::BackupTimes::default(),
+        backup: nix8s_core::secret::backup::BackupTimes::default(),
         history,
     }
 }
@@ -201,7 +201,7 @@ async fn a_tombstone_keeps_its_marker_until_the_member_leaves_the_configuration(
     let mut journal = journal(&fakes);
     marker::mark_for_removal(store, &name("w1"), RemovalMode::InOrder).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
-    let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
+    let effect = nix8s_core::state::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].removed);
@@ -219,7 +219,7 @@ async fn a_replaced_machine_leaves_no_tombstone() {
     marker::mark_for_removal(store, &name("w1"), RemovalMode::Replaced).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].lost);
-    let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
+    let effect = nix8s_core::state::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::record_markers(store, &with, &mut journal).unwrap();
     let history = &journal.history().machines[&name("w1")];

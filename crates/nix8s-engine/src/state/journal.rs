@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 
 use super::snapshot;
 use super::truncation;

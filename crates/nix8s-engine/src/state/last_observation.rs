@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::io;
 
 use jiff::Timestamp;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Known;
-use nix8s_core::observed::KubeconfigSeen;
-use nix8s_core::observed::Observed;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::observed::ObservedMachine;
+use nix8s_core::state::event::What;
+use nix8s_core::state::observed::Known;
+use nix8s_core::state::observed::KubeconfigSeen;
+use nix8s_core::state::observed::Observed;
+use nix8s_core::state::observed::ObservedApi;
+use nix8s_core::state::observed::ObservedMachine;
 use serde::Deserialize;
 use serde::Serialize;
 

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
 
 use crate::port::StoreLocation;
 

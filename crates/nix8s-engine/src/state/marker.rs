@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use serde::Deserialize;
 use serde::Serialize;
 

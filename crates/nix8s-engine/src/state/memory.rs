@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Mutex;
 
-use nix8s_core::event::Event;
+use nix8s_core::state::event::Event;
 
 use super::layout::LOG;
 use super::log;

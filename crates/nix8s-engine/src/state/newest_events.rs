@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use nix8s_core::event::Event;
+use nix8s_core::state::event::Event;
 
 use super::dir::StateDir;
 use super::layout;
@@ -109,8 +109,8 @@ fn read_block(file: &File, until: u64) -> Option<(StoreLocation, Vec<u8>)> {
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use nix8s_core::event::EVENT_VERSION;
-    use nix8s_core::event::What;
+    use nix8s_core::state::event::EVENT_VERSION;
+    use nix8s_core::state::event::What;
 
     use super::super::dir::Access;
     use super::super::dir::StateKind;

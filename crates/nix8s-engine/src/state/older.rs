@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use nix8s_core::import::state::Files;
+use nix8s_core::config::import::state::Files;
 
 /// The size in bytes above which a file's content is not read. The files that matter have a line or two.
 const FILE_MAX_BYTES: u64 = 64 << 10;

@@ -9,17 +9,6 @@ use std::collections::BTreeSet;
 use std::io;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::backup::LastBackup;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::effect::Stage;
-use nix8s_core::event::Event;
-use nix8s_core::history::History;
-use nix8s_core::history::MachineHistory;
-use nix8s_core::history::ScriptDone;
-use nix8s_core::history::ScriptHistory;
-use nix8s_core::lifecycle;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Distribution;
@@ -28,13 +17,24 @@ use nix8s_core::model::Role;
 use nix8s_core::model::Scope;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::EtcdData;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Wait;
-use nix8s_core::reconcile::list_differences;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::planner::lifecycle;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::planner::reconcile::list_differences;
+use nix8s_core::secret::backup::LastBackup;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::effect::Stage;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::history::History;
+use nix8s_core::state::history::MachineHistory;
+use nix8s_core::state::history::ScriptDone;
+use nix8s_core::state::history::ScriptHistory;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::EtcdData;
+use nix8s_core::state::observed::Observed;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
@@ -395,7 +395,7 @@ fn summarize_scripts(cluster: &Cluster, history: &History) -> Vec<ScriptOverview
 }
 
 fn summarize_errors(history: &MachineHistory) -> Vec<ErrorOverview> {
-    let error = |(step, failures): (&EffectKind, &nix8s_core::history::Failures)| ErrorOverview {
+    let error = |(step, failures): (&EffectKind, &nix8s_core::state::history::Failures)| ErrorOverview {
         step: *step,
         count: failures.count,
         last: failures.last,

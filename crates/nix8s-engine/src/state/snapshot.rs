@@ -4,10 +4,10 @@
 use std::io;
 
 use jiff::Timestamp;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -111,7 +111,7 @@ pub fn save(store: &dyn Store, history: &History) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::digest;
+    use nix8s_core::value::digest;
 
     use super::*;
 

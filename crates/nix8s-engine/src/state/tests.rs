@@ -6,13 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Role;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use tempfile::TempDir;
 
 use super::dir::Access;

@@ -5,8 +5,8 @@
 
 use std::io;
 
-use nix8s_core::event::What;
-use nix8s_core::history::History;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use serde::Deserialize;
 
 use super::layout;

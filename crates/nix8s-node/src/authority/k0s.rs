@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::file::PRIVATE;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k0s::NEXT_AUTHORITIES;
+use nix8s_core::value::redacted::Redacted;
 
 use crate::certificate;
 use crate::error::NodeError;

@@ -4,8 +4,8 @@
 use std::fs;
 use std::io;
 
-use nix8s_core::authority::Goal;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::value::redacted::Redacted;
 
 use crate::backup::ScratchDirectory;
 use crate::certificate;

@@ -11,11 +11,11 @@ use std::io;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use nix8s_core::authority::Goal;
-use nix8s_core::authority::Trust;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::authority::Trust;
 use nix8s_core::tool::kubeadm::FORMER_AUTHORITY;
 use nix8s_core::tool::kubeadm::NEXT_AUTHORITIES;
+use nix8s_core::value::redacted::Redacted;
 use x509_cert::Certificate;
 use x509_cert::der::EncodePem;
 use x509_cert::der::pem::LineEnding;

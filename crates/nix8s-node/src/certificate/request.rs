@@ -1,6 +1,6 @@
 //! Creates a key and a certificate signing request for a user of Kubernetes.
 
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use ring::rand::SystemRandom;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der;

@@ -5,9 +5,9 @@
 //! member would also get its old id again, and would mix its new writes with the log of the other members.
 //! `--initial-cluster-state=existing` makes etcd stop instead.
 
-use nix8s_core::syntax::json::convert_with_nulls;
-use nix8s_core::syntax::parse::parse_source;
-use nix8s_core::syntax::report::Report;
+use nix8s_core::value::syntax::json::convert_with_nulls;
+use nix8s_core::value::syntax::parse::parse_source;
+use nix8s_core::value::syntax::report::Report;
 use serde_json::Value;
 use serde_json::json;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k3s;
+use nix8s_core::value::redacted::Redacted;
 
 use super::POLL;
 use super::RESTART_TIMEOUT;

@@ -7,8 +7,8 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 
-use nix8s_core::digest;
 use nix8s_core::model::Distribution;
+use nix8s_core::value::digest;
 
 use crate::archive;
 use crate::backup::ScratchDirectory;

@@ -18,12 +18,12 @@ use std::time::Instant;
 
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
-use nix8s_core::distribution::ROWS;
 use nix8s_core::model::Distribution;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure::ProcedureStage;
-use nix8s_core::procedure::RECORD_FILE;
-use nix8s_core::shared_record::SHARED_FILE;
+use nix8s_core::model::distribution::ROWS;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::secret::procedure::ProcedureStage;
+use nix8s_core::secret::procedure::RECORD_FILE;
+use nix8s_core::state::shared_record::SHARED_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
@@ -72,7 +72,7 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
     let status: Value = serde_json::from_str(&read_snapshot_status(machine, snapshot)?).unwrap_or_default();
     let revision =
         status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
-    let bump = nix8s_core::backup::compute_revision_bump(revision, Timestamp::now()).to_string();
+    let bump = nix8s_core::secret::backup::compute_revision_bump(revision, Timestamp::now()).to_string();
     let (from, into) = (snapshot.display().to_string(), into.display().to_string());
     // A new token gives the cluster a new ID. With the old ID, members of the old cluster could take part in the restored cluster
     // when they return (etcd-io/etcd#9096). k3s restores the data once more, without a token.

@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::membership;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::membership;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::ObservedApi;
 
 use crate::world::World;
 use crate::world::host::Content;

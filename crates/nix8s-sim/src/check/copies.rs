@@ -1,7 +1,7 @@
 //! Rule 18: replicated volumes keep an up-to-date copy.
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::observed::Cordon;
 
 use crate::world::World;
 

@@ -1,9 +1,9 @@
 //! Rule 19: no machine is erased, or booted into an installer, if it would not come back.
 
-use nix8s_core::hardware::Firmware;
 use nix8s_core::model::HardwareCheck;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::model::hardware::Firmware;
 
 use crate::world::World;
 use crate::world::equipment::Quirk;

@@ -1,8 +1,8 @@
 //! Rules 1, 2, 3, 14 and 23, checked when nix8s records a step as started. This finds violations even if the machine or the port would
 //! have refused the step.
 
-use nix8s_core::effect::Effect;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::Effect;
 
 use crate::world::Ms;
 use crate::world::SECOND;

@@ -17,11 +17,11 @@ use std::collections::BTreeSet;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Task;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Task;
+use nix8s_core::state::history::History;
 
 use crate::world::Ms;
 use crate::world::World;

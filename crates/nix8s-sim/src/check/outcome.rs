@@ -2,7 +2,7 @@
 
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::observed::Cordon;
 
 use crate::world::World;
 

@@ -2,8 +2,8 @@
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
-use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::procedure::ProcedureStage;
 
 use crate::world::World;
 use crate::world::authority::Authority;

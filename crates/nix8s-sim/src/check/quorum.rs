@@ -1,7 +1,7 @@
 //! Rules 4 and 9: etcd keeps its quorum, and a control plane is removed from etcd before it is cleaned or deleted.
 
-use nix8s_core::approval::Risk;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::approval::Risk;
 
 use crate::world::World;
 use crate::world::etcd::Etcd;

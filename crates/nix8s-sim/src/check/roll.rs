@@ -5,8 +5,8 @@ use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Strategy;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::System;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::System;
 
 use crate::world::World;
 use crate::world::host::Host;

@@ -7,7 +7,7 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Transition;
-use nix8s_core::observed::IdentityMark;
+use nix8s_core::state::observed::IdentityMark;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::FILES;
 use nix8s_core::tool::Output;

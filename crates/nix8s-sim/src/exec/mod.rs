@@ -22,7 +22,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::UserReconciler;
-use nix8s_core::shared_record::SHARED_FILE;
+use nix8s_core::state::shared_record::SHARED_FILE;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;

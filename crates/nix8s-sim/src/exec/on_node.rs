@@ -3,23 +3,23 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::distribution;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
-use nix8s_core::hardware::DiskDetails;
-use nix8s_core::hardware::Hardware;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::Cleanup;
-use nix8s_core::observed::DiskSpace;
-use nix8s_core::observed::IdentityMark;
-use nix8s_core::observed::Os;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::is_healthy_voter;
-use nix8s_core::procedure::RECORD_FILE;
+use nix8s_core::model::distribution;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::model::hardware::DiskDetails;
+use nix8s_core::model::hardware::Hardware;
 use nix8s_core::secret::Secret;
-use nix8s_core::shared_record::SHARED_FILE;
+use nix8s_core::secret::procedure::RECORD_FILE;
+use nix8s_core::state::observed::Cleanup;
+use nix8s_core::state::observed::DiskSpace;
+use nix8s_core::state::observed::IdentityMark;
+use nix8s_core::state::observed::Os;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::is_healthy_voter;
+use nix8s_core::state::shared_record::SHARED_FILE;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::k0s;
@@ -160,7 +160,7 @@ fn list_free_space(host: &Host, now: Ms) -> Vec<DiskSpace> {
 }
 
 /// The etcd version that comes with the latest patch release of the system's Kubernetes version.
-fn etcd_version(running: &Option<nix8s_core::observed::System>) -> Option<String> {
+fn etcd_version(running: &Option<nix8s_core::state::observed::System>) -> Option<String> {
     let minor = running.as_ref()?.version.as_ref()?.minor;
     Some(if minor < 34 { "3.5.27" } else { "3.6.8" }.to_owned())
 }
@@ -207,7 +207,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
             .filter(|_| nixos)
             .and_then(|installed| installed.procedure.clone()),
         shared_record: (host.installed.as_ref().filter(|_| nixos)).and_then(|installed| {
-            Some(nix8s_core::digest::short_sha256(installed.shared_record.as_ref()?.as_bytes()))
+            Some(nix8s_core::value::digest::short_sha256(installed.shared_record.as_ref()?.as_bytes()))
         }),
         membership: if nixos { host.membership.clone() } else { None },
         secret_files: host.installed.as_ref().and_then(|installed| installed.secret_files.digest.clone()),
@@ -280,7 +280,7 @@ pub(super) fn write_file(world: &mut World, name: &MachineName, path: &str, cont
     match path {
         MEMBERSHIP_FILE => {
             let stayed_out = host.membership.is_none() && !host.kube.active;
-            host.membership = Some(nix8s_core::digest::short_sha256(content.as_bytes()));
+            host.membership = Some(nix8s_core::value::digest::short_sha256(content.as_bytes()));
             if stayed_out && host.kube.role_file.is_some() {
                 world.start_kubernetes(name);
             }

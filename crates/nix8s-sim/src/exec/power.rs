@@ -1,7 +1,7 @@
 //! The commands that reboot machines and switch machines off.
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::observed::Cordon;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::on_node::HAS_REBOOTED;
 

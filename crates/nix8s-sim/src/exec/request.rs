@@ -1,7 +1,7 @@
 //! Answers the requests that nix8s sends to `nix8s-node`.
 
-use nix8s_core::observed::Cleanup;
 use nix8s_core::secret::Secret;
+use nix8s_core::state::observed::Cleanup;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use nix8s_core::backup;
-use nix8s_core::backup::BackupCheck;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::PromqlGate;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::backup;
+use nix8s_core::secret::backup::BackupCheck;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::Command;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Parts;
 use nix8s_core::model::Role;
+use nix8s_core::state::event::What;
 
 use super::life::Life;
 use crate::alter;
@@ -292,7 +292,7 @@ fn heal_some(world: &mut World) {
         }
     }
     for name in world.nodes.keys().cloned().collect::<Vec<_>>() {
-        let foreign = world.nodes[&name].cordon() == nix8s_core::observed::Cordon::Foreign;
+        let foreign = world.nodes[&name].cordon() == nix8s_core::state::observed::Cordon::Foreign;
         if foreign && world.random("heal").chance(500) {
             alter::uncordon_node(world, &name);
         }

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::procedure::find_unfinished;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::find_unfinished;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::procedure::ProcedureError;
 use nix8s_engine::procedure::Request;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
 use nix8s_core::model::Distribution;
-use nix8s_core::plan::list_violations;
-use nix8s_core::reconcile;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::planner::reconcile;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Report;

@@ -1,7 +1,7 @@
 //! One fault at one step of a command, as `NIX8S_SIM_AT_STEP=KIND:NUMBER` asks for. Steps count from 1; 0 is the start of the command.
 
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::What;
 
 use crate::world::Ms;
 use crate::world::SECOND;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::observed::CopyState;
-use nix8s_core::observed::ObservedMachine;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::observed::CopyState;
+use nix8s_core::state::observed::ObservedMachine;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
@@ -261,8 +261,8 @@ impl User<'_> {
 #[cfg(test)]
 mod tests {
     use nix8s_core::model::Distribution;
-    use nix8s_core::observed::SshReachability;
-    use nix8s_core::observed::Volume;
+    use nix8s_core::state::observed::SshReachability;
+    use nix8s_core::state::observed::Volume;
     use nix8s_core::tool::on_node;
 
     use super::*;

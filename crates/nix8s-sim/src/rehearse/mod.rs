@@ -16,8 +16,8 @@ use std::sync::PoisonError;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::approval::Approval;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::SilentObserver;
 use nix8s_engine::state::memory::Memory;

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Wait;
-use nix8s_core::plan::rule::Rule;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::planner::plan::rule::Rule;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::ResolvedBy;
 use schemars::JsonSchema;
 use serde::Serialize;
 

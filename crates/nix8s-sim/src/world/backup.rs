@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use nix8s_core::backup;
-use nix8s_core::backup::LastBackup;
-use nix8s_core::backup::Manifest;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::backup;
+use nix8s_core::secret::backup::LastBackup;
+use nix8s_core::secret::backup::Manifest;
 use serde::Deserialize;
 use serde::Serialize;
 

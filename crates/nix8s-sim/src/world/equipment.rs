@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::hardware::Equipment;
-use nix8s_core::hardware::Firmware;
-use nix8s_core::hardware::Interface;
-use nix8s_core::hardware::InterfaceKind;
 use nix8s_core::model::Machine;
+use nix8s_core::model::hardware::Equipment;
+use nix8s_core::model::hardware::Firmware;
+use nix8s_core::model::hardware::Interface;
+use nix8s_core::model::hardware::InterfaceKind;
 use serde::Deserialize;
 use serde::Serialize;
 

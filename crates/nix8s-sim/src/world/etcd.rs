@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
-use nix8s_core::observed::EtcdMember;
+use nix8s_core::state::observed::EtcdMember;
 use nix8s_core::tool::etcd_wal::LogEnd;
 use nix8s_engine::kubeconfig::choose_server_url;
 use serde::Deserialize;

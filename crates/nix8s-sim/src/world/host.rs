@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::hardware::DiskDetails;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::IdentityMark;
-use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::model::hardware::DiskDetails;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::state::observed::IdentityMark;
 use serde::Deserialize;
 use serde::Serialize;
 

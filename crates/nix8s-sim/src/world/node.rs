@@ -8,10 +8,10 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::Transition;
 use nix8s_core::model::Version;
-use nix8s_core::observed::CORDON_ANNOTATION;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::ObservedNode;
-use nix8s_core::platform;
+use nix8s_core::objects::platform;
+use nix8s_core::state::observed::CORDON_ANNOTATION;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::ObservedNode;
 use serde::Deserialize;
 use serde::Serialize;
 

@@ -5,8 +5,8 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Unlock;
-use nix8s_core::switch::BOOT_CONFIRM_TIMEOUT_S;
-use nix8s_core::switch::LIVE_CONFIRM_TIMEOUT_S;
+use nix8s_core::model::switch::BOOT_CONFIRM_TIMEOUT_S;
+use nix8s_core::model::switch::LIVE_CONFIRM_TIMEOUT_S;
 
 use super::SECOND;
 use super::World;

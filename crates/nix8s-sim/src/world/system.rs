@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nix8s_core::hardware::Needs;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -11,8 +10,9 @@ use nix8s_core::model::Parts;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
-use nix8s_core::observed::Foundation;
-use nix8s_core::observed::System;
+use nix8s_core::model::hardware::Needs;
+use nix8s_core::state::observed::Foundation;
+use nix8s_core::state::observed::System;
 use serde::Deserialize;
 use serde::Serialize;
 

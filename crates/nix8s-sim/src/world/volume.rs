@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::CopyState;
-use nix8s_core::observed::Volume;
+use nix8s_core::state::observed::CopyState;
+use nix8s_core::state::observed::Volume;
 use serde::Deserialize;
 use serde::Serialize;
 

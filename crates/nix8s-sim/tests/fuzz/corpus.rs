@@ -6,20 +6,20 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
-use nix8s_core::hardware::Hardware;
-use nix8s_core::history::History;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::*;
-use nix8s_core::plan::list_violations;
-use nix8s_core::reconcile;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::model::hardware::Hardware;
+use nix8s_core::planner::plan::list_violations;
+use nix8s_core::planner::reconcile;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::*;
 use nix8s_sim::random::Random;
 use serde_json::Value;
 
@@ -86,7 +86,7 @@ fn observed(random: &mut Random, cluster: &Cluster) -> Observed {
         secrets: if known(random) { Known::Known(BTreeSet::new()) } else { Known::Unknown },
         kubeconfig: if known(random) { Known::Known(KubeconfigSeen::Stale) } else { Known::Unknown },
         created: Default::default(),
-        backup: nix8s_core::backup::BackupTimes::default(),
+        backup: nix8s_core::secret::backup::BackupTimes::default(),
         history: History::default(),
     }
 }

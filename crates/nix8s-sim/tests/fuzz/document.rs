@@ -1,9 +1,9 @@
 //! Documents: every string is either read or refused with problems that have positions in it.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::value::syntax::Severity;
 use nix8s_sim::random::Random;
 
 use crate::driver;

@@ -1,12 +1,12 @@
 //! Documents of other tools: every one is either converted to a configuration of nix8s, or refused with
 //! problems.
 
-use nix8s_core::import::SourceFormat;
-use nix8s_core::import::import_document;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_in_project;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::import::SourceFormat;
+use nix8s_core::config::import::import_document;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_in_project;
+use nix8s_core::value::syntax::Severity;
 use nix8s_sim::random::Random;
 use serde_json::Value;
 

@@ -1,12 +1,12 @@
 //! Event logs: wherever they are damaged, they open or are refused with the line number, and no complete line
 //! before the damage is lost.
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use nix8s_engine::port::Store;
 use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::log;

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::event::Event;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::history::History;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;

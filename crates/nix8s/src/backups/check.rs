@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::record_check;
 use nix8s_core::model::Cluster;
+use nix8s_core::secret::backup::BackupCheck;
+use nix8s_core::secret::backup::record_check;
 use nix8s_core::tool::backup;
 use nix8s_engine::observe::survey::read_stdout;
 

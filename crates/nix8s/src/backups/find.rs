@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::backup;
-use nix8s_core::backup::LastBackup;
 use nix8s_core::model::Cluster;
+use nix8s_core::secret::backup;
+use nix8s_core::secret::backup::LastBackup;
 use nix8s_engine::supplies::DecryptedBackup;
 use nix8s_node::archive;
 use nix8s_node::archive::BackupContent;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::backup::LastBackup;
 use nix8s_core::model::Cluster;
+use nix8s_core::secret::backup::LastBackup;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout;

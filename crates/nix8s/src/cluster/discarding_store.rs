@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::Event;
+use nix8s_core::state::event::Event;
 use nix8s_engine::port::Store;
 use nix8s_engine::port::StoreLocation;
 

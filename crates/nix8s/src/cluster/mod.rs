@@ -9,8 +9,8 @@ mod shared_record;
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::approval::Approval;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::What;
+use nix8s_core::state::event::What;
 use nix8s_engine::converge;
 use nix8s_engine::port::Store;
 use nix8s_engine::progress::Progress;

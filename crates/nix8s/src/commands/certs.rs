@@ -4,9 +4,9 @@ mod rotate;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
-use nix8s_core::authority::certificate::RENEWAL_MARGIN;
-use nix8s_core::event::What;
 use nix8s_core::model::Role;
+use nix8s_core::secret::authority::certificate::RENEWAL_MARGIN;
+use nix8s_core::state::event::What;
 
 use crate::catch_up;
 use crate::context::Cx;

@@ -4,7 +4,7 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::TerraformFiles;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateDir;

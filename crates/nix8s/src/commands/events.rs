@@ -1,8 +1,8 @@
 //! `nix8s events`: shows the event log of a cluster.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
+use nix8s_core::state::event::Event;
 
 use crate::context::Cx;
 use crate::context::complete;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
-use nix8s_core::observed::KubeconfigSeen;
+use nix8s_core::state::observed::KubeconfigSeen;
 use nix8s_core::value::size::parse_duration;
 use nix8s_engine::kubeconfig;
 

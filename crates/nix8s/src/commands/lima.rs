@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::created::VmState;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
+use nix8s_core::model::created::VmState;
 
 use crate::context::Cx;
 use crate::context::complete;

@@ -1,7 +1,7 @@
 //! `nix8s monitoring`: alerts for Prometheus and a dashboard for Grafana, for the metrics of `nix8s run` and of the operator.
 
-use nix8s_core::export::yaml;
-use nix8s_core::monitoring;
+use nix8s_core::config::export::yaml;
+use nix8s_core::objects::monitoring;
 
 use crate::context::Cx;
 use crate::error::CliError;

@@ -1,7 +1,7 @@
 //! `nix8s objects`: prints the Kubernetes objects of the configuration.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::export::yaml;
+use nix8s_core::config::export::yaml;
 use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::Printed;
 use nix8s_core::tool::objects::PrintedSet;

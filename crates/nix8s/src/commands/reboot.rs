@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Task;
-use nix8s_core::digest;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
-use nix8s_core::roster::Roster;
+use nix8s_core::model::approval::Task;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
+use nix8s_core::state::roster::Roster;
+use nix8s_core::value::digest;
 
 use crate::catch_up;
 use crate::context::Cx;

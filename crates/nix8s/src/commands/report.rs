@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
-use nix8s_core::event::Event;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::state::event::Event;
 use nix8s_engine::port::Store;
 
 use crate::catch_up;

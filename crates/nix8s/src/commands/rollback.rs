@@ -1,12 +1,12 @@
 //! `nix8s rollback`: returns the machines to the systems of an earlier run.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Task;
-use nix8s_core::earlier_run::EarlierRun;
-use nix8s_core::earlier_run::list_earlier_runs;
-use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::approval::Task;
+use nix8s_core::state::earlier_run::EarlierRun;
+use nix8s_core::state::earlier_run::list_earlier_runs;
+use nix8s_core::state::event::What;
 
 use crate::catch_up;
 use crate::context::Cx;

@@ -1,7 +1,7 @@
 //! `nix8s shutdown` and `nix8s start`: switch a whole cluster off, and on again.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Task;
+use nix8s_core::model::approval::Task;
 
 use crate::context::Cx;
 use crate::context::complete;

@@ -1,7 +1,7 @@
 //! `nix8s update`: updates the locked flake inputs of a YAML project.
 
 use clap::Args;
-use nix8s_core::project_flake::LOCK_FILE;
+use nix8s_core::config::project_flake::LOCK_FILE;
 
 use crate::context::Cx;
 use crate::context::systems::generated;

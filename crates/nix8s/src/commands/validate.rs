@@ -2,10 +2,10 @@
 
 mod full;
 
-use nix8s_core::input;
+use nix8s_core::config::input;
 use nix8s_core::model::Fleet;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Severity;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Severity;
 
 use crate::computer::user_file;
 use crate::context::Cx;

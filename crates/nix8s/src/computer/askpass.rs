@@ -8,7 +8,7 @@ use std::process::Command;
 use std::process::Stdio;
 use std::sync::OnceLock;
 
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::real::trace;
 use rustix::termios;
 use rustix::termios::LocalModes;

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use age::secrecy::ExposeSecret as _;
 use age::x25519;
 use jiff::Timestamp;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::syntax::text::decode_lossy;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;

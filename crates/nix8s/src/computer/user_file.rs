@@ -8,9 +8,9 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::setting::file::CREDENTIAL_BYTES_MAX;
-use nix8s_core::setting::file::FILE_BYTES_MAX;
-use nix8s_core::setting::file::FileKind;
+use nix8s_core::model::setting::file::CREDENTIAL_BYTES_MAX;
+use nix8s_core::model::setting::file::FILE_BYTES_MAX;
+use nix8s_core::model::setting::file::FileKind;
 use tempfile::NamedTempFile;
 
 use crate::error::CliError;

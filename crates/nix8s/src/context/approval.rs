@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
-use nix8s_core::selector::is_selector;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::selector::is_selector;
+use nix8s_core::state::history::History;
 
 use crate::context::complete;
 use crate::context::project;

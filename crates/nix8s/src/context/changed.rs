@@ -2,9 +2,9 @@
 
 use std::io;
 
-use nix8s_core::input;
+use nix8s_core::config::input;
 use nix8s_core::model::ClusterName;
-use nix8s_core::redacted::MARK;
+use nix8s_core::value::redacted::MARK;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use serde_json::Value;

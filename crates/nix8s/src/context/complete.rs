@@ -8,7 +8,7 @@ use std::io;
 use std::path::PathBuf;
 
 use clap_complete::engine::CompletionCandidate;
-use nix8s_core::input;
+use nix8s_core::config::input;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_engine::source;

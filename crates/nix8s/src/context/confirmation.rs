@@ -5,13 +5,13 @@ use std::io::BufRead;
 use std::io::IsTerminal;
 
 use async_trait::async_trait;
-use nix8s_core::approval::Risk;
-use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::ShownRisks;
-use nix8s_core::plan::Step;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::ShownRisks;
+use nix8s_core::planner::plan::Step;
 use nix8s_engine::converge::Answer;
 use nix8s_engine::converge::PlanApprover;
 use rustix::event::PollFd;
@@ -269,10 +269,10 @@ mod tests {
     use std::sync::Arc;
 
     use jiff::Timestamp;
-    use nix8s_core::effect::Effect;
     use nix8s_core::model::EraseScope;
     use nix8s_core::model::Provisioner;
-    use nix8s_core::plan::Purpose;
+    use nix8s_core::planner::plan::Purpose;
+    use nix8s_core::state::effect::Effect;
     use serde_json::json;
 
     use super::*;

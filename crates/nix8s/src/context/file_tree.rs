@@ -7,8 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::digest;
-use nix8s_core::setting::file::FILE_BYTES_MAX;
+use nix8s_core::model::setting::file::FILE_BYTES_MAX;
+use nix8s_core::value::digest;
 
 /// Entries by their relative paths.
 pub type FileTree = BTreeMap<PathBuf, Entry>;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::dir::StateKind;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use nix8s_core::model::Cluster;
 use nix8s_core::secret::known_hosts;
-use nix8s_core::syntax::text::decode;
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::decode;
+use nix8s_core::value::syntax::text::decode_lossy;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout;

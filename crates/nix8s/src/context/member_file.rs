@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use nix8s_core::export::member::MemberFile;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::export::member::MemberFile;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 use nix8s_core::model::Machine;
-use nix8s_core::syntax::Diagnostic;
+use nix8s_core::value::syntax::Diagnostic;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::layout;
 

@@ -7,9 +7,9 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
+use nix8s_core::model::setting::file::FileKind;
 use nix8s_core::objects::read;
-use nix8s_core::setting::file::FileKind;
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::decode_lossy;
 use serde_json::Value;
 
 use super::file_tree::Entry;

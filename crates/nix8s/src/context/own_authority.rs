@@ -3,10 +3,10 @@
 use std::fs;
 
 use jiff::Timestamp;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::has_reference;
+use nix8s_core::state::history::History;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::has_reference;
 use nix8s_node::certificate;
 
 use super::Cx;

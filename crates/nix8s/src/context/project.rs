@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use nix8s_core::input::Source;
+use nix8s_core::config::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::selector::Selector;
-use nix8s_core::selector::is_selector;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Severity;
+use nix8s_core::model::selector::Selector;
+use nix8s_core::model::selector::is_selector;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Severity;
 use serde_json::Value;
 
 use crate::context::Cx;

@@ -12,9 +12,9 @@ use std::sync::Mutex;
 use std::sync::OnceLock;
 use std::sync::PoisonError;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Loaded;
-use nix8s_core::input::Source;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Loaded;
+use nix8s_core::config::input::Source;
 use nix8s_core::model::ClusterName;
 use nix8s_core::tool::Output;
 use nix8s_engine::real::private::PrivateDir;

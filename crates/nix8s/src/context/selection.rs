@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
-use nix8s_core::selector::is_selector;
+use nix8s_core::model::selector::is_selector;
 
 use crate::context::Cx;
 use crate::context::project;

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_written_document;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_written_document;
 use nix8s_engine::state::dir::StateKind;
 
 use crate::context::Cx;

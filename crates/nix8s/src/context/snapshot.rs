@@ -6,8 +6,8 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::Source;
-use nix8s_core::setting::file::FileKind;
+use nix8s_core::config::input::Source;
+use nix8s_core::model::setting::file::FileKind;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::PrivateDir;
 use nix8s_engine::real::snapshot;

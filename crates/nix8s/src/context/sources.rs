@@ -7,9 +7,9 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use nix8s_core::input;
-use nix8s_core::input::Loaded;
-use nix8s_core::input::Source;
+use nix8s_core::config::input;
+use nix8s_core::config::input::Loaded;
+use nix8s_core::config::input::Source;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Refusal;
 use nix8s_engine::port::ExecError;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::history::History;
 use nix8s_core::model::ClusterName;
+use nix8s_core::state::history::History;
 use nix8s_engine::port::Store;
 use nix8s_engine::source;
 use nix8s_engine::source::Search;
@@ -61,7 +61,7 @@ pub fn resolve_state_base(
     let project = place.map_or(here, |place| place.dir);
     let project = project.canonicalize().unwrap_or(project);
     let name = project.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let digest = nix8s_core::digest::short_sha256(project.as_os_str().as_encoded_bytes());
+    let digest = nix8s_core::value::digest::short_sha256(project.as_os_str().as_encoded_bytes());
     Some(base.join(SIMULATED).join(format!("{name}-{}", &digest[..8])))
 }
 

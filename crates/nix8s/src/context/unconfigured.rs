@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use nix8s_core::history::History;
-use nix8s_core::input;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
+use nix8s_core::config::input;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::state::history::History;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;

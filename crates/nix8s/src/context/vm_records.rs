@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
 
-use nix8s_core::digest;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::TerraformFiles;
 use nix8s_core::model::Vm;
+use nix8s_core::value::digest;
 use nix8s_engine::state::created;
 
 use crate::context::Cx;

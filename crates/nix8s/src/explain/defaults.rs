@@ -1,9 +1,9 @@
 //! The defaults of keys, read from the resolved form of small documents.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_resolved_document;
-use nix8s_core::setting::Key;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_resolved_document;
+use nix8s_core::model::setting::Key;
 use serde_json::Value;
 
 /// Two minimal documents that differ in everything they set: a value that both have after resolution is a default.

@@ -1,8 +1,8 @@
 //! Examples: a document with wrong lines and the lines that fix them, or the output that a user sees and the commands
 //! that help.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 
 /// The start of most documents: `|*` in the sources of pages.
 const BASE: &str = "\

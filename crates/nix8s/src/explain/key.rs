@@ -1,12 +1,12 @@
 //! Pages of configuration keys: generated from the schema, and from the example with every key.
 
-use nix8s_core::input::schema::keys;
-use nix8s_core::input::schema::keys::KeyAtPath;
-use nix8s_core::input::schema::validate;
-use nix8s_core::setting::KeyStatus;
-use nix8s_core::syntax::parse::parse_source;
-use nix8s_core::syntax::report::Report;
-use nix8s_core::syntax::tree::Tree;
+use nix8s_core::config::input::schema::keys;
+use nix8s_core::config::input::schema::keys::KeyAtPath;
+use nix8s_core::config::input::schema::validate;
+use nix8s_core::model::setting::KeyStatus;
+use nix8s_core::value::syntax::parse::parse_source;
+use nix8s_core::value::syntax::report::Report;
+use nix8s_core::value::syntax::tree::Tree;
 
 use super::DEPRECATED_KEY_TITLE;
 use super::Defaults;

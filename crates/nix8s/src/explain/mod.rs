@@ -6,12 +6,12 @@ mod key;
 pub mod page;
 mod section;
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Stage;
-use nix8s_core::plan::rule::EnforcedBy;
-use nix8s_core::plan::rule::RULES;
-use nix8s_core::syntax::code;
+use nix8s_core::planner::plan::rule::EnforcedBy;
+use nix8s_core::planner::plan::rule::RULES;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Stage;
 use nix8s_core::value::size::format_duration;
+use nix8s_core::value::syntax::code;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -183,7 +183,7 @@ fn build_rule_pages() -> Vec<Page> {
         EnforcedBy::Executor => "while the plan runs",
         EnforcedBy::Machine => "on the machine itself",
     };
-    let page = |row: &nix8s_core::plan::rule::RuleRow| {
+    let page = |row: &nix8s_core::planner::plan::rule::RuleRow| {
         let Section { mut text, example, .. } =
             texts.get(row.number.to_string().as_str()).cloned().unwrap_or_default();
         let places: Vec<String> = row.held.iter().map(|place| held(place).to_owned()).collect();
@@ -203,10 +203,10 @@ fn build_rule_pages() -> Vec<Page> {
 fn build_wait_pages() -> Vec<Page> {
     let texts = section::parse(include_str!("waits.txt"));
     let ends = |cause: Cause| match cause.resolved_by() {
-        nix8s_core::effect::ResolvedBy::Info => "Information only.",
-        nix8s_core::effect::ResolvedBy::Time => "No action is needed.",
-        nix8s_core::effect::ResolvedBy::Outside => "The step continues when the problem is fixed.",
-        nix8s_core::effect::ResolvedBy::Approval => "The step continues when you approve it.",
+        nix8s_core::state::effect::ResolvedBy::Info => "Information only.",
+        nix8s_core::state::effect::ResolvedBy::Time => "No action is needed.",
+        nix8s_core::state::effect::ResolvedBy::Outside => "The step continues when the problem is fixed.",
+        nix8s_core::state::effect::ResolvedBy::Approval => "The step continues when you approve it.",
     };
     let page = |name: &&str| {
         let cause: Cause = serde_json::from_value((*name).into()).expect("a test walks the list");

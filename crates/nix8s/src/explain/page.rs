@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use nix8s_core::input::load;
+use nix8s_core::config::input::load;
 use schemars::JsonSchema;
 use serde::Serialize;
 

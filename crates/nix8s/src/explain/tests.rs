@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::load_in_project;
-use nix8s_core::plan::Reason;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::load_in_project;
+use nix8s_core::planner::plan::Reason;
 
 use super::*;
 
@@ -89,7 +89,7 @@ fn every_page_says_why_and_has_an_example() {
 
 #[test]
 fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
-    let source = include_str!("../../../nix8s-core/src/effect/cause.rs");
+    let source = include_str!("../../../nix8s-core/src/state/effect/cause.rs");
     let list = source.split("pub enum Cause {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
     assert_eq!(build_wait_pages().len(), variants);
@@ -99,7 +99,7 @@ fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
         let page = find_pages(&format_cause(cause)).remove(0);
         assert_eq!((page.kind, page.id), (PageKind::Wait, find_pages(name).remove(0).id));
     }
-    let source = include_str!("../../../nix8s-core/src/effect/stage.rs");
+    let source = include_str!("../../../nix8s-core/src/state/effect/stage.rs");
     let list = source.split("pub enum Stage {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
     assert_eq!(build_stage_pages().len(), variants);

@@ -1,10 +1,10 @@
 //! The JSON output of the commands about backups.
 
 use jiff::Timestamp;
-use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::LastBackup;
-use nix8s_core::backup::Manifest;
 use nix8s_core::model::ClusterName;
+use nix8s_core::secret::backup::BackupCheck;
+use nix8s_core::secret::backup::LastBackup;
+use nix8s_core::secret::backup::Manifest;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;

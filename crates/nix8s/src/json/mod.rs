@@ -7,7 +7,7 @@ pub mod machines;
 pub mod project;
 pub mod secrets;
 
-use nix8s_core::observed::KubeconfigSeen;
+use nix8s_core::state::observed::KubeconfigSeen;
 use nix8s_core::tool;
 
 use crate::output::Document;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use nix8s_core::import::Note;
-use nix8s_core::syntax::Diagnostic;
+use nix8s_core::config::import::Note;
+use nix8s_core::value::syntax::Diagnostic;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;

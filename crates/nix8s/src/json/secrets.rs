@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Step;
+use nix8s_core::planner::plan::Step;
 use nix8s_core::secret::rotation_plan::Follow;
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use nix8s_boot::reports::AcceptedReport;
-use nix8s_core::discovery::Proposal;
-use nix8s_core::export::member::MemberFile;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_written_document;
+use nix8s_core::config::discovery::Proposal;
+use nix8s_core::config::export::member::MemberFile;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_written_document;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::DhcpMode;
@@ -247,7 +247,7 @@ fn find_valid_fragment<'a>(
 ) -> Result<(MemberFile<'a>, Arc<Machine>), CliError> {
     let hardware = &wanted.found.report.hardware;
     // udev's names may have characters that the configuration does not allow.
-    let is_allowed = |path: &&String| (nix8s_core::setting::form::DEVICE.check)(path).is_ok();
+    let is_allowed = |path: &&String| (nix8s_core::model::setting::form::DEVICE.check)(path).is_ok();
     let disk = choose_system_disk(hardware)
         .map(|disk| disk.by_id.iter().find(is_allowed).unwrap_or(&disk.device).as_str());
     let role = wanted.role;

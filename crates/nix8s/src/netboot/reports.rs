@@ -15,7 +15,7 @@ use nix8s_boot::reports::Reports;
 use nix8s_boot::server::REPORTS;
 use nix8s_boot::server::Trust;
 use nix8s_boot::server::lock;
-use nix8s_core::discovery;
+use nix8s_core::config::discovery;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::approval::Task;
 use nix8s_core::model::Cluster;
-use nix8s_core::plan::ShownRisks;
-use nix8s_core::saved_plan::SavedCluster;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::approval::Task;
+use nix8s_core::planner::plan::ShownRisks;
+use nix8s_core::planner::saved_plan::SavedCluster;
 use nix8s_engine::converge;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::Report;

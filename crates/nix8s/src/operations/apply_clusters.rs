@@ -6,12 +6,12 @@ use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::model::phase_name;
-use nix8s_core::saved_plan::SavedCluster;
+use nix8s_core::planner::saved_plan::SavedCluster;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::roster::Roster;
-use nix8s_core::roster::Standing;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::state::history::History;
+use nix8s_core::state::roster::Roster;
+use nix8s_core::state::roster::Standing;
 use nix8s_core::value::List;
 use nix8s_engine::converge::Report;
 use nix8s_engine::state::dir::StateDir;

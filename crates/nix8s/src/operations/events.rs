@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::event::Event;
 use nix8s_engine::state::newest_events::NewestEvents;
 
 use crate::context::Cx;

@@ -1,14 +1,14 @@
 //! Converts the configuration to another format.
 
 use clap::ValueEnum;
-use nix8s_core::export;
-use nix8s_core::export::Exported;
-use nix8s_core::export::yaml;
-use nix8s_core::import::Note;
-use nix8s_core::import::Why;
-use nix8s_core::input;
-use nix8s_core::input::Source;
-use nix8s_core::syntax::json::escape_control_characters;
+use nix8s_core::config::export;
+use nix8s_core::config::export::Exported;
+use nix8s_core::config::export::yaml;
+use nix8s_core::config::import::Note;
+use nix8s_core::config::import::Why;
+use nix8s_core::config::input;
+use nix8s_core::config::input::Source;
+use nix8s_core::value::syntax::json::escape_control_characters;
 use serde_json::Value;
 
 use crate::context::Cx;

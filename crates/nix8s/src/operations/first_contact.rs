@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::approval::Approval;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Probe;
-use nix8s_core::onboarding::may_offer_erasure;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::planner::erasure::may_offer_erasure;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::on_node;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;

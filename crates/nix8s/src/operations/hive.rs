@@ -5,7 +5,6 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use nix8s_core::digest;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
@@ -13,6 +12,7 @@ use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::KNOWN_HOSTS;
 use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::colmena;
+use nix8s_core::value::digest;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;

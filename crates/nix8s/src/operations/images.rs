@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::images::ImageName;
-use nix8s_core::images::collect_images;
 use nix8s_core::model::Cluster;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
+use nix8s_core::value::images::ImageName;
+use nix8s_core::value::images::collect_images;
 
 use crate::context::Cx;
 use crate::context::read_once::Flake;

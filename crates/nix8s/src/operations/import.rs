@@ -3,9 +3,9 @@
 use std::io::Read;
 use std::path::Path;
 
-use nix8s_core::import::SourceFormat;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
+use nix8s_core::config::import::SourceFormat;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::ImportSource;
 use nix8s_core::tool::nix::Refusal;

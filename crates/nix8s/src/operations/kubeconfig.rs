@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use nix8s_core::model::Cluster;
-use nix8s_core::observed::KubeconfigSeen;
+use nix8s_core::state::observed::KubeconfigSeen;
 use nix8s_engine::execute;
 use nix8s_engine::kubeconfig;
 use nix8s_engine::port::Store;

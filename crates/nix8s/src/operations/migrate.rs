@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::import::state::Migration;
-use nix8s_core::import::state::migrate_files;
+use nix8s_core::config::import::state::Migration;
+use nix8s_core::config::import::state::migrate_files;
 use nix8s_core::model::Cluster;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::journal::Journal;

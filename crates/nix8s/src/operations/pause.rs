@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ObservedApi;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::observed::ObservedApi;
 use nix8s_engine::execute;
 use nix8s_engine::execute::PauseError;
 use nix8s_engine::port::KubeError;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::planner::procedure_plan::Refusal;
+use nix8s_core::secret::procedure::ProcedureRecord;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
 
 use crate::cluster::OpenCluster;

@@ -179,9 +179,9 @@ pub fn ensure_converged(rehearsal: &Rehearsal) -> Result<(), CliError> {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::approval::Approval;
-    use nix8s_core::effect::Cause;
-    use nix8s_core::plan::Wait;
+    use nix8s_core::model::approval::Approval;
+    use nix8s_core::planner::plan::Wait;
+    use nix8s_core::state::effect::Cause;
     use nix8s_engine::state::memory::Memory;
     use nix8s_sim::fault::Level;
     use nix8s_sim::rehearse::run::Bug;

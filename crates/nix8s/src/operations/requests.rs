@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::state::event::What;
 use nix8s_engine::port::Clock;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;

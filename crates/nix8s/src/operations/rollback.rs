@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use nix8s_core::earlier_run::EarlierRun;
-use nix8s_core::earlier_run::find_previous_run;
-use nix8s_core::earlier_run::find_reenrolled_machine;
-use nix8s_core::earlier_run::list_earlier_runs;
-use nix8s_core::earlier_run::list_prepared_systems;
-use nix8s_core::event::Event;
-use nix8s_core::hold::Hold;
+use nix8s_core::state::earlier_run::EarlierRun;
+use nix8s_core::state::earlier_run::find_previous_run;
+use nix8s_core::state::earlier_run::find_reenrolled_machine;
+use nix8s_core::state::earlier_run::list_earlier_runs;
+use nix8s_core::state::earlier_run::list_prepared_systems;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::hold::Hold;
 use nix8s_engine::hold::HoldError;
 use nix8s_engine::hold::prepare_hold;
 use nix8s_engine::port::Store;

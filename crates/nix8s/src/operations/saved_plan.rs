@@ -9,10 +9,10 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::TerraformFiles;
-use nix8s_core::procedure::quote_for_shell;
-use nix8s_core::saved_plan;
-use nix8s_core::saved_plan::SavedCluster;
-use nix8s_core::saved_plan::SavedPlan;
+use nix8s_core::planner::saved_plan;
+use nix8s_core::planner::saved_plan::SavedCluster;
+use nix8s_core::planner::saved_plan::SavedPlan;
+use nix8s_core::secret::procedure::quote_for_shell;
 use nix8s_core::value::List;
 
 use crate::computer::user_file;

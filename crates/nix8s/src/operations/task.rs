@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::approval::Task;
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::approval::Task;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use nix8s_engine::state::dir::StateDir;
 
 use crate::cluster::OpenCluster;

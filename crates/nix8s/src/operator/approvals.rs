@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::operator::RETRY_ANNOTATION;
 use nix8s_core::operator::annotation;
+use nix8s_core::state::event::What;
+use nix8s_core::state::history::History;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::marker;
@@ -17,7 +17,7 @@ use crate::context::approval::ApprovalArgs;
 use crate::context::approval::list_denied_risks;
 use crate::context::state_dir;
 use crate::error::CliError;
-use nix8s_core::approval::Approval;
+use nix8s_core::model::approval::Approval;
 
 /// The file in the state directory with a baseline for each approval: what had already been done when the approval appeared.
 const APPROVALS: &str = "approvals.json";

@@ -1,6 +1,6 @@
 //! The operator's manifests as a Helm chart.
 
-use nix8s_core::export::yaml;
+use nix8s_core::config::export::yaml;
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;
 use serde_json::Value;

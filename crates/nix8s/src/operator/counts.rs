@@ -3,11 +3,11 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::status::format_configuration_name;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
 use nix8s_engine::operator::requests::RequestCounts;
 use nix8s_engine::progress::Progress;
 use prometheus_client::metrics::counter::Counter;
@@ -234,10 +234,10 @@ mod tests {
     use std::sync::Arc;
 
     use jiff::Timestamp;
-    use nix8s_core::approval::Risk;
-    use nix8s_core::effect::Effect;
-    use nix8s_core::event::Failure;
     use nix8s_core::model::StorePath;
+    use nix8s_core::model::approval::Risk;
+    use nix8s_core::state::effect::Effect;
+    use nix8s_core::state::event::Failure;
     use prometheus_client::encoding::text::encode;
 
     use super::*;
@@ -257,7 +257,11 @@ mod tests {
         };
         let (at, step) = (
             Timestamp::UNIX_EPOCH,
-            Arc::new(sample::build_step(effect, Risk::None, nix8s_core::plan::Purpose::HealthChecks)),
+            Arc::new(sample::build_step(
+                effect,
+                Risk::None,
+                nix8s_core::planner::plan::Purpose::HealthChecks,
+            )),
         );
         let failure = Failure {
             class: FailureClass::Permanent,

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use nix8s_core::config::project_flake;
+use nix8s_core::config::project_flake::SHIPPED_DIRECTORY;
+use nix8s_core::config::project_flake::USER_FLAKE_FILE;
+use nix8s_core::config::project_flake::WrappedSystem;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::standalone;
-use nix8s_core::project_flake;
-use nix8s_core::project_flake::SHIPPED_DIRECTORY;
-use nix8s_core::project_flake::USER_FLAKE_FILE;
-use nix8s_core::project_flake::WrappedSystem;
 use nix8s_core::tool::nix;
 
 use crate::context::flake_files;

@@ -7,13 +7,13 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::ObservedMachine;
-use nix8s_core::observed::SshReachability;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::history::History;
+use nix8s_core::state::observed::ObservedMachine;
+use nix8s_core::state::observed::SshReachability;
 use nix8s_core::tool::ssh::PublicKey;
 use nix8s_core::tool::ssh::known_hosts;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::observe;
 use nix8s_engine::wake::Wake;
 use nix8s_engine::wake::WakeSender;

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::stream;
 use jiff::Timestamp;
-use nix8s_core::effect::Stage;
 use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Machine;
@@ -20,6 +19,7 @@ use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
 use nix8s_core::operator::status::MachineObservation;
 use nix8s_core::operator::status::REACHABLE;
+use nix8s_core::state::effect::Stage;
 use nix8s_engine::operator::resources::ResourceRef;
 
 use crate::operator::inventory;

@@ -1,6 +1,6 @@
 //! The names of the operator's resources and of its image.
 
-use nix8s_core::setting::form;
+use nix8s_core::model::setting::form;
 
 use crate::context::Cx;
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::effect::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
@@ -13,7 +12,8 @@ use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
 use nix8s_core::operator::ticket::Ticket;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::effect::Stage;
+use nix8s_core::value::redacted::Redacted;
 
 use crate::git::Repository;
 

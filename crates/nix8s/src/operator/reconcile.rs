@@ -10,7 +10,6 @@ use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use nix8s_core::effect::Stage;
 use nix8s_core::operator::CLAIM_FINALIZER;
 use nix8s_core::operator::FINALIZER;
 use nix8s_core::operator::Kind;
@@ -29,7 +28,8 @@ use nix8s_core::operator::machine::SecretRef;
 use nix8s_core::operator::procedure::RequestPhase;
 use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::effect::Stage;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::operator::resources::EventType;
 use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::resources::Resources;

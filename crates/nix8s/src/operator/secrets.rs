@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use std::time::Instant;
 
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 
 /// The namespace and the name of a Secret.
 type Key = (String, String);

@@ -16,15 +16,15 @@ use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::advice;
 use nix8s_core::operator::annotation;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::converge;
 use nix8s_engine::converge::LoopEnd;
 use nix8s_engine::converge::PreApproved;

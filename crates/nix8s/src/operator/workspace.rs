@@ -7,11 +7,11 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input;
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
+use nix8s_core::config::input;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
 use nix8s_core::operator::convert::KEYS_DIRECTORY;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::operator::state::Root;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;

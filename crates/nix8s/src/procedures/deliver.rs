@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::effect::Effect;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Plan;
-use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::planner::plan::Plan;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::procedure::ProcedureAction;
+use nix8s_core::state::effect::Effect;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;
 

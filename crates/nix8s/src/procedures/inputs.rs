@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
+use nix8s_core::state::history::History;
 use nix8s_engine::procedure::Restart;
 use nix8s_engine::supplies::Supplies;
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
-use nix8s_core::plan::Remedy;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure_plan::ProcedurePlan;
-use nix8s_core::procedure_plan::returns_to_earlier_release;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Remedy;
+use nix8s_core::planner::procedure_plan::ProcedurePlan;
+use nix8s_core::planner::procedure_plan::returns_to_earlier_release;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::ProcedureRecord;
 use nix8s_core::value::List;
 use nix8s_engine::procedure;
 use nix8s_engine::procedure::PreparedProcedure;

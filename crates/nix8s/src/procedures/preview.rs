@@ -1,19 +1,19 @@
 //! Describes what a procedure will do and what it will lose, before the user confirms it.
 
-use nix8s_core::authority::Goal;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
-use nix8s_core::procedure::ProcedureAction;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure::ProcedureStage;
-use nix8s_core::procedure_plan::ProcedurePlan;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::SurveyedMachine;
-use nix8s_core::procedure_plan::returns_to_earlier_release;
-use nix8s_core::roster::Roster;
-use nix8s_core::roster::Standing;
+use nix8s_core::planner::procedure_plan::ProcedurePlan;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::SurveyedMachine;
+use nix8s_core::planner::procedure_plan::returns_to_earlier_release;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::ProcedureAction;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::secret::procedure::ProcedureStage;
+use nix8s_core::state::history::History;
+use nix8s_core::state::roster::Roster;
+use nix8s_core::state::roster::Standing;
 use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
 use nix8s_core::value::List;
 use nix8s_core::value::format_age;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::input::schema::keys;
-use nix8s_core::input::schema::keys::KeyAtPath;
-use nix8s_core::input::schema::validate;
-use nix8s_core::setting::KeyStatus;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::input::schema::keys;
+use nix8s_core::config::input::schema::keys::KeyAtPath;
+use nix8s_core::config::input::schema::validate;
+use nix8s_core::model::setting::KeyStatus;
 
 use super::GENERATED_NOTICE;
 use super::escape_table_cell;

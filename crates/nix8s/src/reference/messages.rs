@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use nix8s_core::input::load;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::input::load;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Severity;
 
 use super::GENERATED_NOTICE;
 use crate::explain::Example;

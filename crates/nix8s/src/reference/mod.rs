@@ -61,7 +61,8 @@ fn the_reference_of_json_output_is_that_of_the_code() {
 fn the_schema_that_nix_reads_is_that_of_the_code() {
     let path = locate_repository_root().join("nix/options/schema.json");
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
-    let schema = serde_json::to_string_pretty(&nix8s_core::input::schema::json_schema::build_json_schema());
+    let schema =
+        serde_json::to_string_pretty(&nix8s_core::config::input::schema::json_schema::build_json_schema());
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(schema.expect("it is JSON") + "\n", there);
 }
 
@@ -70,8 +71,9 @@ fn nix_renames_the_same_keys() {
     let there =
         Data::read_from(&locate_repository_root().join("nix/options/renames.json"), Some(DataFormat::Text))
             .raw();
-    let renames =
-        nix8s_core::input::deprecated_keys::RENAMED_CLUSTER_KEYS.iter().filter(|(_, to)| !to.is_empty());
+    let renames = nix8s_core::config::input::deprecated_keys::RENAMED_CLUSTER_KEYS
+        .iter()
+        .filter(|(_, to)| !to.is_empty());
     let lines =
         Vec::from_iter(renames.map(|(from, to)| serde_json::json!({ "from": from, "to": to }).to_string()));
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(format!("[\n  {}\n]\n", lines.join(",\n  ")), there);

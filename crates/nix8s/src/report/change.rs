@@ -44,7 +44,7 @@ fn describe_cluster_changes(was: Option<&Overview>, now: &Overview, paint: Paint
             lines.push(format!("{}: is forgotten", paint.bold(name)));
         }
     }
-    let known = |wait: &nix8s_core::plan::Wait| {
+    let known = |wait: &nix8s_core::planner::plan::Wait| {
         was.is_some_and(|was| was.waits.iter().any(|w| w.cause == wait.cause && w.machine == wait.machine))
     };
     for wait in now.waits.iter().filter(|wait| !known(wait)) {
@@ -83,11 +83,11 @@ fn describe_machine_changes(
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::effect::Cause;
-    use nix8s_core::effect::EffectKind;
-    use nix8s_core::effect::FailureClass;
-    use nix8s_core::effect::Stage;
-    use nix8s_core::plan::Wait;
+    use nix8s_core::planner::plan::Wait;
+    use nix8s_core::state::effect::Cause;
+    use nix8s_core::state::effect::EffectKind;
+    use nix8s_core::state::effect::FailureClass;
+    use nix8s_core::state::effect::Stage;
 
     use super::*;
     use crate::report::sample;

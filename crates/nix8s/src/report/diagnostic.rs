@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::ops::Range;
 
-use nix8s_core::input::Source;
-use nix8s_core::redacted::word::is_secret;
-use nix8s_core::syntax::Diagnostic;
-use nix8s_core::syntax::Place;
-use nix8s_core::syntax::Severity;
-use nix8s_core::syntax::report::is_secret_path;
-use nix8s_core::syntax::text;
+use nix8s_core::config::input::Source;
+use nix8s_core::value::redacted::word::is_secret;
+use nix8s_core::value::syntax::Diagnostic;
+use nix8s_core::value::syntax::Place;
+use nix8s_core::value::syntax::Severity;
+use nix8s_core::value::syntax::report::is_secret_path;
+use nix8s_core::value::syntax::text;
 use nix8s_engine::redaction;
 use unicode_width::UnicodeWidthStr;
 
@@ -340,7 +340,7 @@ fn find_first_token(text: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::input::DocumentPart;
+    use nix8s_core::config::input::DocumentPart;
 
     use super::*;
 
@@ -423,7 +423,7 @@ mod tests {
                  secrets:\n      {secret}\n"
             );
             let sources = [source(&text)];
-            let problems = nix8s_core::input::load(&sources).diagnostics;
+            let problems = nix8s_core::config::input::load(&sources).diagnostics;
             assert!(format_counts(&problems).is_some_and(|counts| counts.contains("error")), "{secret}");
             let shown = render(&problems, &sources, Detail::Normal, Paint::PLAIN);
             assert!(

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use nix8s_core::backup::LastBackup;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
+use nix8s_core::secret::backup::LastBackup;
 use nix8s_core::value::List;
 use nix8s_core::value::format_age;
 use nix8s_sim::rehearse::drill::Task;

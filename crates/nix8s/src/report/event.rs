@@ -1,10 +1,10 @@
 //! Events as text.
 
 use jiff::tz::TimeZone;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 
 use crate::output::Detail;
 use crate::output::Paint;

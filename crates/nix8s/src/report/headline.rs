@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
 
 use crate::output::Detail;
 use crate::output::Paint;

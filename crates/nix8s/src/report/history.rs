@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use schemars::JsonSchema;
 use serde::Serialize;
 

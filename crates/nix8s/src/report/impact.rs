@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::hardware::Disk;
-use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Step;
+use nix8s_core::model::hardware::Disk;
+use nix8s_core::model::hardware::DiskContent;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::effect::Lane;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
-use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::secret::procedure::ProcedureAction;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::effect::Lane;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Progress;
@@ -298,7 +298,7 @@ pub fn format_time_of_day(at: Timestamp) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use nix8s_core::plan::Plan;
+    use nix8s_core::planner::plan::Plan;
 
     use super::*;
     use crate::report::elapsed::format_elapsed;

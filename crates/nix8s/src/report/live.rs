@@ -13,9 +13,9 @@ use indicatif::ProgressBar;
 use indicatif::ProgressState;
 use indicatif::ProgressStyle;
 use jiff::Timestamp;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::StepId;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::StepId;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::progress::StepPhase;
@@ -188,9 +188,9 @@ impl LiveState {
 
 #[cfg(test)]
 mod tests {
-    use nix8s_core::approval::Risk;
-    use nix8s_core::effect::Effect;
-    use nix8s_core::plan::Purpose;
+    use nix8s_core::model::approval::Risk;
+    use nix8s_core::planner::plan::Purpose;
+    use nix8s_core::state::effect::Effect;
 
     use super::*;
     use crate::report::sample;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use nix8s_core::import::Note;
-use nix8s_core::import::Why;
+use nix8s_core::config::import::Note;
+use nix8s_core::config::import::Why;
 
 use crate::output::Paint;
 use crate::output::escape_controls;

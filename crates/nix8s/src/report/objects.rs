@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::effect::Effect;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::FieldChange;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
-use nix8s_core::plan::Step;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Effect;
 
 use crate::output::Detail;
 use crate::output::Paint;

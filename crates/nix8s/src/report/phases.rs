@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::EffectKind;
 use nix8s_engine::progress::Activity;
 use nix8s_engine::progress::Progress;
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Step;
-use nix8s_core::plan::Wait;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
 
 use crate::output::Detail;
 use crate::output::Paint;
@@ -315,11 +315,11 @@ fn list_distinct_machines<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<&'a 
 #[cfg(test)]
 mod tests {
     use jiff::Timestamp;
-    use nix8s_core::effect::Cause;
     use nix8s_core::model::Role;
-    use nix8s_core::plan::Purpose;
+    use nix8s_core::planner::plan::Purpose;
+    use nix8s_core::state::effect::Cause;
 
-    use nix8s_core::plan::Plan;
+    use nix8s_core::planner::plan::Plan;
 
     use super::*;
     use crate::report::plans::render;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 
-use nix8s_core::approval::Risk;
+use nix8s_core::model::approval::Risk;
 
 use crate::output::Detail;
 use crate::output::Paint;

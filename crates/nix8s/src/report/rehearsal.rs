@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use nix8s_core::effect::Cause;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::Cause;
 use nix8s_sim::rehearse::spread::Durations;
 use nix8s_sim::rehearse::tally::Away;
 use nix8s_sim::rehearse::tally::FailureRow;
@@ -362,7 +362,7 @@ fn write_unconverged_runs(
         for wait in run
             .left
             .iter()
-            .filter(|w| w.cause.resolved_by() != nix8s_core::effect::ResolvedBy::Info)
+            .filter(|w| w.cause.resolved_by() != nix8s_core::state::effect::ResolvedBy::Info)
             .take(WORST_MAX)
         {
             let _ = writeln!(

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Effect;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::plan::Purpose;
-use nix8s_core::plan::Step;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Purpose;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Effect;
 use nix8s_engine::state::overview::Overview;
 
 /// `prod` with these numbers of control planes (`cp1`, …) and workers (`w1`, …).

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Cluster;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_engine::converge::Report;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;

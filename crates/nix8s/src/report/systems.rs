@@ -1,8 +1,8 @@
 //! The part of a plan that says what changes in the machines' systems, and why.
 
-use nix8s_core::evaluation::difference::SystemChange;
-use nix8s_core::evaluation::origin::ChangeSource;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::model::evaluation::origin::ChangeSource;
 
 use crate::output::Detail;
 use crate::report::names;

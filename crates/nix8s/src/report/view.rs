@@ -1,9 +1,9 @@
 //! A plan together with the data that is needed to describe it.
 
-use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Step;
+use nix8s_core::model::evaluation::difference::SystemChange;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::plan::Step;
 
 use crate::output::Detail;
 

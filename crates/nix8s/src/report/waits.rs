@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::ResolvedBy;
 
 use crate::output::Detail;
 use crate::output::Paint;

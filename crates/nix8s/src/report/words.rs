@@ -1,22 +1,22 @@
 //! Descriptions of effects, risks and causes.
 
-use nix8s_core::approval::Risk;
-use nix8s_core::authority::Goal;
-use nix8s_core::created::ResourceAction;
-use nix8s_core::created::ResourceChange;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::MetadataPatch;
-use nix8s_core::effect::Stage;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::List;
 use nix8s_core::model::Provisioner;
-use nix8s_core::observed::MANAGED_ANNOTATION;
-use nix8s_core::plan::Step;
-use nix8s_core::procedure::ProcedureAction;
-use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::model::created::ResourceAction;
+use nix8s_core::model::created::ResourceChange;
+use nix8s_core::planner::plan::Step;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::ProcedureAction;
+use nix8s_core::secret::procedure::ProcedureStage;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::effect::Stage;
+use nix8s_core::state::observed::MANAGED_ANNOTATION;
 use nix8s_core::value::size::format_duration;
 
 use crate::output::Detail;

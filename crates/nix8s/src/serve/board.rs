@@ -8,10 +8,10 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::plan::Plan;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;

@@ -11,14 +11,14 @@ use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
+use nix8s_core::model::approval::Approval;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
 use nix8s_engine::converge::LoopEnd;
 use nix8s_engine::converge::keep_converged;
 use nix8s_engine::port::Store as _;

@@ -15,8 +15,8 @@ use axum::http::header::HOST;
 use axum::http::header::ORIGIN;
 use jiff::SignedDuration;
 use jiff::Timestamp;
-use nix8s_core::digest::sha256;
-use nix8s_core::syntax::text;
+use nix8s_core::value::digest::sha256;
+use nix8s_core::value::syntax::text;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicU64;
 
 use nix8s_boot::news::Problem;
 use nix8s_boot::server::Counts;
-use nix8s_core::backup::LastBackup;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::EffectKind;
+use nix8s_core::secret::backup::LastBackup;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::EffectKind;
 use nix8s_engine::state::overview::Overview;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;

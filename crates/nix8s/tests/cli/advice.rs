@@ -192,7 +192,7 @@ fn recommended_commands_solve_the_problem() {
     }
     // Every command in the planner's advice that changes something is tested above.
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../nix8s-core/src");
-    let mut left = vec![source.join("reconcile"), source.join("plan")];
+    let mut left = vec![source.join("planner/reconcile"), source.join("planner/plan")];
     let mut untried = BTreeSet::new();
     while let Some(path) = left.pop() {
         if path.is_dir() {

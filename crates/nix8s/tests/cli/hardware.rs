@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use nix8s_core::hardware::Equipment;
-use nix8s_core::hardware::Firmware;
-use nix8s_core::hardware::InterfaceKind;
+use nix8s_core::model::hardware::Equipment;
+use nix8s_core::model::hardware::Firmware;
+use nix8s_core::model::hardware::InterfaceKind;
 use nix8s_core::tool::on_node;
 
 use crate::project::Project;

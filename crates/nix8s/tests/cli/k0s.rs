@@ -5,8 +5,8 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
-use nix8s_core::authority::Trust;
-use nix8s_core::authority::read_staged_trust;
+use nix8s_core::secret::authority::Trust;
+use nix8s_core::secret::authority::read_staged_trust;
 use nix8s_core::tool::k0s::NEXT_AUTHORITIES;
 
 use crate::project::Project;

@@ -9,12 +9,12 @@ use std::process::Command;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use nix8s_core::effect::Effect;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
-use nix8s_core::input;
+use nix8s_core::config::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::log;
 use nix8s_sim::journal::Journal;

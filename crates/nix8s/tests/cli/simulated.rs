@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nix8s_core::input;
+use nix8s_core::config::input;
 use nix8s_core::model::Cluster;
 use nix8s_sim::Options;
 use nix8s_sim::fault::Level;

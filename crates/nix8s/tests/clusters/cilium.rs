@@ -1,6 +1,6 @@
 //! The real Cilium without kube-proxy, on hosts with NixOS's firewall and keepalived.
 
-use nix8s_core::platform::build_cilium_node;
+use nix8s_core::objects::platform::build_cilium_node;
 use nix8s_lab::CILIUM_CHART;
 use nix8s_lab::Lab;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use nix8s_core::distribution::known_flags;
+use nix8s_core::model::distribution::known_flags;
 use nix8s_lab::FIRST;
 use nix8s_lab::Host;
 use nix8s_lab::Lab;

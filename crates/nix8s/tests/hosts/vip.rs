@@ -1,10 +1,10 @@
 //! The virtual address of the API, held by real keepalived and HAProxy with the units and files of nix8s. A small TLS server that
 //! answers with its host's name takes the place of each API server.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
-use nix8s_core::membership;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::state::membership;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_lab::Host;
 use nix8s_lab::Lab;

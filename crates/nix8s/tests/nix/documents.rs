@@ -6,11 +6,11 @@ use std::io::Write as _;
 use std::process::Command;
 use std::process::Stdio;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_resolved_document;
-use nix8s_core::input::load_written_document;
-use nix8s_core::syntax::Severity;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_resolved_document;
+use nix8s_core::config::input::load_written_document;
+use nix8s_core::value::syntax::Severity;
 use serde_json::Value;
 use serde_json::json;
 
@@ -167,7 +167,7 @@ fn without_redacted(value: Value) -> Value {
     match value {
         Value::Object(entries) => entries
             .into_iter()
-            .filter(|(_, value)| value.as_str() != Some(nix8s_core::redacted::MARK))
+            .filter(|(_, value)| value.as_str() != Some(nix8s_core::value::redacted::MARK))
             .map(|(key, value)| (key, without_redacted(value)))
             .collect(),
         Value::Array(items) => items.into_iter().map(without_redacted).collect(),

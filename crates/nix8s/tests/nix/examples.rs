@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load_systems_document;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load_systems_document;
 use serde_json::Value;
 use serde_json::json;
 
@@ -72,7 +72,7 @@ fn documents(project: &Path) -> BTreeMap<String, Value> {
         }
         let bytes = std::fs::read(&path).expect("it can be read");
         let source = Source { name: name.clone(), at: DocumentPart::Document, bytes };
-        let loaded = nix8s_core::input::load(std::slice::from_ref(&source));
+        let loaded = nix8s_core::config::input::load(std::slice::from_ref(&source));
         let mut whole: Option<Value> = None;
         for (cluster, fleet) in &loaded.fleet.expect("examples are valid").clusters {
             let document = load_systems_document(std::slice::from_ref(&source), cluster.as_str());

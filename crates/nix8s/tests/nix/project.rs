@@ -7,7 +7,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 
-use nix8s_core::digest;
+use nix8s_core::value::digest;
 use serde_json::Value;
 use serde_json::json;
 use tempfile::TempDir;

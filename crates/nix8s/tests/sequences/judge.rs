@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::observed::Cordon;
 use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
 use nix8s_sim::world::host::Host;

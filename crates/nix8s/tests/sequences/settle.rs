@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::plan::ReasonKind;
-use nix8s_core::plan::Remedy;
+use nix8s_core::planner::plan::ReasonKind;
+use nix8s_core::planner::plan::Remedy;
+use nix8s_core::state::effect::ResolvedBy;
 use nix8s_sim::alter;
 use nix8s_sim::world::host::Running;
 

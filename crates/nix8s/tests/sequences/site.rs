@@ -9,8 +9,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::plan::Remedy;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Remedy;
+use nix8s_core::planner::plan::Wait;
 use nix8s_sim::journal;
 use nix8s_sim::journal::Journal;
 use nix8s_sim::world::World;

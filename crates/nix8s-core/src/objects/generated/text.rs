@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use regex_lite::Captures;
 use regex_lite::Regex;
 
-use crate::digest;
+use crate::value::digest;
 
 /// A bcrypt hash, or the output of `randAlphaNum`, `uuidv4` or `b64enc`.
 static WORD: LazyLock<Regex> = LazyLock::new(|| {

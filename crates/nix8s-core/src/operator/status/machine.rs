@@ -14,10 +14,10 @@ use super::super::condition::update_conditions;
 use super::super::convert::SYSTEM_DISK_FACT;
 use super::super::machine::MachineStatus;
 use crate::model::DiskRule;
-use crate::observed::ObservedMachine;
-use crate::observed::Os;
-use crate::observed::Probe;
-use crate::observed::SshReachability;
+use crate::state::observed::ObservedMachine;
+use crate::state::observed::Os;
+use crate::state::observed::Probe;
+use crate::state::observed::SshReachability;
 
 /// How long a machine may fail to answer before it counts as unreachable. It is probed once a minute, and may miss one probe.
 const UNREACHABLE_AFTER: SignedDuration = SignedDuration::from_secs(110);
@@ -164,12 +164,12 @@ fn collect_hardware_facts(before: &Map<String, Value>, probe: &Probe) -> Map<Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hardware::Disk;
-    use crate::hardware::DiskContent;
-    use crate::hardware::DiskDetails;
-    use crate::hardware::DiskKind;
-    use crate::hardware::Hardware;
-    use crate::observed::IdentityMark;
+    use crate::model::hardware::Disk;
+    use crate::model::hardware::DiskContent;
+    use crate::model::hardware::DiskDetails;
+    use crate::model::hardware::DiskKind;
+    use crate::model::hardware::Hardware;
+    use crate::state::observed::IdentityMark;
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()

@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 
 use super::ClusterObservation;
-use crate::effect::Cause;
 use crate::operator::Kind;
 use crate::operator::KubernetesCluster;
 use crate::operator::advice;
@@ -13,7 +12,8 @@ use crate::operator::procedure::ProcedureStatus;
 use crate::operator::procedure::RequestPhase;
 use crate::operator::ticket::Ticket;
 use crate::operator::ticket::update_ticket;
-use crate::plan::Wait;
+use crate::planner::plan::Wait;
+use crate::state::effect::Cause;
 
 /// The condition that is true while a procedure blocks all other changes.
 pub const PROCEDURE_UNFINISHED: &str = "ProcedureUnfinished";
@@ -86,7 +86,7 @@ mod tests {
     use crate::operator::claim::Claim;
     use crate::operator::kubernetes_cluster::Phase;
     use crate::operator::status;
-    use crate::plan::Plan;
+    use crate::planner::plan::Plan;
 
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 

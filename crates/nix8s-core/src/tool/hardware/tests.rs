@@ -1,9 +1,9 @@
 //! Tests the file that is generated from the output of machines.
 
 use super::*;
-use crate::input::DocumentPart;
-use crate::input::Source;
-use crate::input::load;
+use crate::config::input::DocumentPart;
+use crate::config::input::Source;
+use crate::config::input::load;
 
 /// The expected module; nix/tests/metal/hardware.nix tests the system that it makes.
 const MODULE: &str = include_str!("../../../tests/found/hardware/c-m.nix");

@@ -7,12 +7,12 @@ use super::pass_values;
 use crate::objects::ApplyMethod;
 use crate::objects::ChartOperation;
 use crate::objects::release::ReleaseId;
-use crate::redacted::Redacted;
 use crate::secret::delivery::File;
 use crate::tool::Command;
 use crate::tool::FILES;
 use crate::tool::objects::ChartInput;
 use crate::tool::version::ProgramVersion;
+use crate::value::redacted::Redacted;
 
 /// The oldest Helm with `--take-ownership`.
 pub const OLDEST: &[u32] = &[3, 17];

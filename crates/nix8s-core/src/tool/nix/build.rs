@@ -154,8 +154,8 @@ fn copy_with(machine: &Machine, flag: &str, path: &StorePath) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::input::DocumentPart;
-    use crate::input::Source;
+    use crate::config::input::DocumentPart;
+    use crate::config::input::Source;
 
     /// Host keys are verified, and no shell interprets any argument except OpenSSH's own options.
     #[test]
@@ -165,7 +165,7 @@ clusters: { prod: { version: '1.34', network: { podCidr: 'fd42::/56', serviceCid
   cp1: { node: m, role: control-plane, ip: 'fd00::1', ssh: { user: admin, port: 2222, sudo: passwordless, keyFile: keys/id } } } } }
 provisioning: { nixos-anywhere: {} }";
         let source = Source { name: "x".to_owned(), at: DocumentPart::Document, bytes: text.into() };
-        let fleet = crate::input::load(&[source]).fleet.expect("it is well");
+        let fleet = crate::config::input::load(&[source]).fleet.expect("it is well");
         let cluster = fleet.clusters.values().next().expect("there is one");
         let machine = cluster.machines.values().next().expect("there is one");
         let line = |command: Command| command.argv.join("\n");

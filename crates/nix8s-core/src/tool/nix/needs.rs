@@ -6,9 +6,9 @@ use serde::Deserialize;
 
 use super::SystemEvaluation;
 use super::quote_string;
-use crate::hardware::Needs;
 use crate::model::Cluster;
 use crate::model::MachineName;
+use crate::model::hardware::Needs;
 use crate::tool::Command;
 use crate::tool::UnexpectedOutput;
 use crate::tool::parse_json;

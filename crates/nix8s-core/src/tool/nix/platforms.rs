@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 
 use super::ENABLE_FLAKES;
-use crate::observed::BuildPlatforms;
+use crate::state::observed::BuildPlatforms;
 use crate::tool::Command;
 use crate::tool::SHORT_TIMEOUT;
 use crate::tool::UnexpectedOutput;

@@ -11,12 +11,12 @@ use serde::Serialize;
 use super::ENABLE_FLAKES;
 use crate::model::Machine;
 use crate::model::StorePath;
-use crate::redacted::Redacted;
 use crate::tool::Command;
 use crate::tool::SHORT_TIMEOUT;
 use crate::tool::UnexpectedOutput;
 use crate::tool::on_node::NodeRequest;
 use crate::tool::parse_json;
+use crate::value::redacted::Redacted;
 
 /// A transfer may take as long as a copy from this computer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);

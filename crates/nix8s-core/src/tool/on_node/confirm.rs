@@ -3,11 +3,11 @@
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::hardware::DiskContent;
-use crate::hardware::Hardware;
-use crate::hardware::RULE_DISK;
-use crate::observed::IdentityMark;
-use crate::observed::Probe;
+use crate::model::hardware::DiskContent;
+use crate::model::hardware::Hardware;
+use crate::model::hardware::RULE_DISK;
+use crate::state::observed::IdentityMark;
+use crate::state::observed::Probe;
 
 /// The facts that the plan was based on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,8 +101,8 @@ impl ExpectedMachine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hardware::Disk;
-    use crate::observed::Os;
+    use crate::model::hardware::Disk;
+    use crate::state::observed::Os;
 
     fn disk(serial: &str, content: DiskContent) -> Disk {
         let paths = vec!["/dev/sda".to_owned(), "/dev/disk/by-id/ata".to_owned()];

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::evaluation::difference::RunningContents;
 use crate::model::Machine;
+use crate::model::evaluation::difference::RunningContents;
 use crate::tool::Command;
 
 /// The record from which other computers learn that they need not evaluate the running system.

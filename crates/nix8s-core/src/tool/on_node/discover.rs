@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::super::UnexpectedOutput;
-pub use crate::hardware::Firmware;
 use crate::model::MacAddr;
+pub use crate::model::hardware::Firmware;
 
 /// Files to read, relative to the root; `*` matches each entry of a directory. For links that end in `*`, the
 /// target is read.

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::hardware::Equipment;
-use crate::hardware::Firmware;
-use crate::hardware::Interface;
-use crate::hardware::InterfaceKind;
-use crate::hardware::normalize_module;
+use crate::model::hardware::Equipment;
+use crate::model::hardware::Firmware;
+use crate::model::hardware::Interface;
+use crate::model::hardware::InterfaceKind;
+use crate::model::hardware::normalize_module;
 
 /// The lines of the probe, by section.
 type Sections<'a> = BTreeMap<&'a str, Vec<&'a str>>;

@@ -10,17 +10,17 @@ use super::equipment::parse_equipment;
 use super::lsblk::BlockDevice;
 use super::lsblk::BlockDevices;
 use super::system::parse_system;
-use crate::authority::Trust;
-use crate::authority::certificate;
-use crate::hardware::Disk;
-use crate::hardware::Hardware;
 use crate::model::StorePath;
-use crate::observed::EtcdData;
-use crate::observed::EtcdMember;
-use crate::observed::Os;
-use crate::observed::Probe;
-use crate::observed::System;
-use crate::procedure::RECORD_FILE;
+use crate::model::hardware::Disk;
+use crate::model::hardware::Hardware;
+use crate::secret::authority::Trust;
+use crate::secret::authority::certificate;
+use crate::secret::procedure::RECORD_FILE;
+use crate::state::observed::EtcdData;
+use crate::state::observed::EtcdMember;
+use crate::state::observed::Os;
+use crate::state::observed::Probe;
+use crate::state::observed::System;
 use crate::tool::UnexpectedOutput;
 use crate::tool::df;
 use crate::tool::drbd;
@@ -309,8 +309,8 @@ fn parse_component_version(line: &str) -> Option<crate::model::Version> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hardware::DiskContent;
     use crate::model::Parts;
+    use crate::model::hardware::DiskContent;
 
     fn probe(more: &str) -> Probe {
         parse_script_output(&format!("{HEADER_LINE}\n{more}= end\n")).unwrap()

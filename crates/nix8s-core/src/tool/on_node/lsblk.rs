@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::hardware::DiskContent;
-use crate::hardware::DiskDetails;
-use crate::hardware::DiskKind;
+use crate::model::hardware::DiskContent;
+use crate::model::hardware::DiskDetails;
+use crate::model::hardware::DiskKind;
 
 /// The prefix of the labels that nix8s gives to partitions and file systems.
 const LABEL_PREFIX: &str = "nix8s-";

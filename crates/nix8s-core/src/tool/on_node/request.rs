@@ -12,7 +12,7 @@ use crate::model::Distribution;
 use crate::model::MacAddr;
 use crate::model::Reboot;
 use crate::model::StorePath;
-use crate::switch;
+use crate::model::switch;
 
 /// What nix8s asks of a machine. The doc comments are the help of `nix8s on-node`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]

@@ -9,7 +9,7 @@ use crate::model::Machine;
 use crate::model::Parts;
 use crate::model::StorePath;
 use crate::model::Version;
-use crate::observed::System;
+use crate::state::observed::System;
 use crate::tool::Command;
 use crate::tool::SHORT_TIMEOUT;
 

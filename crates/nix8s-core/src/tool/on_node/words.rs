@@ -13,7 +13,7 @@ use super::request::RecoveryArgs;
 use super::request::SwitchArgs;
 use crate::model::Machine;
 use crate::model::Reboot;
-use crate::switch::BOOT_CONFIRM_TIMEOUT_S;
+use crate::model::switch::BOOT_CONFIRM_TIMEOUT_S;
 use crate::tool::Command;
 
 const PROGRAM: [&str; 2] = ["nix8s", "on-node"];

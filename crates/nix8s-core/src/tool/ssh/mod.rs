@@ -12,9 +12,9 @@ mod unreached;
 
 use std::time::Duration;
 
-use crate::digest;
 use crate::model::Ssh;
 use crate::model::Sudo;
+use crate::value::digest;
 
 use super::Connection;
 use super::FILES;

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use super::format_shell_line;
 use crate::model::Sudo;
-use crate::redacted::Redacted;
-use crate::switch::PENDING_SWITCH_FILE;
+use crate::model::switch::PENDING_SWITCH_FILE;
 use crate::tool::Command;
 use crate::tool::FILES;
 use crate::tool::Output;
+use crate::value::redacted::Redacted;
 
 /// The line for the login shell, and the data for standard input, which then stays open.
 #[derive(Clone, PartialEq, Eq)]

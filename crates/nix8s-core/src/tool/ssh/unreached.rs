@@ -1,6 +1,6 @@
 //! Finds out why ssh could not connect to a machine, from its messages.
 
-use crate::observed::SudoDenial;
+use crate::state::observed::SudoDenial;
 use crate::tool::Output;
 use crate::tool::last_lines;
 

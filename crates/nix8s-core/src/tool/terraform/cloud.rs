@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::model::VmSettings;
-use crate::redacted::reference::has_reference;
+use crate::value::redacted::reference::has_reference;
 
 /// A Terraform provider, and how its resources describe a machine.
 #[derive(Debug)]

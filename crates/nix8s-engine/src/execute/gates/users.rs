@@ -4,11 +4,11 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::PromqlGate;
 use nix8s_core::model::ScriptBody;
 use nix8s_core::model::ScriptGate;
-use nix8s_core::redacted::reference;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::prometheus;
 use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
+use nix8s_core::value::redacted::reference;
 
 use super::Answer;
 use super::HealthCheck;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::TryStreamExt;
 use futures_util::stream;
-use nix8s_core::event::Failure;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
@@ -14,6 +13,7 @@ use nix8s_core::objects::find_release;
 use nix8s_core::objects::is_applied_by_nix8s;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::runs_at;
+use nix8s_core::state::event::Failure;
 use serde_json::Value;
 use serde_json::json;
 

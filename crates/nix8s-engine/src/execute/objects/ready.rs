@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::event::Failure;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::has_status;
 use nix8s_core::objects::is_deleted_when_finished;
 use nix8s_core::objects::list_defined_kinds;
+use nix8s_core::state::event::Failure;
 use serde_json::Value;
 
 use super::from_kube;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 
-use nix8s_core::event::Failure;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::Fallback;
 use nix8s_core::objects::Inventory;
@@ -14,6 +13,7 @@ use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::read::parse_objects;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::objects::transfer_to_helm;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::release::Helm;

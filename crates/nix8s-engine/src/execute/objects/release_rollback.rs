@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::helm::release::extract_error;
 use serde_json::Value;
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::event::Failure;
 use nix8s_core::objects::EarlierObject;
 use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::Hook;
@@ -12,6 +11,7 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::extract_applied_fields;
 use nix8s_core::objects::is_immutable;
+use nix8s_core::state::event::Failure;
 
 use super::delete_for_replacement;
 use super::from_kube;

@@ -1,9 +1,9 @@
 //! The actions that create, copy and publish certificate authorities (CAs).
 
-use nix8s_core::authority::Goal;
-use nix8s_core::authority::read_staged_trust;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::authority::read_staged_trust;
 use nix8s_core::tool::authority;
 use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::on_node;

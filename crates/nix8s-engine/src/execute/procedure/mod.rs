@@ -5,12 +5,12 @@ mod restart;
 mod restore;
 mod secrets;
 
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::procedure::ProcedureAction as Action;
-use nix8s_core::procedure::RECORD_FILE;
+use nix8s_core::secret::procedure::ProcedureAction as Action;
+use nix8s_core::secret::procedure::RECORD_FILE;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::k0s;

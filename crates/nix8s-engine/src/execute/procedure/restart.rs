@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
-use nix8s_core::observed::Probe;
-use nix8s_core::observed::is_healthy_voter;
-use nix8s_core::observed::list_voters;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::state::observed::is_healthy_voter;
+use nix8s_core::state::observed::list_voters;
 use nix8s_core::tool::k3s;
 
 use crate::execute::StepResult;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::backup;
 
 use super::run_step;

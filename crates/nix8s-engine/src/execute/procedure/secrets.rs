@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::PublicKeys;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
@@ -14,10 +12,12 @@ use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::delivery::SECRETS_DIR;
+use nix8s_core::state::event::Failure;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node;
+use nix8s_core::value::redacted::Redacted;
 
 use super::run_step;
 use crate::execute::StepResult;

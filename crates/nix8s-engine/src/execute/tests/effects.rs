@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::Failure;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::Role;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::Probe;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::on_node;
 
 use crate::execute::StepResult;

@@ -1,10 +1,10 @@
 //! Effects on members of etcd: health checks, restarts, leaving.
 
-use nix8s_core::effect::Effect;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Role;
-use nix8s_core::observed::EtcdMember;
-use nix8s_core::observed::Probe;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::observed::EtcdMember;
+use nix8s_core::state::observed::Probe;
 
 use super::effects::failure;
 use super::effects::run;
@@ -71,7 +71,8 @@ async fn k3s_is_kept_from_joining_again_when_it_leaves_etcd_unless_it_is_lost() 
 #[tokio::test(start_paused = true)]
 async fn membership_data_is_written_with_the_server_for_joining_again() {
     let fakes = Fakes::new();
-    let digest = nix8s_core::membership::render_membership(&cluster(Distribution::K3s, &["w1"]), None).digest;
+    let digest =
+        nix8s_core::state::membership::render_membership(&cluster(Distribution::K3s, &["w1"]), None).digest;
     let write = Effect::WriteMembership { machine: name("w1"), digest, server: Some(name("cp1")) };
     assert_eq!(run(&fakes, Distribution::K3s, write).await, Ok(None));
     let written =

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Provisioner;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
 use nix8s_core::tool::on_node;
 
 use super::effects::failure;

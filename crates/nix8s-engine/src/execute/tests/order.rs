@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
 use nix8s_core::model::Distribution;
-use nix8s_core::plan::Plan;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::accept_procedure;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Plan;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::accept_procedure;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
 
 use crate::execute::ExecutionResult;
 use crate::execute::Limits;

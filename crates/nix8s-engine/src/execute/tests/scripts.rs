@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::What;
 use nix8s_core::model::Script;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::model::*;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::procedure_plan::accept_procedure;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::planner::procedure_plan::accept_procedure;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::What;
 
 use crate::execute::ExecutionResult;
 use crate::execute::Limits;
@@ -148,7 +148,7 @@ async fn a_failure_that_is_allowed_is_recorded_and_blocks_nothing() {
     fakes.exec.on("NIX8S_SCRIPT=s", [fail_with(3, "no")]);
     let (carried, _) = run(&fakes, Script { on_failure: OnFailure::Continue, ..script("s") }, None).await;
     assert_eq!((carried.done, carried.failed, carried.skipped), (1, 1, 0));
-    let failed = |event: &nix8s_core::event::Event| match &event.what {
+    let failed = |event: &nix8s_core::state::event::Event| match &event.what {
         What::Failed { failure, .. } => Some(failure.class),
         _ => None,
     };

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use nix8s_core::digest;
-use nix8s_core::evaluation::origin::CurrentInputs;
-use nix8s_core::evaluation::origin::Origin;
-use nix8s_core::evaluation::sources::SOURCES_FILE;
-use nix8s_core::evaluation::sources::Sources;
+use nix8s_core::model::evaluation::origin::CurrentInputs;
+use nix8s_core::model::evaluation::origin::Origin;
+use nix8s_core::model::evaluation::sources::SOURCES_FILE;
+use nix8s_core::model::evaluation::sources::Sources;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::ResolvedFleet;
 use nix8s_core::tool::nix::SystemEvaluation;
+use nix8s_core::value::digest;
 
 use super::EvaluationError;
 use super::run_nix;

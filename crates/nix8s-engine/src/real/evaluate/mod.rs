@@ -12,10 +12,10 @@ use std::sync::PoisonError;
 
 use futures_util::future::maybe_done;
 use futures_util::future::select;
-use nix8s_core::evaluation::origin::CurrentInputs;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
-use nix8s_core::observed::System;
+use nix8s_core::model::evaluation::origin::CurrentInputs;
+use nix8s_core::state::observed::System;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::nix::SystemEvaluation;

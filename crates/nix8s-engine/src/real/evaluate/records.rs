@@ -8,8 +8,8 @@ use std::path::Path;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use nix8s_core::evaluation::origin::Origin;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::evaluation::origin::Origin;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::on_node::contents;
 use serde::Deserialize;
@@ -50,7 +50,7 @@ pub async fn fetch_records(
         let evaluation =
             Evaluation { origin, system, derivation: None, contents: None, is_from_machine: true };
         let is_readable =
-            serde_json::from_value::<nix8s_core::observed::System>(evaluation.system.clone()).is_ok();
+            serde_json::from_value::<nix8s_core::state::observed::System>(evaluation.system.clone()).is_ok();
         (is_readable && evaluation.has_path(&running.path))
             .then(|| (running.machine.name.clone(), evaluation))
     };

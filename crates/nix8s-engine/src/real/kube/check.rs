@@ -9,7 +9,7 @@ use kube::api::ObjectList;
 use kube::core::PartialObjectMeta;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
-use nix8s_core::observed::KubeconfigSeen;
+use nix8s_core::state::observed::KubeconfigSeen;
 
 use super::client;
 use super::failure;

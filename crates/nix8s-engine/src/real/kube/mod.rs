@@ -26,13 +26,13 @@ use ::kube::Client;
 use async_trait::async_trait;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
 use nix8s_core::objects::FIELD_MANAGER;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::observed::ObservedApi;
-use nix8s_core::observed::ObservedNode;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::observed::ObservedApi;
+use nix8s_core::state::observed::ObservedNode;
 use tokio::sync::Semaphore;
 
 use crate::port::EvictionOutcome;

@@ -14,10 +14,10 @@ use kube::api::PatchParams;
 use kube::api::Preconditions;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
-use nix8s_core::observed::CORDON_ANNOTATION;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::ObservedNode;
-use nix8s_core::observed::PAUSED_ANNOTATION;
+use nix8s_core::state::observed::CORDON_ANNOTATION;
+use nix8s_core::state::observed::Cordon;
+use nix8s_core::state::observed::ObservedNode;
+use nix8s_core::state::observed::PAUSED_ANNOTATION;
 use serde_json::Value;
 use serde_json::json;
 

@@ -7,8 +7,8 @@ use http::Request;
 use http::Response;
 use kube::Client;
 use kube::client::Body;
-use nix8s_core::effect::MetadataPatch;
-use nix8s_core::observed::Cordon;
+use nix8s_core::state::effect::MetadataPatch;
+use nix8s_core::state::observed::Cordon;
 use serde_json::Value;
 use serde_json::json;
 

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
-use nix8s_core::observed::SudoDenial;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::delivery::File;
+use nix8s_core::state::observed::SudoDenial;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::secrets;
@@ -14,6 +13,7 @@ use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
 use nix8s_core::tool::ssh::choose_denied_hint;
 use nix8s_core::tool::ssh::passphrase;
+use nix8s_core::value::redacted::Redacted;
 
 use super::super::HostKeyError;
 use super::super::LoginCredentials;

@@ -1,23 +1,23 @@
 //! Brings a stored overview up to date with later events.
 
 use jiff::Timestamp;
-use nix8s_core::authority::Goal;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::ResolvedBy;
-use nix8s_core::effect::Stage;
-use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Reason;
-use nix8s_core::plan::ReasonKind;
-use nix8s_core::plan::Wait;
-use nix8s_core::procedure::Credentials;
-use nix8s_core::procedure::ProcedureAction;
-use nix8s_core::procedure::ProcedureRecord;
-use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::planner::plan::Reason;
+use nix8s_core::planner::plan::ReasonKind;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::Credentials;
+use nix8s_core::secret::procedure::ProcedureAction;
+use nix8s_core::secret::procedure::ProcedureRecord;
+use nix8s_core::secret::procedure::ProcedureStage;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::ResolvedBy;
+use nix8s_core::state::effect::Stage;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::What;
 
 use super::ErrorOverview;
 use super::HeldOverview;

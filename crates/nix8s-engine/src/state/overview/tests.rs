@@ -1,8 +1,8 @@
 //! What `status` shows between two observations.
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::event::What;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::event::What;
 
 use super::*;
 

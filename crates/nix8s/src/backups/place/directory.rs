@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::backup::retention::format_upload_name;
+use nix8s_core::secret::backup::retention::format_upload_name;
 use nix8s_engine::state::file::make_directory;
 
 use super::StoredFile;

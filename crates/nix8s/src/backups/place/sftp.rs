@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use nix8s_core::backup::retention::format_upload_name;
+use nix8s_core::secret::backup::retention::format_upload_name;
 use nix8s_core::tool::last_lines;
 
 use super::StoredFile;

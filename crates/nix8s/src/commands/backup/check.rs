@@ -1,6 +1,6 @@
 //! `nix8s backup check`: restores the newest backup into a temporary directory, to show that it is usable.
 
-use nix8s_core::backup::BackupCheck;
+use nix8s_core::secret::backup::BackupCheck;
 
 use super::ClusterArgument;
 use crate::backups;

@@ -1,7 +1,7 @@
 //! `nix8s backup list`: shows the backups in all destinations.
 
-use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::is_in_future;
+use nix8s_core::secret::backup::BackupCheck;
+use nix8s_core::secret::backup::is_in_future;
 use nix8s_core::value::format_age;
 
 use super::ClusterArgument;

@@ -1,7 +1,7 @@
 //! `nix8s backup now`: makes a backup on a control plane, and copies the backup to every destination.
 
 use nix8s_core::model::Machine;
-use nix8s_core::roster::Roster;
+use nix8s_core::state::roster::Roster;
 
 use super::ClusterArgument;
 use crate::backups;

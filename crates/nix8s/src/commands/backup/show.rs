@@ -1,6 +1,6 @@
 //! `nix8s backup show`: shows what is in a backup.
 
-use nix8s_core::export::yaml;
+use nix8s_core::config::export::yaml;
 
 use super::ClusterArgument;
 use crate::backups;

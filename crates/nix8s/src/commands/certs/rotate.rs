@@ -1,8 +1,8 @@
 //! `nix8s certs rotate`: replaces the certificate authorities of a cluster.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::authority::Goal;
-use nix8s_core::procedure::Credentials;
+use nix8s_core::secret::authority::Goal;
+use nix8s_core::secret::procedure::Credentials;
 use nix8s_engine::procedure::Request;
 
 use crate::context::Cx;

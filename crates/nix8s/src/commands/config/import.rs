@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
-use nix8s_core::export::yaml;
-use nix8s_core::import;
-use nix8s_core::import::Imported;
-use nix8s_core::import::SourceFormat;
+use nix8s_core::config::export::yaml;
+use nix8s_core::config::import;
+use nix8s_core::config::import::Imported;
+use nix8s_core::config::import::SourceFormat;
 
 use crate::computer::user_file;
 use crate::context::Cx;

@@ -1,6 +1,6 @@
 //! `nix8s config schema`: prints the JSON Schema of the configuration.
 
-use nix8s_core::input::schema::json_schema::build_json_schema;
+use nix8s_core::config::input::schema::json_schema::build_json_schema;
 
 use crate::context::Cx;
 use crate::error::CliError;

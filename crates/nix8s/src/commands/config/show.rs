@@ -1,8 +1,8 @@
 //! `nix8s config show`: prints the resolved configuration.
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::export::yaml;
-use nix8s_core::input;
+use nix8s_core::config::export::yaml;
+use nix8s_core::config::input;
 
 use crate::context::Cx;
 use crate::context::complete;

@@ -2,9 +2,9 @@
 
 use clap::ValueEnum;
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::event::What;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
+use nix8s_core::state::event::What;
 
 use crate::catch_up;
 use crate::context::Cx;

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::event::Event;
 use nix8s_core::model::Machine;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::event::Event;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::newest_events::NewestEvents;

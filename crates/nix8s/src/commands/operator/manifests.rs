@@ -1,9 +1,9 @@
 //! `nix8s operator manifests`: prints the manifests that install the operator.
 
-use nix8s_core::export::yaml;
+use nix8s_core::config::export::yaml;
+use nix8s_core::model::setting::form;
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;
-use nix8s_core::setting::form;
 
 use crate::context::Cx;
 use crate::error::CliError;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::list_wanted;
 use nix8s_core::tool::secrets::Checked;
 use nix8s_core::tool::secrets::MISSING;
+use nix8s_core::value::redacted::reference::USER_PREFIX;
 
 use super::ClusterArgument;
 use super::FOR_SNAPSHOTS;

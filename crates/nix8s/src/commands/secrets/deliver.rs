@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
-use nix8s_core::procedure::Credentials;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::is_key;
+use nix8s_core::secret::procedure::Credentials;
 use nix8s_core::secret::rotation_plan;
 use nix8s_engine::procedure::Request;
 

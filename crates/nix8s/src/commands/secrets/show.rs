@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::UnknownSecretName;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::store::FORMER_TOKEN_PREFIX;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::USER_PREFIX;
 
 use super::ClusterArgument;
 use super::FOR_SNAPSHOTS;

@@ -1,11 +1,11 @@
 //! `nix8s secrets set`, `remove` and `values`: the user's own secrets.
 
 use clap::Args;
-use nix8s_core::digest;
-use nix8s_core::redacted::reference::USER_PREFIX;
-use nix8s_core::redacted::reference::parse_name;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::secrets;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::reference::USER_PREFIX;
+use nix8s_core::value::redacted::reference::parse_name;
 
 use super::ClusterArgument;
 use crate::context::Cx;

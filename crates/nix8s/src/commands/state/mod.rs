@@ -7,9 +7,9 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::event::What;
-use nix8s_core::import::state::Migration;
+use nix8s_core::config::import::state::Migration;
 use nix8s_core::model::Cluster;
+use nix8s_core::state::event::What;
 
 use crate::context::Cx;
 use crate::context::complete;

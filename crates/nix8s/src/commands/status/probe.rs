@@ -1,7 +1,7 @@
 //! `nix8s status --probe`: runs the health checks of every machine now.
 
 use futures_util::future::join;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::run_health_checks_once;
 use nix8s_engine::observe::survey::find_unfinished_procedure;

@@ -9,14 +9,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::PoisonError;
 
-use nix8s_core::evaluation::sources::SOURCES_FILE;
-use nix8s_core::evaluation::sources::VisibleFiles;
-use nix8s_core::input::check::module;
+use nix8s_core::config::input::check::module;
+use nix8s_core::config::project_flake;
+use nix8s_core::config::project_flake::BINARIES_DIRECTORY;
+use nix8s_core::config::project_flake::LOCK_FILE;
+use nix8s_core::config::project_flake::PROJECT_DIRECTORY;
 use nix8s_core::model::Cluster;
-use nix8s_core::project_flake;
-use nix8s_core::project_flake::BINARIES_DIRECTORY;
-use nix8s_core::project_flake::LOCK_FILE;
-use nix8s_core::project_flake::PROJECT_DIRECTORY;
+use nix8s_core::model::evaluation::sources::SOURCES_FILE;
+use nix8s_core::model::evaluation::sources::VisibleFiles;
 use nix8s_core::tool::nix;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::dir::StateDir;
@@ -143,7 +143,7 @@ pub fn delete_unused_flakes(parent: &Path) -> io::Result<()> {
 fn extract_document(cx: &Cx<'_>, cluster: &Cluster) -> Result<serde_json::Value, CliError> {
     super::require_project_directory(cx)?;
     let document =
-        nix8s_core::input::load_systems_document(&sources::read_sources(cx)?, cluster.name.as_str());
+        nix8s_core::config::input::load_systems_document(&sources::read_sources(cx)?, cluster.name.as_str());
     Ok(document.expect("the cluster was loaded from these sources"))
 }
 

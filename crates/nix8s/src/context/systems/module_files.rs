@@ -7,7 +7,7 @@ use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::decode_lossy;
 use nix8s_engine::source::exposed::contains_private_key;
 use nix8s_engine::state::layout;
 use rnix::SyntaxKind;

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use nix8s_core::digest;
-use nix8s_core::evaluation::sources::SOURCES_FILE;
-use nix8s_core::evaluation::sources::Sources;
-use nix8s_core::evaluation::sources::digest_files;
+use nix8s_core::config::project_flake;
 use nix8s_core::model::Cluster;
-use nix8s_core::project_flake;
+use nix8s_core::model::evaluation::sources::SOURCES_FILE;
+use nix8s_core::model::evaluation::sources::Sources;
+use nix8s_core::model::evaluation::sources::digest_files;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::nix;
+use nix8s_core::value::digest;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 

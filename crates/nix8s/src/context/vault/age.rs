@@ -8,7 +8,7 @@ use age::Decryptor;
 use age::armor::ArmoredReader;
 use age::armor::ArmoredWriter;
 use age::armor::Format;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 
 use super::age_keys::create_encryptor;
 use super::age_keys::read_identities;

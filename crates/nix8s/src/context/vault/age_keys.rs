@@ -9,8 +9,8 @@ use age::Recipient;
 use age::plugin;
 use age::secrecy::SecretString;
 use age::x25519;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::syntax::text::decode_lossy;
 
 use crate::computer::askpass;
 use crate::error::CliError;

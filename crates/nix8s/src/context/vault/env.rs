@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::USER_PREFIX;
-use nix8s_core::redacted::reference::UserSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::document::check_token;
 use nix8s_core::secret::is_key;
 use nix8s_core::secret::list_wanted;
 use nix8s_core::secret::normalize_private_key;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::USER_PREFIX;
+use nix8s_core::value::redacted::reference::UserSecrets;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use ssh_key::LineEnding;
 use ssh_key::PrivateKey;
 use ssh_key::private::Ed25519Keypair;

@@ -5,10 +5,10 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::redacted::reference::MissingSecret;
-use nix8s_core::redacted::reference::UserSecrets;
-use nix8s_core::redacted::reference::has_reference;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::redacted::reference::MissingSecret;
+use nix8s_core::value::redacted::reference::UserSecrets;
+use nix8s_core::value::redacted::reference::has_reference;
 
 use super::Vault;
 use super::open_vault;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::sops;
 use nix8s_core::tool::sops::SopsFailure;
 use nix8s_core::tool::sops::SopsFiles;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::port::Exec as _;
 
 use crate::computer::real_time;

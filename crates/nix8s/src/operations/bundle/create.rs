@@ -7,13 +7,13 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::digest;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSource;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::skopeo;
+use nix8s_core::value::digest;
 
 use super::MANIFEST;
 use super::Manifest;

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Component;
 use std::path::Path;
 
-use nix8s_core::digest;
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::reference::resolve_text;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::skopeo;
 use nix8s_core::tool::skopeo::Destination;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::reference::resolve_text;
 use serde_json::json;
 
 use super::MANIFEST;

@@ -13,14 +13,14 @@ use std::path::PathBuf;
 
 pub use create::create_bundle;
 pub use load::load_bundle;
-use nix8s_core::digest;
-use nix8s_core::images::ImageName;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Registry;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
+use nix8s_core::value::digest;
+use nix8s_core::value::images::ImageName;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde::Deserialize;

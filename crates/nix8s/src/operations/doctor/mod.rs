@@ -6,8 +6,8 @@ mod this_computer;
 use std::sync::Arc;
 
 use nix8s_core::doctor;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
+use nix8s_core::state::history::History;
 use nix8s_engine::doctor::gather_facts;
 
 use crate::cluster::OpenCluster;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use nix8s_core::doctor::Facts;
 use nix8s_core::doctor::list_machines_to_install;
-use nix8s_core::hardware::Needs;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::hardware::Needs;
 use nix8s_engine::doctor::evaluate_needs;
 
 use crate::cluster::OpenCluster;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use nix8s_core::project_flake;
-use nix8s_core::project_flake::LOCK_FILE;
-use nix8s_core::setting::form;
+use nix8s_core::config::project_flake;
+use nix8s_core::config::project_flake::LOCK_FILE;
+use nix8s_core::model::setting::form;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::iso;
 use nix8s_engine::port::Exec;
@@ -81,7 +81,7 @@ fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
     for path in paths {
         let bytes = std::fs::read(path)
             .map_err(|error| explain_file_error(format!("could not read {}", path.display()), error))?;
-        let text = nix8s_core::syntax::text::decode_lossy(&bytes);
+        let text = nix8s_core::value::syntax::text::decode_lossy(&bytes);
         let lines = (1..)
             .zip(text.lines().map(str::trim))
             .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));

@@ -9,7 +9,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use nix8s_core::digest;
+use nix8s_core::value::digest;
 
 /// The size of each write, which is large enough for a USB stick to be fast.
 const CHUNK_BYTES: usize = 4 << 20;

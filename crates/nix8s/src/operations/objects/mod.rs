@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::MARK;
 use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::PrintedSet;
+use nix8s_core::value::redacted::MARK;
 use serde_json::Value;
 
 use crate::context::Cx;

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
+use nix8s_core::config::onboarding::NewCluster;
+use nix8s_core::config::onboarding::NewMember;
+use nix8s_core::config::onboarding::list_vip_candidates;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::DiskRule;
 use nix8s_core::model::Role;
-use nix8s_core::onboarding::NewCluster;
-use nix8s_core::onboarding::NewMember;
-use nix8s_core::onboarding::list_vip_candidates;
 
 use super::inspect::InspectedMachine;
 use super::questions::choose_control_planes;

@@ -5,14 +5,14 @@ use std::net::IpAddr;
 
 use futures_util::StreamExt;
 use futures_util::stream;
+use nix8s_core::config::onboarding::Candidate;
+use nix8s_core::config::onboarding::UnsuitableMachine;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
-use nix8s_core::observed::Os;
-use nix8s_core::onboarding::Candidate;
-use nix8s_core::onboarding::UnsuitableMachine;
 use nix8s_core::secret::known_hosts::add_installer_key;
+use nix8s_core::state::observed::Os;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::neighbours;
@@ -212,7 +212,7 @@ fn confirm_host_keys<'a>(cx: &Cx<'_>, servers: impl Iterator<Item = &'a Server>)
 }
 
 fn derive_temporary_name(server: &Server) -> MachineName {
-    let digest = nix8s_core::digest::sha256(server.ip.to_string().as_bytes());
+    let digest = nix8s_core::value::digest::sha256(server.ip.to_string().as_bytes());
     format!("new-{digest:.12}").parse().expect("letters, digits and a dash")
 }
 

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use nix8s_core::export::member::MemberFile;
-use nix8s_core::export::member::Setting;
-use nix8s_core::input::load_written_document;
+use nix8s_core::config::export::member::MemberFile;
+use nix8s_core::config::export::member::Setting;
+use nix8s_core::config::input::load_written_document;
+use nix8s_core::config::onboarding::NewMember;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::DiskRule;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MemberName;
 use nix8s_core::model::Role;
-use nix8s_core::onboarding::NewMember;
 use serde_json::Value;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Asks about the choices that the hardware leaves open. Each question also has a flag.
 
-use nix8s_core::hardware::Disk;
 use nix8s_core::model::DiskRule;
+use nix8s_core::model::hardware::Disk;
 
 use super::inspect::InspectedMachine;
 use super::inspect::explain_unfit;

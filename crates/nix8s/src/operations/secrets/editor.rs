@@ -9,11 +9,11 @@ use std::process::ExitStatus;
 use std::sync::mpsc;
 
 use nix8s_core::model::ClusterName;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::secret::document;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::PrivateDir;
 use nix8s_engine::real::trace;

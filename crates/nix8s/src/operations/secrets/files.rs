@@ -12,10 +12,10 @@ use nix8s_core::operator::convert::KEYS_DIRECTORY;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
-use nix8s_core::syntax::text::decode;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock;
+use nix8s_core::value::syntax::text::decode;
 use nix8s_engine::port::Exec;
 
 use crate::computer::real_time;

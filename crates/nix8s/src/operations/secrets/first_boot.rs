@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::first_boot;
 use nix8s_core::tool::lima;
+use nix8s_core::value::redacted::Redacted;
 
 use crate::context::vault::Vault;
 use crate::context::vault::key;

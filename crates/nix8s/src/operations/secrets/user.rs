@@ -4,8 +4,8 @@ use std::io::IsTerminal;
 use std::io::Read;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::syntax::text::decode;
 
 use super::generate::Scope;
 use super::generate::generate_secrets;

@@ -6,12 +6,12 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use nix8s_core::config::export::yaml;
+use nix8s_core::config::input;
 use nix8s_core::doctor::Facts;
 use nix8s_core::doctor::ProgramSeen;
-use nix8s_core::export::yaml;
-use nix8s_core::input;
 use nix8s_core::model::Cluster;
-use nix8s_core::observed::SshReachability;
+use nix8s_core::state::observed::SshReachability;
 use nix8s_core::tool::journal;
 use serde::Serialize;
 use serde_json::Value;

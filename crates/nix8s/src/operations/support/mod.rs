@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::redacted::Redacted;
+use nix8s_core::value::syntax::text::decode_lossy;
 use nix8s_engine::redaction;
 
 use crate::computer::identity;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::observed::Probe;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
@@ -20,7 +19,8 @@ use nix8s_core::operator::machine::MachineStatus;
 use nix8s_core::operator::nixos_configuration::LocalRef;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationStatus;
 use nix8s_core::operator::standalone;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::state::observed::Probe;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::port::KubeError;
 
 use crate::git::Repository;

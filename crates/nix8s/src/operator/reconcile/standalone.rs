@@ -8,7 +8,7 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
-use nix8s_core::redacted::Redacted;
+use nix8s_core::value::redacted::Redacted;
 use nix8s_engine::operator::resources::EventType;
 use nix8s_engine::operator::resources::ResourceRef;
 use nix8s_engine::operator::state;

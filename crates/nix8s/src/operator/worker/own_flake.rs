@@ -1,6 +1,6 @@
 //! The additional work for a cluster whose flake creates Kubernetes itself.
 
-use nix8s_core::approval::Risk;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::model::phase_name;
 use nix8s_core::secret::Secret;
 use nix8s_engine::state::file;
@@ -17,7 +17,7 @@ use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operator::document;
-use nix8s_core::approval::Approval;
+use nix8s_core::model::approval::Approval;
 
 /// Writes the file `join-token`, with a new token if necessary. A cluster that the NICO operator created must keep the token from
 /// its Secret.

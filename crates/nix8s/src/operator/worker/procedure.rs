@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use nix8s_core::approval::Risk;
+use nix8s_core::model::approval::Risk;
 use nix8s_core::operator::procedure::ProcedureRequest;
 use nix8s_core::operator::procedure::RequestPhase;
 use nix8s_core::operator::procedure::RequestedAction;
@@ -12,9 +12,9 @@ use nix8s_core::operator::ticket::Proposal;
 use nix8s_core::operator::ticket::Resumption;
 use nix8s_core::operator::ticket::Ticket;
 use nix8s_core::operator::ticket::update_ticket;
-use nix8s_core::plan::Step;
-use nix8s_core::procedure_plan::Survey;
-use nix8s_core::roster::Roster;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::planner::procedure_plan::Survey;
+use nix8s_core::state::roster::Roster;
 use nix8s_engine::observe::survey::survey_control_planes;
 use nix8s_engine::port::Rng;
 use nix8s_engine::port::Store;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use nix8s_core::approval::Risk;
-use nix8s_core::effect::EffectKind;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Step;
+use nix8s_core::model::approval::Risk;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::EffectKind;
 
 use super::Edge;
 use super::Graph;

@@ -1,7 +1,7 @@
 //! Builds the graph of the reconcilers from their table. An arrow leads from the reconciler that writes a value to the reconcilers
 //! that read it next.
 
-use nix8s_core::reconcile::RECONCILERS;
+use nix8s_core::planner::reconcile::RECONCILERS;
 
 use super::Edge;
 use super::Graph;
@@ -15,7 +15,7 @@ pub fn build_reconciler_graph() -> Graph {
         let value = serde_json::to_value(kind).expect("a unit variant serialises to its name");
         value.as_str().unwrap_or_default().to_owned()
     };
-    let item = |row: &nix8s_core::reconcile::Reconciler| Item {
+    let item = |row: &nix8s_core::planner::reconcile::Reconciler| Item {
         title: row.name.to_owned(),
         note: row.does.to_owned(),
         nodes: Vec::new(),

@@ -1,8 +1,8 @@
 //! Drawings as snapshots, and the escaping that makes them safe to open.
 
-use nix8s_core::input::DocumentPart;
-use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::config::input::DocumentPart;
+use nix8s_core::config::input::Source;
+use nix8s_core::config::input::load;
 
 use super::*;
 

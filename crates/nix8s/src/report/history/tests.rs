@@ -1,7 +1,7 @@
 //! Runs, reconstructed from events.
 
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Failure;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Failure;
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Says in one line what is happening in a cluster.
 
-use nix8s_core::effect::Stage;
+use nix8s_core::state::effect::Stage;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 

@@ -19,9 +19,9 @@ use maud::DOCTYPE;
 use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Stage;
-use nix8s_core::plan::Step;
+use nix8s_core::planner::plan::Step;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Stage;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;
 

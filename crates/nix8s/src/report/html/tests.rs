@@ -1,14 +1,14 @@
 //! The content of a page, and the escaping of text from machines.
 
-use nix8s_core::effect::Cause;
-use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::event::Failure;
-use nix8s_core::event::What;
-use nix8s_core::plan::Wait;
+use nix8s_core::planner::plan::Wait;
+use nix8s_core::state::effect::Cause;
+use nix8s_core::state::effect::Effect;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::FailureClass;
+use nix8s_core::state::event::EVENT_VERSION;
+use nix8s_core::state::event::Event;
+use nix8s_core::state::event::Failure;
+use nix8s_core::state::event::What;
 use nix8s_engine::state::overview::ErrorOverview;
 
 use super::*;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use maud::Markup;
 use maud::html;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Group;
 use nix8s_core::model::MachineName;
+use nix8s_core::state::effect::EffectKind;
+use nix8s_core::state::effect::Group;
 
 use crate::output::escape_controls;
 use crate::report::history::End;

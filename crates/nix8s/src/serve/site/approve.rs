@@ -15,9 +15,9 @@ use axum::response::Redirect;
 use axum::response::Response;
 use axum_extra::extract::CookieJar;
 use nix8s_boot::reports::AcceptedReport;
-use nix8s_core::digest::sha256;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MemberName;
+use nix8s_core::value::digest::sha256;
 use serde::Deserialize;
 
 use crate::context::Cx;

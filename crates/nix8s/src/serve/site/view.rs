@@ -12,7 +12,7 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
-use nix8s_core::plan::Plan;
+use nix8s_core::planner::plan::Plan;
 use nix8s_engine::state::overview::Overview;
 
 use crate::context::Cx;

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use nix8s_core::digest::sha256;
 use nix8s_core::model::Sudo;
 use nix8s_core::tool::ssh::remote;
+use nix8s_core::value::digest::sha256;
 use nix8s_lab::Lab;
 
 use super::Case;

@@ -1,6 +1,6 @@
 //! Finds S3 credentials where the AWS command line looks for them: in the environment, and then in the shared credentials file.
 
-use nix8s_core::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::decode_lossy;
 use rusty_s3::Credentials;
 
 /// The credentials of this user, if there are any.

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::digest;
 use nix8s_core::model::Chart;
-use nix8s_core::redacted::reference;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
+use nix8s_core::value::digest;
+use nix8s_core::value::redacted::reference;
 
 use super::RenderContext;
 use super::SetError;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nix8s_core::objects::read::parse_objects;
-use nix8s_core::syntax::text::decode_lossy;
-use nix8s_core::syntax::text::is_blank;
+use nix8s_core::value::syntax::text::decode_lossy;
+use nix8s_core::value::syntax::text::is_blank;
 use serde_json::Value;
 
 use super::explain_emptied_file;

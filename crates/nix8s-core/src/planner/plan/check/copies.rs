@@ -1,0 +1,39 @@
+//! Rule 18: replicated volumes keep an up-to-date copy.
+
+use std::collections::BTreeSet;
+
+use super::Check;
+use crate::model::MachineName;
+use crate::planner::plan::rule::Rule;
+use crate::state::effect::EffectKind;
+use crate::state::observed::CopyState;
+use crate::state::observed::Cordon;
+
+impl Check<'_> {
+    pub(super) fn check_volume_copies(&mut self) {
+        let is_drained =
+            |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Managed);
+        let stops = |name: &&MachineName| {
+            let kinds = [EffectKind::Cordon, EffectKind::Drain, EffectKind::Clean, EffectKind::Reboot];
+            kinds.iter().any(|kind| self.has_effect(name, *kind))
+                || (self.has_effect(name, EffectKind::Switch) && is_drained(name))
+        };
+        let stopped: BTreeSet<&MachineName> = self.by_machine.keys().copied().filter(stops).collect();
+        let mut lost = Vec::new();
+        for name in &stopped {
+            for volume in self.probe(name).into_iter().flat_map(|probe| &probe.volumes) {
+                let is_stopped = |node: &String| stopped.iter().any(|name| name.as_str() == node);
+                let stays =
+                    |(node, state): (&String, &CopyState)| *state == CopyState::UpToDate && !is_stopped(node);
+                let is_single = volume.others.is_empty() && !self.has_effect(name, EffectKind::Clean);
+                if !is_single && !volume.others.iter().any(stays) {
+                    lost.push((*name, &volume.name));
+                }
+            }
+        }
+        for (name, volume) in lost {
+            let text = format!("{name} has the last up-to-date copy of the volume {volume}");
+            self.report_violation(Rule::VolumeCopies, name.as_str(), text);
+        }
+    }
+}

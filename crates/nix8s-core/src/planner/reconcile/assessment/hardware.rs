@@ -1,0 +1,32 @@
+//! Whether the system of a machine, or its hardware, blocks its installation.
+
+use super::facts::Facts;
+use super::view::MachineView;
+use crate::planner::fit::find_misfits;
+use crate::planner::plan::MisfitList;
+use crate::planner::plan::Reason;
+use crate::state::build_location::is_built_on_machine;
+
+/// Finds a reason why the machine would not boot or be reachable after an installation (rule 19).
+pub fn find_install_block(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let machine =
+        view.machine.filter(|machine| machine.install && machine.provisioner.uses_nixos_anywhere())?;
+    let name = view.name.clone();
+    let Some(system) = view.wanted else { return Some(Reason::IsNotEvaluated { name }) };
+    // Only the configured system can be built, and the user has rolled that system back.
+    let held = cx.seen.history.hold.as_ref().and_then(|hold| hold.machines.get(view.name));
+    if held.is_some_and(|held| held.instead_of.iter().any(|configured| *configured != held.system.path)) {
+        return Some(Reason::WouldGetRolledBackSystem { name, cluster: cx.cluster.name.to_string() });
+    }
+    // nixos-anywhere builds the flake's `nixosConfigurations`, which have the configured version.
+    let (step, target) = (&cx.seen.wanted_version, &cx.cluster.version);
+    if step != target && is_built_on_machine(cx.cluster.anywhere.build, machine, &cx.seen.build_platforms) {
+        return Some(Reason::BuildsOnlyTarget { name, step: step.to_string(), target: target.to_string() });
+    }
+    let misfits = find_misfits(cx.cluster, machine, system.needs.as_deref(), view.probe?).blocking;
+    let misfits = (!misfits.is_empty()).then_some(MisfitList(misfits))?;
+    Some(match cx.api {
+        Some(_) => Reason::DoesNotFitAlone { name, misfits, member: machine.member.to_string() },
+        None => Reason::DoesNotFit { name, misfits },
+    })
+}
