@@ -137,6 +137,7 @@ impl Play<'_> {
             return Ok(true);
         }
         if command == "edit members" {
+            self.site.copy_approved_members();
             self.config.members.extend(
                 self.world
                     .hosts

@@ -82,6 +82,16 @@ impl Site {
         fs::rename(before, self.find_state().join(journal::FILE)).unwrap();
     }
 
+    /// Updates an outdated checkout. A simulation keeps approved machines in its state directory, so the other computer's are copied.
+    pub fn copy_approved_members(&self) {
+        let other = self.root.path().join(if self.elsewhere { "first/c.sim" } else { "second/c.sim" });
+        let own = self.find_state().join("members");
+        for file in fs::read_dir(other.join("members")).into_iter().flatten().map(Result::unwrap) {
+            fs::create_dir_all(&own).unwrap();
+            fs::copy(file.path(), own.join(file.file_name())).unwrap();
+        }
+    }
+
     pub fn run(&self, line: &str, config: &Config, fault: Option<&Fault>) -> Answer {
         fs::write(self.root.path().join("nix8s.json"), config.render()).unwrap();
         let mut command =
