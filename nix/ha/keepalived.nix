@@ -130,8 +130,11 @@ in
     pathConfig.PathChanged = known;
   };
 
-  # VRRP is a protocol of its own (112), like TCP and UDP.
-  services.keepalived.openFirewall = !config.networking.nftables.enable;
+  # VRRP is a protocol of its own (112), like TCP and UDP. `services.keepalived.openFirewall`
+  # would delete its rules at each reload, which fails on a running machine that does not have them yet (NixOS/nixpkgs#11966).
+  networking.firewall.extraCommands = lib.mkIf (
+    !config.networking.nftables.enable
+  ) "ip46tables --append nixos-fw --protocol 112 --jump nixos-fw-accept";
   networking.firewall.extraInputRules = lib.mkIf config.networking.nftables.enable "meta l4proto 112 accept";
 
   assertions = [

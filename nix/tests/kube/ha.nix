@@ -144,14 +144,16 @@ in
       (t.equal (map (ip: ip.addr) v6.virtualIps) [ "fd00::5/128" ])
     ];
   "the firewall lets VRRP in, whatever it is made with" = all [
-    (t.contains (t.config keepalived).networking.firewall.extraCommands "-p vrrp")
+    (t.contains (t.config keepalived).networking.firewall.extraCommands "--protocol 112")
+    # A reload runs these commands first, also on a machine that does not have the rule yet.
+    (t.lacks (t.config keepalived).networking.firewall.extraStopCommands "vrrp")
     (
       let
         nft = t.config (keepalived // { member.nixos.networking.nftables.enable = true; });
       in
       all [
         (t.contains nft.networking.firewall.extraInputRules "meta l4proto 112 accept")
-        (t.lacks nft.networking.firewall.extraCommands "vrrp")
+        (t.lacks nft.networking.firewall.extraCommands "112")
       ]
     )
   ];
