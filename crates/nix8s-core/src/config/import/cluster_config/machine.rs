@@ -61,7 +61,17 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
     cx.set_in_member(&name, &["name"], name.as_str());
     cx.set_in_member(&name, &["provisioner"], kind);
     match part.take_value(&["ip"]) {
-        Some(ip) => cx.set_in_member(&name, &["ip"], ip),
+        Some(ip) => {
+            if ip != "auto"
+                && !matches!(kind, "terraform" | "lima")
+                && !std::mem::replace(&mut cx.has_noted_dhcp, true)
+            {
+                let message = "cozystack-bootstrap makes each `ip` a static address, but nix8s needs the prefix length for that, and uses DHCP without it";
+                let help = "reserve the addresses in your DHCP server, or set network.interface, network.prefixLength and network.gateway";
+                part.add_note(Why::Missing, &["ip"], message, help);
+            }
+            cx.set_in_member(&name, &["ip"], ip);
+        }
         None if matches!(kind, "terraform" | "lima") => cx.set_in_member(&name, &["ip"], "auto"),
         None => part.add_note(Why::Missing, &["ip"], "the machine has no address", "set the member's ip"),
     }

@@ -50,6 +50,8 @@ struct Import<'d> {
     scripts: Vec<String>,
     /// How many hooks have become scripts. Hooks have no names, so this count is used to name their scripts.
     hooks: usize,
+    /// Whether there is a note about static addresses, which applies to all machines.
+    has_noted_dhcp: bool,
 }
 
 impl Import<'_> {
@@ -72,7 +74,7 @@ pub fn import_cluster_config(source: &mut Source, draft: &mut Draft) {
     let templates = names::collect_key_names(&mut part, &["nodeConfigurations"]);
     let machines = names::collect_machine_names(&mut part);
     let scripts = script::list_script_names(&part);
-    let mut cx = Import { draft, cluster, templates, machines, scripts, hooks: 0 };
+    let mut cx = Import { draft, cluster, templates, machines, scripts, hooks: 0, has_noted_dhcp: false };
     import_cluster_settings(&mut part, &mut cx);
     import_ha(&mut part, &mut cx);
     import_reconciler(&mut part, &mut cx);
