@@ -86,6 +86,7 @@ let
       ../access
       ../disko
       ../extensions
+      ../nixos/control.nix
       ../nixos/identity.nix
       ../nixos/nat.nix
       ../nixos/vpn.nix

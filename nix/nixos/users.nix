@@ -132,14 +132,6 @@ in
       message = "${path}.rootLogin: root login is disabled, but nix8s logs in to this machine as root. Set ssh.user to another user with sudo, or remove rootLogin.";
     }
     {
-      assertion = ssh.user != "root" || ssh.rootLogin == "no" || sshd.settings.PermitRootLogin != "no";
-      message = "${path}.user: nix8s logs in as root here, and services.openssh.settings.PermitRootLogin is \"no\". Set ssh.user to another user with sudo, or PermitRootLogin to \"prohibit-password\".";
-    }
-    {
-      assertion = mayLogIn ssh.user;
-      message = "${path}.user: nix8s logs in as ${ssh.user}, which is missing from services.openssh.settings.AllowUsers. Add it there.";
-    }
-    {
       assertion = node.provisioner != "lima" || mayLogIn "lima";
       message = "Lima logs in to ${node.name} as lima, which is missing from services.openssh.settings.AllowUsers. Add it there.";
     }

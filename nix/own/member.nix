@@ -8,6 +8,12 @@
 { lib, config, ... }:
 let
   path = "clusters.${cluster.name}.members.${machine.member}";
+  control = import ../lib/control.nix {
+    inherit lib config path;
+    user = machine.sshUser or "root";
+    port = machine.sshPort or 22;
+    mayHaveKeys = true;
+  };
   listDisks = disks: toString (lib.naturalSort disks);
   # Each fact has its configured value first, and then its value in the system.
   facts = {
@@ -76,8 +82,10 @@ in
   };
   services.openssh.authorizedKeysFiles = [ "/etc/ssh/nix8s_authorized_keys" ];
 
+  warnings = lib.optionals (!isReleased) control.warnings;
   assertions =
-    lib.mapAttrsToList (fact: values: {
+    lib.optionals (!isReleased) control.assertions
+    ++ lib.mapAttrsToList (fact: values: {
       assertion = builtins.head values == lib.last values;
       message = "${path}: ${fact} is \"${builtins.head values}\" in the configuration, but \"${lib.last values}\" in the flake. Correct the configuration or the flake.";
     }) facts
@@ -94,10 +102,6 @@ in
       {
         assertion = !forgetsFiles || keepsState;
         message = "${path}: the system forgets /var/lib/nix8s when it boots, so the machine would lose its identity and its automatic rollback. Add /var/lib/nix8s to the persistent directories, and deploy that change before nix8s adopts the machine.";
-      }
-      {
-        assertion = config.services.openssh.enable;
-        message = "${path}: the system has no SSH server, so nix8s could not reach the machine. Set services.openssh.enable.";
       }
     ];
 }

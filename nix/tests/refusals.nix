@@ -268,6 +268,17 @@ in
     };
   };
 
+  "a second updater, and a system without its address" = member {
+    network = {
+      interface = "eno1";
+      dhcp = false;
+    };
+    nixos.system.autoUpgrade.enable = true;
+    nixosModules = [
+      ({ lib, ... }: { systemd.network.networks."40-nix8s".address = lib.mkForce [ ]; })
+    ];
+  };
+
   "root who may not log in" = {
     member.ssh.rootLogin = "no";
     users.alice.sudo = "password";

@@ -115,13 +115,7 @@ in
   "users/a user of the document whose sudo asks for nothing" = t.refuses {
     users.ann.sudo = "password";
   } "users.ann.sudo: sudo asks for a password, and ann has none";
-  "users/modules that lock nix8s out are refused" = first [
-    (t.refuses {
-      member.nixos.services.openssh.settings.PermitRootLogin = "no";
-    } "clusters.c.members.m.ssh.user: nix8s logs in as root here, and")
-    (t.refuses {
-      member.nixos.services.openssh.settings.AllowUsers = [ "ann" ];
-    } "clusters.c.members.m.ssh.user: nix8s logs in as root, which is missing")
+  "users/modules that lock Lima out or move sshd are noticed" = first [
     (t.refuses {
       member.provisioner = "lima";
       member.nixos.services.openssh.settings.AllowUsers = [ "root" ];

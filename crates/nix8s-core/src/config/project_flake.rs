@@ -91,7 +91,10 @@ pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'
 pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
     let describe = |machine: &Machine| {
         let is_installed = machine.install && machine.provisioner.uses_nixos_anywhere();
-        json!({ "name": machine.name, "member": machine.member, "role": machine.role, "disks": machine.disks.custom, "isInstalled": is_installed })
+        json!({
+            "name": machine.name, "member": machine.member, "role": machine.role, "disks": machine.disks.custom,
+            "isInstalled": is_installed, "sshUser": machine.ssh.user, "sshPort": machine.ssh.port,
+        })
     };
     let machines: Json =
         cluster.machines.iter().map(|(name, machine)| (name.as_str(), describe(machine))).collect();
