@@ -72,6 +72,7 @@ in
   interfaces = builtins.filter (
     name: name != "" && !isNamedByUdev name && !(import ./is-vpn.nix name)
   ) (lib.subtractLists provided (lib.unique (matched ++ scripted ++ ofK3s)));
+  addresses = import ./system-addresses.nix { inherit lib; } config;
   modules = {
     initrd = lib.unique (boot.initrd.availableKernelModules ++ boot.initrd.kernelModules);
     initrdHasNetwork = boot.initrd.network.enable || boot.initrd.systemd.network.enable;

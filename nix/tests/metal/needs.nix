@@ -37,6 +37,10 @@ let
 in
 {
   "needs/a plain system needs UEFI and its interface" = t.equal (removeAttrs plain [ "modules" ]) {
+    addresses = {
+      fixed = [ ];
+      hasDhcp = true;
+    };
     architecture = "x86_64";
     loader = "systemd-boot";
     firmware = [ "uefi" ];

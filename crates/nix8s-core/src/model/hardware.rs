@@ -20,6 +20,7 @@ pub use equipment::Interface;
 pub use equipment::InterfaceKind;
 pub use equipment::is_vpn_interface;
 pub use equipment::normalize_module;
+pub use needs::Addresses;
 pub use needs::Modules;
 pub use needs::Needs;
 

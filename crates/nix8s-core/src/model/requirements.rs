@@ -58,6 +58,8 @@ pub enum HardwareCheck {
     Memory,
     /// The configured network cards exist, and the uplink has a cable.
     Interface,
+    /// The system has the addresses at which the machine is reached now.
+    Address,
     /// The initrd has the drivers of the system disk.
     DiskDriver,
     /// The system has the drivers of the network cards.

@@ -347,3 +347,19 @@ fn rule_19_the_check_refuses_an_installation_that_does_not_fit() {
         assert_eq!(broken(change), [Rule::SystemFits]);
     }
 }
+
+#[test]
+fn the_system_must_keep_the_address_at_which_the_machine_answers() {
+    let verdict_for = |is_leased: bool, fixed: &[&str], has_dhcp: bool| {
+        let mut world = new_machine(|has| {
+            has.leased.extend(is_leased.then(|| "10.0.0.2".parse::<std::net::IpAddr>().unwrap()));
+        });
+        evaluate(
+            &mut world,
+            Needs { addresses: Some(Addresses { fixed: set(fixed), has_dhcp }), ..Needs::default() },
+        );
+        verdict(&world)
+    };
+    assert_eq!([verdict_for(true, &[], true), verdict_for(false, &["10.0.0.2"], false)], ["fits"; 2]);
+    assert_snapshot!([verdict_for(false, &[], true), verdict_for(true, &["10.0.0.9"], false)].join("\n"));
+}

@@ -28,6 +28,9 @@ pub struct Needs {
     /// The interfaces that the system looks for by name, except those that it creates or renames itself. `None` if only
     /// the configuration is known.
     pub interfaces: Option<BTreeSet<String>>,
+    /// How the system gets its addresses. `None` if only the configuration is known, or if a program such as NetworkManager decides.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Addresses>,
     /// The kernel modules; `None` if only the configuration is known.
     pub modules: Option<Modules>,
 }
@@ -42,9 +45,20 @@ impl Default for Needs {
             uses_kernel_names: false,
             has_wifi: false,
             interfaces: None,
+            addresses: None,
             modules: None,
         }
     }
+}
+
+/// The addresses of a system.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Addresses {
+    /// The static addresses, without their prefix lengths.
+    pub fixed: BTreeSet<String>,
+    /// Whether any interface asks a DHCP server for an IPv4 address.
+    pub has_dhcp: bool,
 }
 
 /// The kernel modules of a system, spelled as in its NixOS options.

@@ -53,6 +53,7 @@ pub fn find_misfits(
     misfits.extend(boot::check_memory(&pair));
     misfits.extend(network::check_interfaces(&pair));
     misfits.extend(network::check_uplink(&pair));
+    misfits.extend(network::check_address_survives(&pair));
     misfits.extend(drivers::check_disks(&pair));
     misfits.extend(drivers::check_cards(&pair));
     misfits.extend(network::check_kexec(&pair));
@@ -70,6 +71,7 @@ fn depends_on_kernel(check: HardwareCheck) -> bool {
         | HardwareCheck::Firmware
         | HardwareCheck::SecureBoot
         | HardwareCheck::Memory
+        | HardwareCheck::Address
         | HardwareCheck::Kexec => false,
     }
 }

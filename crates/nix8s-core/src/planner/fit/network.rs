@@ -1,5 +1,7 @@
 //! Whether a machine has the network cards that its system looks for, and can still be reached after kexec.
 
+use std::net::IpAddr;
+
 use super::Comparison;
 use super::interfaces::NamedInterface;
 use crate::model::HardwareCheck;
@@ -7,6 +9,7 @@ use crate::model::List;
 use crate::model::NamedCard;
 use crate::model::distribution::Distribution;
 use crate::model::hardware::InterfaceKind;
+use crate::model::hardware::is_vpn_interface;
 use crate::planner::plan::Correction;
 use crate::planner::plan::Misfit;
 use crate::planner::plan::Mismatch;
@@ -117,6 +120,30 @@ fn check_address(pair: &Comparison<'_>) -> Option<(Mismatch, Correction)> {
     };
     let configured = uplinks.iter().map(|(name, _)| name).collect();
     Some((Mismatch::AddressElsewhere { interface: holder.0.clone(), configured }, correction))
+}
+
+/// Checks that the system will have the addresses that the machine has now, and at which nix8s and the cluster look for it. IPv6 is left
+/// out, because a router may hand out an address without DHCP.
+pub(super) fn check_address_survives(pair: &Comparison<'_>) -> Option<Misfit> {
+    let system = pair.needs.addresses.as_ref()?;
+    let host = pair.machine.ssh.host.as_deref().and_then(|host| host.parse::<IpAddr>().ok());
+    let is_held = |address: &IpAddr| {
+        pair.find_interface_by_address(*address).is_some_and(|(name, _)| !is_vpn_interface(name))
+    };
+    let is_kept = |address: &IpAddr| {
+        system.fixed.contains(&address.to_string())
+            || system.has_dhcp && pair.equipment.leased.contains(address)
+    };
+    let address =
+        host.into_iter().chain(pair.machine.ip).find(|it| it.is_ipv4() && is_held(it) && !is_kept(it))?;
+    let (mismatch, correction) = match system.has_dhcp {
+        true => (Mismatch::NotLeased { address: address.to_string() }, Correction::MakeStatic),
+        false => (
+            Mismatch::AddressIsLost { address: address.to_string(), has: List::new(&system.fixed) },
+            Correction::KeepAddress,
+        ),
+    };
+    Some(Misfit { check: HardwareCheck::Address, mismatch, correction })
 }
 
 /// Lists cards in the form that a configuration key takes: as MAC addresses or as names.

@@ -46,6 +46,8 @@ sentences! {
     NumberedCard { interface: String } "has several network cards, and any of them may become {interface}";
     AddressElsewhere { interface: String, configured: List }
         "has its address on {interface} now, but its system would put the address on {configured}";
+    NotLeased { address: String } "has the static address {address}, but its system would only ask a DHCP server for an address";
+    AddressIsLost { address: String, has: List } "is reached at {address}, but its system would only have {has}";
     DiskDriver { disk: String, modules: List } "needs {modules} for its system disk {disk}, but the initrd lacks that driver";
     EarlierInitrd { disk: String, modules: List }
         "needs {modules} for its system disk {disk}, but its flake uses an older nix8s version, whose initrd lacks that driver";
@@ -82,6 +84,10 @@ sentences! {
     AddVlan
         "add the VLAN to `network.vlans`, and name the VLAN in `network.interface`. If the network also works without a \
          VLAN tag, set `skipHardwareChecks: [interface]`";
+    MakeStatic
+        "set `network.interface`, `network.prefixLength` and `network.gateway`. If a DHCP server reserves that address for the \
+         machine, set `skipHardwareChecks: [address]`";
+    KeepAddress "give the machine an address of its system, and correct `ip` and `ssh.host`, or correct the system's network";
     UpdateInput "run `nix flake update nix8s`. If you have added the driver yourself, set `skipHardwareChecks: [disk-driver]`";
     AddToInitrd { modules: List } "add {modules} to `nixos.boot.initrd.availableKernelModules`";
     Unblacklist { modules: List } "remove {modules} from `boot.blacklistedKernelModules` in its NixOS options";

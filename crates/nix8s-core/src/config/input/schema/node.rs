@@ -92,6 +92,7 @@ const HARDWARE_CHECKS: &[&str] = &[
     "secure-boot",
     "memory",
     "interface",
+    "address",
     "disk-driver",
     "network-driver",
     "kexec",
