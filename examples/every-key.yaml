@@ -183,6 +183,7 @@ clusters:
     gates:
       ready: true
       units: [multipathd.service]
+      ignoreUnits: [smartd, "acme-*"]
       http: [{ url: "http://10.0.0.5:10256/healthz", expect: 200 }]
       script: [{ run: [./gates/smoke.sh], where: local }]
       promql:

@@ -18,8 +18,11 @@ use nix8s_core::model::HttpGate;
 use nix8s_core::state::observed::Cleanup;
 use nix8s_core::tool;
 use nix8s_core::tool::on_node;
+use nix8s_core::tool::on_node::HealthCheckResults;
+use nix8s_core::tool::on_node::SwitchCheck;
 use serde::Deserialize;
 
+use super::activation;
 use super::failed;
 use super::kubeadm;
 use super::machine::Machine;
@@ -33,6 +36,9 @@ pub struct HealthCheckRequest {
     http: Vec<HttpGate>,
     #[serde(default)]
     kubelet: bool,
+    /// Whether and how to check the last switch.
+    #[serde(default)]
+    switch: Option<SwitchCheck>,
 }
 
 /// The units that can contain a worker's kubelet, including the units of adopted machines.
@@ -40,6 +46,9 @@ const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0swork
 
 /// Prints each failed health check, with its message.
 pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest) -> Result<(), NodeError> {
+    if asked.switch.as_ref().is_some_and(|check| check.accept) {
+        return activation::forget_switch(machine);
+    }
     let mut failed = run_checks_of_system(&machine.resolve_path(CHECKS));
     if asked.kubelet
         && !capture_output(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
@@ -70,7 +79,11 @@ pub fn print_failed_health_checks(machine: &Machine, asked: &HealthCheckRequest)
             failed.insert(url.clone(), format!("it returned {status} instead of {expect}"));
         }
     }
-    println!("{}", serde_json::to_string(&failed).expect("plain data"));
+    let mut results = HealthCheckResults { failed, ..HealthCheckResults::default() };
+    if let Some(check) = &asked.switch {
+        activation::check_last_switch(machine, check, &mut results)?;
+    }
+    println!("{}", serde_json::to_string(&results).expect("plain data"));
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 //! Each subcommand is a small task on the machine itself, as root: writing files atomically, checking that this is the planned
 //! machine, or switching systems with automatic rollback. `nix8s-core` makes the decisions, and this crate carries them out.
 
+mod activation;
 pub mod archive;
 mod authority;
 mod backup;

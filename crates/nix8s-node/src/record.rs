@@ -49,7 +49,11 @@ fn explain_lock_error(error: std::io::Error) -> NodeError {
     failed(format!("could not lock {LOCK}")).because(error)
 }
 
-fn read_json<T: serde::de::DeserializeOwned>(machine: &Machine, path: &str) -> Result<Option<T>, NodeError> {
+/// Reads a file of a switch; `None` if it does not exist.
+pub fn read_json<T: serde::de::DeserializeOwned>(
+    machine: &Machine,
+    path: &str,
+) -> Result<Option<T>, NodeError> {
     match fs::read(machine.resolve_path(path)) {
         Ok(bytes) => serde_json::from_slice(&bytes)
             .map(Some)
@@ -59,7 +63,8 @@ fn read_json<T: serde::de::DeserializeOwned>(machine: &Machine, path: &str) -> R
     }
 }
 
-fn write_json<T: serde::Serialize>(machine: &Machine, path: &str, value: &T) -> Result<(), NodeError> {
+/// Writes a file of a switch atomically.
+pub fn write_json<T: serde::Serialize>(machine: &Machine, path: &str, value: &T) -> Result<(), NodeError> {
     let bytes = serde_json::to_vec(value).expect("plain data");
     machine.write(path, &bytes).map_err(|error| failed(format!("could not write {path}")).because(error))
 }

@@ -18,6 +18,8 @@ use nix8s_core::model::switch::SwitchResult;
 use nix8s_core::tool::on_node::NEEDS_REBOOT;
 use nix8s_core::tool::on_node::request::SwitchArgs;
 
+use super::activation;
+use super::activation::activation_unit_name;
 use super::failed;
 use super::loader;
 use super::loader::SWITCH_ENVIRONMENT;
@@ -35,10 +37,6 @@ const GC_ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
 
 fn refused(message: impl Into<String>) -> NodeError {
     NodeError::new(ErrorKind::Refused, message)
-}
-
-fn activation_unit_name(nonce: &str) -> String {
-    format!("nix8s-activate-{nonce}")
 }
 
 /// The unit that activates the previous system.
@@ -117,6 +115,7 @@ fn arm_rollback(
     };
     add_gc_root(machine, "from", &unconfirmed.from)?;
     add_gc_root(machine, "to", &unconfirmed.to)?;
+    activation::record_start(machine, nonce, &unconfirmed.to)?;
     record::record_pending_switch(machine, &unconfirmed)?;
     if let Err(error) = rollback::start_timer(
         machine,
@@ -152,11 +151,8 @@ fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, args: &SwitchArgs
         return fail_as_rolled_back(machine, unconfirmed);
     }
     match activated {
-        ActivationResult::Yes => Ok(()),
-        ActivationResult::WithFailedUnits => {
-            eprintln!("some units failed; the health checks decide whether that matters");
-            Ok(())
-        }
+        // The health checks find out which units have failed, and whether they had failed before.
+        ActivationResult::Yes | ActivationResult::WithFailedUnits => Ok(()),
         ActivationResult::NeedsBoot if args.refuse_reboot => {
             roll_back_with_reason(machine, &unconfirmed.nonce, "the system needs a reboot")?;
             refuse_reboot()
@@ -182,8 +178,10 @@ fn switch_live(machine: &Machine, unconfirmed: &PendingSwitch, args: &SwitchArgs
 /// successful activation, a nix8s that reaches the machine confirms within seconds, so a shorter timer is started. The timer for
 /// the whole window keeps running, in case the shorter timer cannot be started.
 pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<(), NodeError> {
+    // The shell's status for a program that was killed.
+    let recorded = activation::record_status(machine, nonce, status.unwrap_or(137));
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
-    let Some(_lock) = record::try_lock(machine)? else { return Ok(()) };
+    let Some(_lock) = record::try_lock(machine)? else { return recorded };
     let unconfirmed = record::read_pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
     let went_well = status.map(|status| switch::parse_activation_status(status, ""));
     if let (Some(unconfirmed), Some(ActivationResult::Yes | ActivationResult::WithFailedUnits)) =
@@ -197,7 +195,7 @@ pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>
             unconfirmed.window.min(switch::LIVE_CONFIRM_TIMEOUT_S),
         )?;
     }
-    Ok(())
+    recorded
 }
 
 /// Whether a switch is still unconfirmed; waits for a rollback in progress.
@@ -276,6 +274,7 @@ fn set_boot_default_only(machine: &Machine, to: &StorePath) -> Result<(), NodeEr
         return Err(refused(format!("a switch to {} is still waiting for confirmation", other.to)));
     }
     add_gc_root(machine, "to", to)?;
+    activation::record_start(machine, "", to)?;
     make_default(machine, to)?;
     Ok(())
 }
@@ -302,6 +301,7 @@ fn switch_without_rollback(
     } else {
         ActivationResult::NeedsBoot
     };
+    activation::finish_rollback(machine);
     match live {
         ActivationResult::Yes | ActivationResult::WithFailedUnits => Ok(()),
         ActivationResult::NeedsBoot if args.reboot == Reboot::Never => {
@@ -392,6 +392,7 @@ fn roll_back_with_reason(machine: &Machine, nonce: &str, why: &str) -> Result<()
                     |error| ActivationResult::No(error.to_string()),
                     |(status, log)| switch::parse_activation_status(status, &log),
                 );
+            activation::finish_rollback(machine);
             if unconfirmed.confirming {
                 loader::roll_back_default(machine, &unconfirmed.default, &unconfirmed.to)?;
             }

@@ -303,6 +303,9 @@ pub struct Gates {
     /// systemd units that must be active.
     #[serde(default)]
     pub units: Vec<String>,
+    /// Patterns of the systemd units whose failure neither fails a switch nor counts as a health problem.
+    #[serde(default, rename = "ignoreUnits", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_units: Vec<String>,
     /// URLs that must answer as expected.
     #[serde(default, deserialize_with = "complete", skip_serializing_if = "Vec::is_empty")]
     pub http: Vec<HttpGate>,

@@ -1,6 +1,7 @@
 //! The resolved and validated configuration, which everything else reads.
 
 mod access;
+pub mod activation;
 pub mod anywhere;
 pub mod approval;
 pub mod backup;
@@ -26,6 +27,7 @@ pub mod settings;
 pub mod switch;
 pub(crate) mod system;
 pub mod terraform;
+pub mod unit;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -39,6 +39,7 @@ pub mod sops;
 pub mod sops_yaml;
 pub mod ssh;
 pub mod ssh_agent;
+pub mod systemd;
 pub mod terraform;
 pub mod unlock;
 pub mod usb;

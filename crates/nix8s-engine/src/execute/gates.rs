@@ -8,15 +8,18 @@ use std::collections::BTreeMap;
 
 use futures_util::StreamExt;
 use futures_util::stream;
+use nix8s_core::model::List;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
+use nix8s_core::model::activation::BreakageKind;
 use nix8s_core::state::history::History;
 use nix8s_core::state::observed;
 use nix8s_core::state::observed::Os;
 use nix8s_core::state::observed::Probe;
 use nix8s_core::tool::on_node;
+use nix8s_core::tool::on_node::HealthCheckResults;
 use nix8s_core::value::redacted::reference;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -28,6 +31,7 @@ use super::blocked::ObstacleReporter;
 use super::failure::bad_system;
 use super::failure::transient;
 use super::failure::with_hint;
+use crate::redaction::scrub;
 use crate::user_secrets;
 use crate::world::API_REQUEST_TIMEOUT;
 use crate::world::World;
@@ -79,7 +83,10 @@ async fn run_each_check(world: &World, machine: &Machine) -> Vec<HealthCheck> {
         Err(why) => return vec![gate("installed", Answer::NotAsked(why))],
     };
     let mut all = vec![gate("installed", Answer::Yes)];
-    let failed = run_checks_on_machine(world, machine).await;
+    let results = run_checks_on_machine(world, machine).await;
+    let broken = results.iter().flat_map(|results| &results.broken);
+    all.extend(broken.map(|breakage| gate(&breakage.name, Answer::No(scrub(&breakage.to_string())))));
+    let failed = results.map(|results| results.failed);
     let says = |name: &String| match &failed {
         Ok(failed) => failed.get(name).map_or(Answer::Yes, |message| Answer::No(message.clone())),
         Err(why) => Answer::NotAsked(why.clone()),
@@ -113,7 +120,12 @@ pub async fn wait_until_healthy(
     let tries = gates.retries.max(1);
     let mut last = Answer::NotAsked("no check was started".to_owned());
     for _ in 0..tries {
-        last = wait_for_checks(world, machine, hold).await;
+        last = wait_for_checks(world, machine, hold).await.map_err(|BrokenSwitch(why)| {
+            with_hint(
+                bad_system(system, why),
+                "correct the configuration, or list a unit that may fail in `gates.ignoreUnits`",
+            )
+        })?;
         if matches!(last, Answer::Yes) {
             return Ok(None);
         }
@@ -130,18 +142,29 @@ pub async fn wait_until_healthy(
     }
 }
 
+/// A description of damage that no waiting repairs. The checks end at once, because the machine may be without its firewall.
+#[derive(Debug)]
+pub(super) struct BrokenSwitch(pub String);
+
 /// One try: repeats the checks until all pass or the time for one try is over.
-pub(super) async fn wait_for_checks(world: &World, machine: &Machine, hold: &mut ObstacleReporter) -> Answer {
+pub(super) async fn wait_for_checks(
+    world: &World,
+    machine: &Machine,
+    hold: &mut ObstacleReporter,
+) -> Result<Answer, BrokenSwitch> {
     let gates = &world.cluster.gates;
     let deadline = world.ports.clock.now() + gates.timeout;
     loop {
-        let mut answer = run_all_checks(world, machine).await;
+        let (mut answer, is_unaccepted) = run_all_checks(world, machine).await?;
         if matches!(answer, Answer::Yes) && !gates.soak.is_zero() {
             world.sleep(gates.soak).await;
-            answer = run_all_checks(world, machine).await;
+            (answer, _) = run_all_checks(world, machine).await?;
+        }
+        if matches!(answer, Answer::Yes) && is_unaccepted {
+            answer = accept_switch(world, machine).await;
         }
         if matches!(answer, Answer::Yes) || world.ports.clock.now() + POLL > deadline {
-            return answer;
+            return Ok(answer);
         }
         if let Answer::No(why) | Answer::NotAsked(why) = &answer {
             hold.set_obstacle(why, world.ports.clock.now());
@@ -150,25 +173,41 @@ pub(super) async fn wait_for_checks(world: &World, machine: &Machine, hold: &mut
     }
 }
 
-/// Runs the built-in checks, and then the user's own checks, most of which expect a working machine.
-async fn run_all_checks(world: &World, machine: &Machine) -> Answer {
-    match run_built_in_checks(world, machine).await {
-        Answer::Yes => users::run_until_failure(world, machine).await,
-        answer => answer,
+/// Runs the built-in checks, and then the user's own checks, most of which expect a working machine. Also returns whether the
+/// machine's last switch waits to be accepted.
+async fn run_all_checks(world: &World, machine: &Machine) -> Result<(Answer, bool), BrokenSwitch> {
+    // If the machine is unreachable, a NotReady Node says nothing about the machine's system.
+    let HealthCheckResults { failed, broken, is_unaccepted } =
+        match run_checks_on_machine(world, machine).await {
+            Ok(results) => results,
+            Err(why) => return Ok((Answer::NotAsked(why), false)),
+        };
+    let answer = if let Some(worst) = broken.first() {
+        let why = scrub(&format!("after the switch, {}", List::new(&broken)));
+        if worst.kind != BreakageKind::Restarting {
+            return Err(BrokenSwitch(why));
+        }
+        Answer::No(why)
+    } else if let Some((gate, message)) = failed.into_iter().next() {
+        Answer::No(format!("{gate}: {message}"))
+    } else {
+        match check_kubernetes(world, machine).await {
+            Answer::Yes => users::run_until_failure(world, machine).await,
+            answer => answer,
+        }
+    };
+    Ok((answer, is_unaccepted))
+}
+
+async fn accept_switch(world: &World, machine: &Machine) -> Answer {
+    match world.exec(&on_node::accept_switch(machine)).await {
+        Ok(output) if output.status == 0 => Answer::Yes,
+        Ok(output) => Answer::NotAsked(format!("exit code {}: {}", output.status, output.stderr.trim())),
+        Err(error) => Answer::NotAsked(error.to_string()),
     }
 }
 
-/// Runs the checks on the machine before those of its Node. If the machine is unreachable, a NotReady Node says nothing about the
-/// machine's system.
-async fn run_built_in_checks(world: &World, machine: &Machine) -> Answer {
-    match run_checks_on_machine(world, machine).await {
-        Ok(failed) => {
-            if let Some((gate, message)) = failed.into_iter().next() {
-                return Answer::No(format!("{gate}: {message}"));
-            }
-        }
-        Err(why) => return Answer::NotAsked(why),
-    }
+async fn check_kubernetes(world: &World, machine: &Machine) -> Answer {
     if !world.cluster.gates.ready || machine.role == Role::None {
         return Answer::Yes;
     }
@@ -181,8 +220,8 @@ async fn run_built_in_checks(world: &World, machine: &Machine) -> Answer {
     }
 }
 
-/// The failed health checks that the machine runs itself, with their messages; or why they could not run.
-async fn run_checks_on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String, String>, String> {
+/// The results of the health checks that the machine runs itself; or why they could not run.
+async fn run_checks_on_machine(world: &World, machine: &Machine) -> Result<HealthCheckResults, String> {
     let (mut gates, mut written) = (world.cluster.gates.clone(), BTreeMap::new());
     for http in &mut gates.http {
         let url =
@@ -191,9 +230,11 @@ async fn run_checks_on_machine(world: &World, machine: &Machine) -> Result<BTree
     }
     match world.exec(&on_node::run_health_checks(machine, &gates)).await {
         Ok(output) if output.status == 0 => {
+            let results =
+                on_node::parse_health_check_results(&output.stdout).map_err(|error| error.to_string())?;
             let failed =
-                on_node::parse_failed_health_checks(&output.stdout).map_err(|error| error.to_string())?;
-            Ok(failed.into_iter().map(|(gate, why)| (written.remove(&gate).unwrap_or(gate), why)).collect())
+                results.failed.into_iter().map(|(gate, why)| (written.remove(&gate).unwrap_or(gate), why));
+            Ok(HealthCheckResults { failed: failed.collect(), ..results })
         }
         Ok(output) => Err(format!("exit code {}: {}", output.status, output.stderr.trim())),
         Err(error) => Err(error.to_string()),
@@ -304,7 +345,10 @@ mod tests {
             fakes.exec.on(&format!("{at}: nix8s on-node probe"), [answer]);
         }
         fakes.exec.on("w3: nix8s on-node probe", [Reply::Error(ExecError::Refused)]);
-        fakes.exec.on("w1: nix8s on-node gates", [succeed_with(r#"{"b.service":"failed"}"#)]);
+        fakes.exec.on(
+            "w1: nix8s on-node gates",
+            [succeed_with(r#"{"failed":{"b.service":"failed"},"broken":[]}"#)],
+        );
         fakes.exec.on("cp1: nix8s on-node gates", [fail_with(1, "no such program")]);
         fakes.api.set_node("w1", node("1"));
         let world = fakes.world(cluster);
@@ -342,7 +386,7 @@ mod tests {
         let w1 = Arc::clone(&world.cluster.machines[&"w1".parse().unwrap()]);
         let mut answers = Vec::new();
         for _ in 0..4 {
-            answers.push(run_all_checks(&world, &w1).await);
+            answers.push(run_all_checks(&world, &w1).await.unwrap().0);
         }
         let expected = [
             Answer::No("./smoke.sh --fast: exit code 1: no page".to_owned()),

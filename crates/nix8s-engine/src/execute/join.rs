@@ -85,9 +85,9 @@ async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result
     run_checked(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
     let output =
         run_checked(world, "checking its registries and proxy", &on_node::check_settings(machine)).await?;
-    let failed =
-        on_node::parse_failed_health_checks(&output.stdout).map_err(|error| transient(error.to_string()))?;
-    failed.into_values().next().map_or(Ok(()), |cause| Err(transient(cause)))
+    let results =
+        on_node::parse_health_check_results(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    results.failed.into_values().next().map_or(Ok(()), |cause| Err(transient(cause)))
 }
 
 /// Gives the first control plane the keys that kubeadm cannot generate.

@@ -41,7 +41,9 @@ pub async fn restart_units(world: &World, name: &MachineName, hold: &mut Obstacl
         return Err(transient(why));
     }
     run_checked(world, "restarting the units", &on_node::restart_stale_units(machine)).await?;
-    if let Answer::No(why) | Answer::NotAsked(why) = gates::wait_for_checks(world, machine, hold).await {
+    if let Ok(Answer::No(why) | Answer::NotAsked(why)) | Err(gates::BrokenSwitch(why)) =
+        gates::wait_for_checks(world, machine, hold).await
+    {
         return Err(transient(format!("the health checks fail with the changed secret: {why}")));
     }
     run_checked(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;

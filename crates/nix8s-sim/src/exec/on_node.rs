@@ -374,7 +374,7 @@ pub(super) fn run_health_checks(world: &World, name: &MachineName, asked: &str) 
     };
     if world.poison_of(&running) == Some(Poison::FailsUnit) {
         let unit = asked["units"][0].as_str().unwrap_or("systemd");
-        return succeed_with(serde_json::json!({ unit: "failed" }).to_string());
+        return succeed_with(serde_json::json!({ "failed": { unit: "failed" } }).to_string());
     }
     succeed_with("{}")
 }

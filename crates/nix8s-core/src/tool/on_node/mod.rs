@@ -14,6 +14,9 @@ mod words;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::Deserialize;
+use serde::Serialize;
+
 use super::Command;
 use super::SHORT_TIMEOUT;
 use super::UnexpectedOutput;
@@ -32,6 +35,7 @@ use crate::model::Reboot;
 use crate::model::Role;
 use crate::model::Ssh;
 use crate::model::StorePath;
+use crate::model::activation::Breakage;
 use crate::secret::delivery::File;
 use crate::secret::user_files::SecretFileBundle;
 use crate::state::observed::Cleanup;
@@ -232,7 +236,9 @@ pub fn run_health_checks(machine: &Machine, gates: &Gates) -> Command {
     // A Node stays Ready for 40 seconds or more after its kubelet has died, which is longer than the default soak.
     // The kubelet of a control plane is checked together with its etcd.
     let kubelet = gates.ready && machine.role == Role::Worker;
-    let asked = serde_json::json!({ "units": gates.units, "http": gates.http, "kubelet": kubelet });
+    let switch = SwitchCheck { ignore_units: gates.ignore_units.clone(), accept: false };
+    let asked =
+        serde_json::json!({ "units": gates.units, "http": gates.http, "kubelet": kubelet, "switch": switch });
     let timeout = gates.timeout + gates.soak + Duration::from_secs(30);
     NodeRequest::Gates.to_command(machine, timeout).with_stdin(asked.to_string())
 }
@@ -244,11 +250,39 @@ pub fn check_settings(machine: &Machine) -> Command {
         .with_stdin(r#"{"units":[],"http":[]}"#.to_owned())
 }
 
-/// Parses the output of [`run_health_checks`]: each failed health check with its message.
+/// How a machine checks what its last switch has broken.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SwitchCheck {
+    /// `gates.ignoreUnits`.
+    pub ignore_units: Vec<String>,
+    /// Whether the system has passed all health checks, so that later failures are not blamed on the switch.
+    pub accept: bool,
+}
+
+/// The output of [`run_health_checks`].
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct HealthCheckResults {
+    /// Each failed health check with its message.
+    pub failed: BTreeMap<String, String>,
+    /// What the last switch has broken.
+    pub broken: Vec<Breakage>,
+    /// Whether the last switch waits for [`accept_switch`].
+    pub is_unaccepted: bool,
+}
+
+/// Tells a machine that its system has passed all health checks.
+pub fn accept_switch(machine: &Machine) -> Command {
+    let switch = SwitchCheck { ignore_units: Vec::new(), accept: true };
+    let asked = serde_json::json!({ "units": [], "http": [], "switch": switch });
+    NodeRequest::Gates.to_command(machine, SHORT_TIMEOUT).with_stdin(asked.to_string())
+}
+
+/// Parses the output of [`run_health_checks`].
 ///
 /// # Errors
 /// If the output has an unexpected format.
-pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, String>, UnexpectedOutput> {
+pub fn parse_health_check_results(stdout: &str) -> Result<HealthCheckResults, UnexpectedOutput> {
     parse_json("nix8s on-node gates", stdout)
 }
 

@@ -279,6 +279,11 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
 pub const GATES: Kind = Kind::Table(&[&[
     key_with_default("ready", Kind::Flag, "true", "The Node must be Ready."),
     key("units", WORDS, "systemd units that must be active."),
+    key(
+        "ignoreUnits",
+        WORDS,
+        "systemd units that may fail: they do not roll a switch back, and `nix8s status` does not report them. `*` matches any text.",
+    ),
     key("http", Kind::List(&HTTP_CHECK), "URLs that must respond."),
     key(
         "script",
