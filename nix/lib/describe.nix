@@ -28,6 +28,8 @@ in
   inherit (config.nix8s.system) parts version layout;
   foundation = config.nix8s.system.foundation or null;
   needs = import ./needs.nix { inherit lib; } configuration;
+  # NixOS prints these only while it evaluates a system, and nix8s caches evaluations.
+  inherit (config) warnings;
   # nix8s builds this file, so that the build does not evaluate the system again.
   derivation = toplevel.drvPath;
   # A plan compares these values with the running system before anything is built.

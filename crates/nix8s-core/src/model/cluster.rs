@@ -105,6 +105,9 @@ pub struct Cluster {
     /// The URL that is notified about rollouts. It may refer to a secret.
     #[serde(skip)]
     pub webhook: Option<String>,
+    /// The entries of `acknowledgedWarnings`.
+    #[serde(skip)]
+    pub acknowledged_warnings: Vec<String>,
     /// The fleet's policy, copied here for planning.
     pub policy: Policy,
 }

@@ -36,6 +36,9 @@ pub struct System {
     /// The hardware requirements of an evaluated system. Flakes that are locked to an earlier nix8s do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<Arc<Needs>>,
+    /// `config.warnings` of an evaluated system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl System {

@@ -185,7 +185,15 @@ impl World {
             let foundation = Some(Foundation::from_cluster(&self.cluster)).filter(|_| m.role != Role::None);
             (
                 m.name.clone(),
-                System { path: StorePath::new(&path), parts, version, foundation, layout: None, needs: None },
+                System {
+                    path: StorePath::new(&path),
+                    parts,
+                    version,
+                    foundation,
+                    layout: None,
+                    needs: None,
+                    warnings: Vec::new(),
+                },
             )
         });
         self.seen.wanted = Known::Known(systems.collect());

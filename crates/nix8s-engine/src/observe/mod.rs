@@ -32,6 +32,7 @@ use nix8s_core::model::Version;
 use nix8s_core::model::approval::Task;
 use nix8s_core::model::created::Created;
 use nix8s_core::model::created::VmState;
+use nix8s_core::model::evaluation::warnings::group_warnings;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::backup::BackupTimes;
 use nix8s_core::secret::backup::LastBackup;
@@ -171,6 +172,7 @@ async fn inspect_and_report(
     }
     let outside = RemoteFacts { at, machines, api, kubeconfig };
     let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
+    warnings.extend(list_system_warnings(&world.cluster, &seen));
     let secret_files = user_secrets::digest_files(world).await;
     (
         Observed {
@@ -252,6 +254,7 @@ pub async fn recall_last_observation(
     let mut warnings = Vec::new();
     let outside = RemoteFacts { at, machines, api, kubeconfig };
     let seen = combine_observations(outside, systems, secrets, history, &mut warnings);
+    warnings.extend(list_system_warnings(&world.cluster, &seen));
     let secret_files = user_secrets::digest_files(world).await;
     let backup = BackupTimes::from_record(read_last_backup(world).as_ref(), world.ports.clock.now());
     let mut seen = Observed { backup, created: read_created(world), secret_files, build_platforms, ..seen };
@@ -308,6 +311,14 @@ fn combine_observations(
         backup,
         history,
     }
+}
+
+fn list_system_warnings(cluster: &Cluster, seen: &Observed) -> Vec<String> {
+    let systems = seen.wanted.as_option().into_iter().flatten();
+    group_warnings(cluster, systems.map(|(name, system)| (name, &system.warnings)))
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 /// Marks the Nodes of machines with a datastore as control planes. A kubelet registers its Node some seconds before k3s or kubeadm

@@ -84,6 +84,7 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
             foundation: None,
             layout: None,
             needs: None,
+            warnings: Vec::new(),
         };
         warn_about_other_release(&configured.parse().unwrap(), &[(name("w1"), system)].into())
     };

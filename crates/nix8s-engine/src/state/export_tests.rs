@@ -48,6 +48,7 @@ fn seen(cluster: &Cluster) -> Observed {
         foundation: None,
         layout: None,
         needs: None,
+        warnings: Vec::new(),
     };
     let machine = |n: &MachineName| {
         let probe = nix8s_core::state::observed::Probe { running: Some(wanted(n)), ..probe(n.as_str()) };

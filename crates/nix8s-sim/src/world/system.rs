@@ -116,7 +116,7 @@ pub fn evaluate_system(
     let layout = Some(machine.disks.layout.clone()).filter(|layout| !layout.is_empty());
     let needs = Some(Arc::new(needs_of(machine, distribution)));
     Some(BuiltSystem {
-        system: System { path, parts, version, foundation, layout, needs },
+        system: System { path, parts, version, foundation, layout, needs, warnings: Vec::new() },
         role: machine.role,
         distribution,
     })

@@ -100,6 +100,7 @@ fn system(cluster: &Cluster, machine: &Machine) -> System {
         foundation: None,
         layout: None,
         needs: None,
+        warnings: Vec::new(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Evaluates every system and renders every set of objects, without machines or state.
 
+use std::collections::BTreeMap;
 use std::slice;
 
 use nix8s_core::model::Cluster;
@@ -10,6 +11,7 @@ use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::find_unquoted_value;
+use nix8s_core::state::observed::System;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::SystemEvaluation;
 use nix8s_engine::port::Exec;
@@ -48,6 +50,9 @@ pub struct ValidationCheck {
     pub name: String,
     pub result: CheckResult,
     pub message: Option<String>,
+    /// The warnings of NixOS about a system.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     #[serde(skip)]
     pub exit: Exit,
 }
@@ -98,13 +103,19 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
     let systems = SystemEvaluation::for_cluster(&flake.reference, cluster, &cluster.version);
     let mut checks = Vec::new();
     for group in names.chunks(MACHINES_PER_EVALUATOR) {
-        let group_error = find_evaluation_error(&systems, group)?;
+        let together = evaluate_machines(&systems, group)?;
         for name in group {
             // Nix stops at the first error, and does not say which machine has it.
-            let message = match &group_error {
-                Some(_) if group.len() > 1 => find_evaluation_error(&systems, slice::from_ref(name))?,
-                error => error.clone(),
+            let evaluated = match &together {
+                Err(_) if group.len() > 1 => evaluate_machines(&systems, slice::from_ref(name))?,
+                evaluated => evaluated.clone(),
             };
+            let warnings = evaluated
+                .iter()
+                .filter_map(|all| all.get(name))
+                .flat_map(|system| system.warnings.clone())
+                .collect();
+            let message = evaluated.err();
             let (result, exit) = if message.is_some() {
                 (CheckResult::Failed, Exit::Configuration)
             } else {
@@ -116,6 +127,7 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
                 name: name.to_string(),
                 result,
                 message,
+                warnings,
                 exit,
             });
         }
@@ -123,11 +135,11 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
     Ok(checks)
 }
 
-/// Returns Nix's error message if the system of one of these machines does not evaluate.
-fn find_evaluation_error(
+/// Returns the systems of these machines, or Nix's error message if one of them does not evaluate.
+fn evaluate_machines(
     systems: &SystemEvaluation,
     machines: &[MachineName],
-) -> Result<Option<String>, CliError> {
+) -> Result<Result<BTreeMap<MachineName, System>, String>, CliError> {
     let doing = "could not evaluate the systems";
     let output =
         real_time::block_on(real_time::open_local_exec().run(&systems.evaluate_without_locking(machines)))?
@@ -138,13 +150,14 @@ fn find_evaluation_error(
             _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
         })?;
     if output.status == 0 {
-        return Ok(nix::parse_systems(&output.stdout).err().map(|error| error.to_string()));
+        return Ok(nix::parse_systems(&output.stdout).map_err(|error| error.to_string()));
     }
     match nix_failure::diagnose_failure(&output.stderr) {
         Some(error) => Err(error),
-        None => Ok(Some(
-            nix::find_evaluation_error(&output.stderr).unwrap_or_else(|| nix::extract_error(&output.stderr)),
-        )),
+        None => {
+            Ok(Err(nix::find_evaluation_error(&output.stderr)
+                .unwrap_or_else(|| nix::extract_error(&output.stderr))))
+        }
     }
 }
 
@@ -175,6 +188,7 @@ fn render_objects(cluster: &Cluster, places: &RenderContext) -> Vec<ValidationCh
         ValidationCheck {
             cluster: cluster.name.clone(),
             kind: "objects",
+            warnings: Vec::new(),
             name: set.name.clone(),
             result,
             message,

@@ -1,5 +1,7 @@
 //! The differences between two observations of clusters, as lines for people and logs.
 
+use nix8s_core::health::Problem;
+use nix8s_core::health::news::is_same_problem;
 use nix8s_engine::state::overview::ErrorOverview;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
@@ -18,10 +20,62 @@ pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Ve
         let at = paint.dim(status::format_date(now.at));
         lines
             .extend(describe_cluster_changes(was, now, paint).into_iter().map(|text| format!("{at} {text}")));
+        if let Some(health) = &now.health {
+            let at = paint.dim(status::format_date(health.at));
+            lines.extend(
+                describe_health_changes(was, now, paint).into_iter().map(|text| format!("{at} {text}")),
+            );
+        }
     }
     for gone in before.iter().filter(|was| after.iter().all(|now| now.cluster != was.cluster)) {
         lines.push(format!("{}: is no longer recorded", paint.bold(&gone.cluster)));
     }
+    lines
+}
+
+/// Whether anything has changed, apart from the figures that always move, such as the load.
+pub fn has_changed(before: &[Overview], after: &[Overview]) -> bool {
+    let drop_health = |overview: &Overview| {
+        let mut overview = overview.clone();
+        overview.health = None;
+        overview
+    };
+    !before.iter().map(drop_health).eq(after.iter().map(drop_health))
+        || before
+            .iter()
+            .zip(after)
+            .any(|(was, now)| !describe_health_changes(Some(was), now, Paint::PLAIN).is_empty())
+}
+
+fn describe_health_changes(was: Option<&Overview>, now: &Overview, paint: Paint) -> Vec<String> {
+    let Some(health) = &now.health else { return Vec::new() };
+    let before = was.and_then(|was| was.health.as_ref());
+    let mut lines = Vec::new();
+    for (name, machine) in &health.machines {
+        match before.and_then(|before| before.machines.get(name)).map(|machine| machine.status) {
+            Some(status) if status == machine.status => {}
+            Some(status) => lines.push(format!("{}: {status} -> {}", paint.bold(name), machine.status)),
+            None => lines.push(format!("{}: {}", paint.bold(name), machine.status)),
+        }
+    }
+    let (cluster, earlier) = (paint.bold(&now.cluster), before.map_or(&[][..], |before| &before.problems));
+    let is_in = |problems: &[Problem], problem: &Problem| {
+        problems.iter().any(|other| is_same_problem(problem, other))
+    };
+    for problem in &health.problems {
+        if !earlier.iter().any(|other| is_same_problem(problem, other) && other.severity == problem.severity)
+        {
+            lines.push(format!(
+                "{cluster}: {}: {}",
+                problem.severity,
+                escape_controls(&format!("{} {}", problem.describe(), problem.advice))
+            ));
+        }
+    }
+    let gone = earlier.iter().filter(|problem| !is_in(&health.problems, problem));
+    lines.extend(
+        gone.map(|problem| format!("{cluster}: no longer reported: {}", escape_controls(&problem.cause))),
+    );
     lines
 }
 

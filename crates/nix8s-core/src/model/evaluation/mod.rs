@@ -4,3 +4,4 @@ pub mod difference;
 pub mod module_files;
 pub mod origin;
 pub mod sources;
+pub mod warnings;

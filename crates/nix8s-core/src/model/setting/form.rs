@@ -105,7 +105,7 @@ forms! {
     /// A block device.
     DEVICE = "an absolute device path of plain characters such as /dev/disk/by-id/nvme-…", check_device;
     /// An entry of `acknowledgedWarnings`. The codes of warnings begin with N8S-01.
-    WARNING = "the code of a warning such as N8S-0110, optionally followed by a space and the path of a key", |t| require(!t.chars().any(char::is_control) && t.split_once(' ').is_none_or(|(_, path)| path.starts_with(|c: char| c.is_ascii_lowercase())) && t.split(' ').next().and_then(crate::value::syntax::code::find).is_some_and(|code| t.starts_with(code.id) && code.id.starts_with("N8S-01")));
+    WARNING = "the code of a warning such as N8S-0110, optionally followed by a space and the path of a key, or nixos:TEXT", |t| require(t.strip_prefix("nixos:").is_some_and(|text| !text.trim().is_empty()) || !t.chars().any(char::is_control) && t.split_once(' ').is_none_or(|(_, path)| path.starts_with(|c: char| c.is_ascii_lowercase())) && t.split(' ').next().and_then(crate::value::syntax::code::find).is_some_and(|code| t.starts_with(code.id) && code.id.starts_with("N8S-01")));
     /// A file, on this computer or on a machine.
     FILE = "a path such as ./keys/deploy or /etc/key", check_file;
     /// A relative path in the project.

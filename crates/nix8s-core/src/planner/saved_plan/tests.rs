@@ -43,6 +43,7 @@ fn observe(system: &str, changes: Vec<ObjectChange>) -> Observed {
         foundation: None,
         layout: None,
         needs: None,
+        warnings: Vec::new(),
     };
     Observed {
         at: Timestamp::UNIX_EPOCH,

@@ -34,5 +34,13 @@ pub fn parse_system(path: StorePath, description: &str) -> System {
     }
     let Description { parts, version, foundation, layout } =
         serde_json::from_str(description).unwrap_or_default();
-    System { path, parts, version, foundation: serde_json::from_value(foundation).ok(), layout, needs: None }
+    System {
+        path,
+        parts,
+        version,
+        foundation: serde_json::from_value(foundation).ok(),
+        layout,
+        needs: None,
+        warnings: Vec::new(),
+    }
 }

@@ -1,6 +1,7 @@
 //! `nix8s validate --full`: evaluates every system and renders every set of objects, without machines or state.
 
 use nix8s_core::model::Fleet;
+use nix8s_core::model::evaluation::warnings::group_warnings;
 
 use crate::context::Cx;
 use crate::error::CliError;
@@ -19,7 +20,7 @@ pub fn run(cx: &Cx<'_>, fleet: &Fleet, document: &ValidateOutput<'_>) -> Result<
     let checks = check_fleet(cx, fleet)?;
     let exit = checks.iter().fold(Exit::Done, |exit, check| exit.max_by_severity(check.exit));
     match cx.out.format {
-        Format::Text => cx.out.print_data(&render_checks(cx, &checks)),
+        Format::Text => cx.out.print_data(&render_checks(cx, fleet, &checks)),
         Format::Json => {
             cx.out.print_json(&ValidateOutput {
                 valid: exit == Exit::Done,
@@ -31,7 +32,7 @@ pub fn run(cx: &Cx<'_>, fleet: &Fleet, document: &ValidateOutput<'_>) -> Result<
     Ok(exit)
 }
 
-fn render_checks(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
+fn render_checks(cx: &Cx<'_>, fleet: &Fleet, checks: &[ValidationCheck]) -> String {
     let paint = cx.out.paint;
     let mut text = String::new();
     for check in checks {
@@ -44,6 +45,19 @@ fn render_checks(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
         text.push_str(&format!("{word}  {}: {} {}\n", check.cluster, check.kind, check.name));
         if let Some(message) = &check.message {
             text.push_str(&format!("{:9}{}\n", "", escape_controls(message)));
+        }
+    }
+    for cluster in fleet.clusters.values() {
+        let own = checks.iter().filter(|check| check.cluster == cluster.name && !check.warnings.is_empty());
+        let warnings = own.filter_map(|check| {
+            Some((cluster.machines.get_key_value(&check.name.parse().ok()?)?.0, &check.warnings))
+        });
+        for warning in group_warnings(cluster, warnings) {
+            text.push_str(&format!(
+                "{}  {}\n",
+                paint.yellow("warning"),
+                escape_controls(&warning.to_string())
+            ));
         }
     }
     if cx.out.detail != Detail::Quiet {

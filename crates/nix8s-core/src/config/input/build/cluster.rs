@@ -144,6 +144,7 @@ pub fn build_cluster(
         reconciler: cx.reconciler.clone(),
         maintenance: read_maintenance(tree),
         webhook: get::text(tree, &["notify", "url"]),
+        acknowledged_warnings: get::texts(cx.document, &["acknowledgedWarnings"]),
         policy: cx.policy,
     })
 }

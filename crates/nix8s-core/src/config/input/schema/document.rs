@@ -20,7 +20,7 @@ pub const DOCUMENT: Kind = Kind::Table(&[&[
     key("bootstrap", bootstrap::BOOTSTRAP, "Your own phases, scripts and programs.").with_scope(Scope::Nix8s),
     key("users", Kind::Named(&form::USER, &USER), "Users of the machines, by name.").with_scope(Scope::ToleratedSystem),
     key("nixpkgs", Kind::Text(&form::RELEASE), "The release of nixpkgs that systems are built from. The default is nixos-26.05, and does not change when you update nix8s."),
-    key("acknowledgedWarnings", Kind::List(&Kind::Text(&form::WARNING)), "Warnings that nix8s no longer prints. An entry with a path only covers that key and the keys below it.").with_scope(Scope::Nix8s),
+    key("acknowledgedWarnings", Kind::List(&Kind::Text(&form::WARNING)), "Warnings that nix8s no longer prints. An entry with a path only covers that key and the keys below it. `nixos:TEXT` covers the warnings of NixOS that contain the text.").with_scope(Scope::Nix8s),
 ]]);
 
 /// The range of a concurrency limit. A limit above the number of machines has no effect.
