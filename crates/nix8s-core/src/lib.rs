@@ -6,6 +6,7 @@
 
 pub mod config;
 pub mod doctor;
+pub mod health;
 pub mod model;
 pub mod objects;
 pub mod operator;

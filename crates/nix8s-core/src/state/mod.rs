@@ -10,3 +10,4 @@ pub mod membership;
 pub mod observed;
 pub mod roster;
 pub mod shared_record;
+pub mod vitals;

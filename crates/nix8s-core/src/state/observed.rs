@@ -191,6 +191,9 @@ pub struct Probe {
     /// Whether the datastore is the SQLite file of a k3s server without etcd.
     #[serde(default)]
     pub sqlite: bool,
+    /// Whether the API server on the machine reports itself as ready.
+    #[serde(default)]
+    pub serves_api: bool,
     /// Whether etcd has stopped because it has lost data that the other members expect it to have.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub data_lost: bool,
@@ -303,6 +306,7 @@ impl Probe {
             kubelet: false,
             datastore: false,
             sqlite: false,
+            serves_api: false,
             data_lost: false,
             encrypts: false,
             distribution_state: false,

@@ -114,6 +114,9 @@ impl std::fmt::Debug for Upload {
 pub enum Connection {
     /// An open connection, if there is one.
     Shared,
+    /// Like `Shared`, for a command that is given up after seconds. The connection stays open then, because a slow machine may be
+    /// running a step over it.
+    Borrowed,
     /// A new connection, for commands that also test whether a login still works.
     New,
 }

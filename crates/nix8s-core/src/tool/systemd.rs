@@ -91,4 +91,9 @@ mod tests {
         assert_eq!(parse_units("Id=a;reboot.service\nActiveState=failed\n"), None);
         assert_eq!(parse_units("System has not been booted with systemd\n"), None);
     }
+
+    #[test]
+    fn the_script_asks_for_the_same_properties() {
+        assert!(crate::tool::on_node::vitals::SCRIPT.contains(PROPERTIES));
+    }
 }

@@ -24,6 +24,7 @@ use nix8s_core::secret::procedure::ProcedureRecord;
 use nix8s_core::secret::procedure::ProcedureStage;
 use nix8s_core::secret::procedure::RECORD_FILE;
 use nix8s_core::state::shared_record::SHARED_FILE;
+use nix8s_core::state::vitals::BACKUP_ATTEMPT_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED_ETCD_DIR;
@@ -222,14 +223,15 @@ pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     // Data that a restore has set aside cannot be read without the key.
     let key = (!machine.resolve_path(REPLACED_ETCD_DIR).exists())
         .then_some(nix8s_core::tool::kubeadm::ENCRYPTION_FILE);
-    [RECORD_FILE, SHARED_FILE, crate::own_kubernetes::TURN_FILE].into_iter().chain(key).try_for_each(|path| {
-        match fs::remove_file(machine.resolve_path(path)) {
+    [RECORD_FILE, SHARED_FILE, BACKUP_ATTEMPT_FILE, crate::own_kubernetes::TURN_FILE]
+        .into_iter()
+        .chain(key)
+        .try_for_each(|path| match fs::remove_file(machine.resolve_path(path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(failed(format!("could not remove {path}")).because(error))
             }
             Ok(()) | Err(_) => Ok(()),
-        }
-    })
+        })
 }
 
 /// Prints the position at which the write-ahead log of this machine's etcd ends, or `null` if there is no log that a cluster could

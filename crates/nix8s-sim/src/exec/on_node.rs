@@ -197,6 +197,7 @@ fn build_probe(world: &World, host: &Host) -> Probe {
         kubelet: kube.active,
         datastore: kube.datastore.is_some(),
         sqlite: false,
+        serves_api: world.is_healthy_voter(host) && world.is_api_up(),
         data_lost: false,
         encrypts: host.kube.datastore.is_some()
             && world.common.etcd.as_ref().is_some_and(|etcd| etcd.encrypts),

@@ -152,6 +152,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         kubelet: random.chance(300),
         datastore: random.chance(300),
         sqlite: random.chance(100),
+        serves_api: false,
         data_lost: random.chance(100),
         distribution_state: random.chance(300),
         procedure: None,

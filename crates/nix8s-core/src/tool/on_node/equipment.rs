@@ -58,6 +58,14 @@ fn add_network_settings(equipment: &mut Equipment, sections: &Sections<'_>) {
         equipment.prefix_lengths.insert(network.addr(), network.prefix_len());
         equipment.leased.extend(words.contains(&"dynamic").then(|| network.addr()));
     }
+    // An address with an infinite lease is not `dynamic`, but its route names DHCP.
+    for words in
+        split_lines(sections, "ip-routes").filter(|words| values_after(words, "proto").any(|it| it == "dhcp"))
+    {
+        equipment.leased.extend(
+            values_after(&words, "src").filter_map(|address| address.parse::<std::net::IpAddr>().ok()),
+        );
+    }
 }
 
 fn split_lines<'a>(sections: &Sections<'a>, section: &str) -> impl Iterator<Item = Vec<&'a str>> {

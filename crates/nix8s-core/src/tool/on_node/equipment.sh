@@ -1,6 +1,6 @@
 #!/bin/sh
 # The part of the probe that a system is compared with before it is installed: processor, firmware, memory, network
-# interfaces and kernel modules. probe.sh follows this script, and defines `section`, `said` and `root`. equipment.rs
+# interfaces and kernel modules. sections.sh comes before this script, and defines `section`, `said` and `root`. equipment.rs
 # parses the output.
 # shellcheck disable=SC2154
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::Deserialize;
 
 use super::equipment::parse_equipment;
@@ -32,7 +33,7 @@ pub const HEADER_LINE: &str = "nix8s facts 1";
 const INSTALLERS: [&str; 2] = ["installer", "nix8s-installer"];
 
 /// The output of one probe, as sections of lines.
-struct Facts<'a> {
+pub(super) struct Facts<'a> {
     sections: BTreeMap<&'a str, Vec<&'a str>>,
 }
 
@@ -79,6 +80,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
         kubelet: facts.lines("kubelet").any(|state| state == "active"),
         datastore: facts.has_section("datastore"),
         sqlite: facts.has_section("sqlite"),
+        serves_api: facts.lines("api").any(|status| status == "200"),
         data_lost: facts.has_section("data-lost"),
         encrypts: facts.has_section("encrypts"),
         distribution_state: facts.has_section("distribution") || facts.has_section("datastore"),
@@ -92,7 +94,7 @@ pub fn parse_script_output(text: &str) -> Result<Probe, UnexpectedOutput> {
         role: facts.section_text("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
         components: facts.lines("components").filter_map(parse_component_version).last(),
-        certificates_end: facts.certificates().filter_map(|pem| certificate::parse_expiry(&pem)).min(),
+        certificates_end: facts.parse_first_expiry(),
         kubelet_end: facts
             .section_text("kubelet-certificate")
             .and_then(|pem| certificate::parse_expiry(&pem)),
@@ -117,12 +119,12 @@ fn parse_generation(link: &str) -> Option<u32> {
     link.strip_prefix("system-")?.strip_suffix("-link")?.parse().ok()
 }
 
-fn build_probe_error(why: impl Into<String>) -> UnexpectedOutput {
+pub(super) fn build_probe_error(why: impl Into<String>) -> UnexpectedOutput {
     UnexpectedOutput { program: "the probe of a machine", why: why.into() }
 }
 
 impl<'a> Facts<'a> {
-    fn parse_sections(text: &'a str) -> Result<Self, UnexpectedOutput> {
+    pub(super) fn parse_sections(text: &'a str) -> Result<Self, UnexpectedOutput> {
         let mut lines = text.lines();
         if lines.next() != Some(HEADER_LINE) {
             return Err(build_probe_error(format!("it does not begin with {HEADER_LINE:?}")));
@@ -146,22 +148,22 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn has_section(&self, section: &str) -> bool {
+    pub(super) fn has_section(&self, section: &str) -> bool {
         self.sections.contains_key(section)
     }
 
-    fn lines(&self, section: &str) -> impl Iterator<Item = &'a str> {
+    pub(super) fn lines(&self, section: &str) -> impl Iterator<Item = &'a str> {
         self.sections.get(section).into_iter().flatten().copied()
     }
 
-    fn section_text(&self, section: &str) -> Option<String> {
+    pub(super) fn section_text(&self, section: &str) -> Option<String> {
         let lines = self.sections.get(section)?;
         Some(lines.join("\n"))
     }
 
-    fn certificates(&self) -> impl Iterator<Item = String> {
+    pub(super) fn parse_first_expiry(&self) -> Option<Timestamp> {
         let sections = self.sections.iter().filter(|(name, _)| name.starts_with("certificate-"));
-        sections.map(|(_, lines)| lines.join("\n"))
+        sections.filter_map(|(_, lines)| certificate::parse_expiry(&lines.join("\n"))).min()
     }
 
     fn parse_os(&self) -> Os {
@@ -218,7 +220,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Parses the size of etcd's database. The JSON is generated from protobufs, so its numbers are strings.
-    fn parse_etcd_data(&self) -> Option<EtcdData> {
+    pub(super) fn parse_etcd_data(&self) -> Option<EtcdData> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Status {
@@ -251,7 +253,7 @@ impl<'a> Facts<'a> {
         serde_json::from_str(&self.section_text("etcd-version")?).ok().map(|Says { etcdserver }| etcdserver)
     }
 
-    fn parse_etcd_members(&self) -> Option<Vec<EtcdMember>> {
+    pub(super) fn parse_etcd_members(&self) -> Option<Vec<EtcdMember>> {
         #[derive(Deserialize)]
         struct List {
             members: Vec<Member>,

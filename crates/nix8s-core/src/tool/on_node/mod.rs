@@ -9,6 +9,7 @@ mod lsblk;
 pub mod report;
 pub mod request;
 pub mod system;
+pub mod vitals;
 mod words;
 
 use std::collections::BTreeMap;
@@ -53,6 +54,7 @@ pub const ETCD_SCRIPT: &str = include_str!("../../../../../nix/distributions/etc
 /// another root than `/`.
 pub const PROBE: &str = concat!(
     include_str!("../../../../../nix/distributions/etcd.sh"),
+    include_str!("sections.sh"),
     include_str!("equipment.sh"),
     include_str!("probe.sh")
 );

@@ -1,25 +1,7 @@
 #!/bin/sh
 # Prints the facts of a machine as text: sections, each line of which begins with a space. It only reads.
-# Unknown facts are left out; facts.rs parses the output.
-exec 2>/dev/null
-LC_ALL=C
-export LC_ALL
-if [ -n "${1-}" ]; then root=$1; else root=; fi
-
-# Each program costs a millisecond or two, and there may be hundreds of machines on one computer, so the shell
-# does as much as possible itself.
-section() { printf '= %s\n' "$1"; }
-lines() { while IFS= read -r line || [ -n "$line" ]; do printf ' %s\n' "$line"; done; }
-show() { section "$1" && lines <"$2"; }
-# Prints the output of a program as lines. Reading it from a pipe would take one system call per byte.
-said() {
-  set -f
-  IFS='
-'
-  for line in $1; do printf ' %s\n' "$line"; done
-  unset IFS
-  set +f
-}
+# Unknown facts are left out; facts.rs parses the output. sections.sh comes before this script.
+# shellcheck disable=SC2154
 
 echo 'nix8s facts 1'
 section clock
@@ -172,7 +154,11 @@ elif [ -e "$manifests/kube-apiserver.yaml" ]; then
   section datastore
 fi
 for d in $db/etcd/member $db/state.db "${etcd:-/var/lib/etcd}/member" /var/lib/k0s/etcd/member; do
-  if [ -e "$root$d" ]; then section datastore && break; fi
+  if [ -e "$root$d" ]; then
+    section datastore
+    print_api
+    break
+  fi
 done
 [ ! -e "$root${db%/db}/cred/encryption-config.json" ] || section encrypts
 # k3s renames the file after it has migrated the data to etcd.
@@ -200,23 +186,7 @@ if [ -r "$root/var/lib/nix8s/secret-files/files.json" ]; then
   (cd "$root/" && sha256sum -c var/lib/nix8s/secret-files/sums >/dev/null && cat var/lib/nix8s/secret-files/digest) 2>/dev/null | lines
 fi
 [ ! -r "$root/run/nix8s-stale-units" ] || show stale-units "$root/run/nix8s-stale-units"
-# One certificate of each kind that expires separately. The first file exists while a renewal is running
-# (renew.sh).
-for f in run/nix8s/renewed etc/kubernetes/pki/apiserver etc/kubernetes/pki/apiserver-etcd-client \
-  etc/kubernetes/pki/etcd/server etc/kubernetes/pki/etcd/peer etc/kubernetes/pki/etcd/healthcheck-client var/lib/rancher/k3s/server/tls/serving-kube-apiserver \
-  var/lib/rancher/k3s/agent/client-kubelet var/lib/k0s/pki/server var/lib/k0s/pki/etcd/peer; do
-  [ ! -r "$root/$f.crt" ] || show "certificate-${f##*/}" "$root/$f.crt"
-done
-# The CA that signs these certificates.
-for f in etc/kubernetes/pki/ca var/lib/rancher/k3s/server/tls/server-ca var/lib/k0s/pki/ca; do
-  [ ! -r "$root/$f.crt" ] || show authority "$root/$f.crt"
-done
-# kubeadm and k0s: the kubelet's client certificate. The same file has the private key, which is not printed.
-kubelet=$root/var/lib/kubelet/pki/kubelet-client-current.pem
-if [ -r "$kubelet" ] && { [ -e "$root/etc/kubernetes/kubelet.conf" ] || [ -e "$root/var/lib/nix8s/k0s" ]; }; then
-  section kubelet-certificate
-  sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$kubelet" | lines
-fi
+print_certificates
 # Replicated volumes; without the module there are none.
 if [ -e "$root/sys/module/drbd" ] && volumes=$(drbdsetup status --json); then
   section volumes

@@ -54,6 +54,10 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a shared connection stays open after its last use.
 pub const PERSIST: Duration = Duration::from_secs(60);
 
+/// How many connections to one SSH server are opened at the same time: by default, sshd starts to refuse connections at
+/// random when ten have not logged in yet (`MaxStartups 10:30:100`, `sshd_config`(5)).
+pub const CONNECTIONS_AT_ONCE: usize = 8;
+
 /// The longest path of a socket (`sun_path` of unix(7), without the terminating zero and the suffix that ssh
 /// adds while it creates the socket).
 const SOCKET_MAX: usize = 107 - 18;
@@ -103,7 +107,7 @@ pub fn build_argv(
     let sockets =
         kept.sockets.as_ref().filter(|directory| directory.len() + 1 + key.len() + 40 <= SOCKET_MAX);
     match (connection, sockets) {
-        (Connection::Shared, Some(directory)) => options.extend([
+        (Connection::Shared | Connection::Borrowed, Some(directory)) => options.extend([
             "ControlMaster=auto".to_owned(),
             format!(
                 "ControlPath={}",
@@ -111,7 +115,7 @@ pub fn build_argv(
             ),
             format!("ControlPersist={}", PERSIST.as_secs()),
         ]),
-        (Connection::Shared, None) => {}
+        (Connection::Shared | Connection::Borrowed, None) => {}
         (Connection::New, _) => options.extend(["ControlMaster=no", "ControlPath=none"].map(str::to_owned)),
     }
     for option in options {

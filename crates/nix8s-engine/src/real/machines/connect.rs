@@ -21,6 +21,7 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::SHORT_TIMEOUT;
 use nix8s_core::tool::ssh;
 use nix8s_core::tool::ssh::CONNECT_TIMEOUT;
+use nix8s_core::tool::ssh::CONNECTIONS_AT_ONCE;
 use nix8s_core::tool::ssh::ConnectionFailure;
 use nix8s_core::tool::ssh::ConnectionFailureCause;
 use nix8s_core::tool::ssh::PERSIST;
@@ -36,10 +37,6 @@ use crate::port::ExecError;
 use crate::real::input::Input;
 use crate::real::process::FinishedProcess;
 use crate::real::trace;
-
-/// How many connections to one SSH server are opened at the same time: by default, sshd starts to refuse connections at
-/// random when ten have not logged in yet (`MaxStartups 10:30:100`, `sshd_config`(5)).
-const CONNECTIONS_AT_ONCE: usize = 8;
 
 /// How often a connection that is closed immediately is tried: for about 15 seconds.
 const TRIES: u32 = 6;
@@ -232,7 +229,7 @@ impl Machines {
                     output
                 }
                 Ok(FinishedProcess { output, .. }) => {
-                    if connection == Connection::Shared {
+                    if connection != Connection::New {
                         link.set_answered(Some(Instant::now()));
                     }
                     return Some(Ok(output));
