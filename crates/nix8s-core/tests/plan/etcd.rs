@@ -395,3 +395,15 @@ fn the_space_that_a_crashed_etcd_has_freed_does_not_hide_a_full_disk() {
     world.probe("cp2").etcd = None;
     assert_eq!(world.plan().waits[0].cause, nix8s_core::state::effect::Cause::DiskFull);
 }
+
+#[test]
+fn a_control_plane_is_not_restarted_because_only_this_computer_cannot_reach_its_api_server() {
+    let count_steps = |serves_api: bool| {
+        let mut world = ready(K3s, &["cp1"]);
+        world.seen.api = Known::Unknown;
+        world.seen.history.api_silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
+        world.probe("cp1").serves_api = serves_api;
+        world.plan().steps.len()
+    };
+    assert_eq!([false, true].map(count_steps), [1, 0]);
+}

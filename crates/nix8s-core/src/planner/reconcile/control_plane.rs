@@ -213,7 +213,9 @@ fn explain_lost_data(cx: &Machines<'_>) -> Option<Reason> {
 fn plan_restart_of_data_holders(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let holds_data = view.probe.is_some_and(|p| p.datastore) && view.is_provisioned(cx.cluster);
+        // A restart does not help if only this computer cannot reach the API server.
         if !holds_data
+            || view.probe.is_some_and(|p| p.serves_api)
             || view.standing.is_gone()
             || view.machine.is_none_or(|m| m.skip)
             || !cx.is_selected(view.name)
